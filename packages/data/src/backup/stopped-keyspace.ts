@@ -51,7 +51,7 @@ export class StoppedKeyspace {
   readonly #replicas: Replica[] = []
   /** By folder. */
   readonly #maps = new Map<string, ShardMap>()
-  /** The folders whose log was truncated, or was read up to a corrupt part. */
+  /** The folders whose log is outdated, was truncated, or was read up to a corrupt part. */
   readonly #cut = new Set<string>()
 
   constructor(name: string) {
@@ -114,6 +114,9 @@ export class StoppedKeyspace {
       const record = await file.open()
       if (record?.map != null) this.#maps.set(folder, record.map)
       if (record?.logs !== undefined) await this.#checkLog(folder, disk, record.logs)
+      if ((record?.outdated?.length ?? 0) === 0) return
+      this.#cut.add(folder)
+      this.warnings.add(`${folder} has replicas of "${this.#name}" that may lack acknowledged writes`)
     } finally {
       await file.close()
     }

@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
 import { KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
-import type { ShardMap } from '../../shards/shard-map.ts'
+import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
 /** The prefix of a keyspace's marker file. The keyspace's name follows. */
@@ -160,8 +160,19 @@ export class Folder {
   save(map: ShardMap): Promise<void> {
     return this.#update(async (record) => {
       const { first } = this.#logsIn(await this.#disk.list())
-      return { ...record, map, logs: this.#withSize({ ...(record.logs ?? NO_LOGS), first }) }
+      const logs = this.#withSize({ ...(record.logs ?? NO_LOGS), first })
+      const outdated = record.outdated?.filter((id) => hasReplica(map, id))
+      return { ...record, map, logs, ...(outdated !== undefined && { outdated }) }
     })
+  }
+
+  isOutdated(replica: string): boolean {
+    return this.#record?.outdated?.includes(replica) === true
+  }
+
+  /** Records that a replica lacks acknowledged entries. Only another node can notice that, and it may be away at the next start. */
+  markOutdated(replica: string): Promise<void> {
+    return this.#update((record) => ({ ...record, outdated: [...(record.outdated ?? []), replica] }))
   }
 
   async #syncLogs(): Promise<void> {
@@ -264,4 +275,8 @@ export class Folder {
   #incomplete(what: string): KeyspaceFolderError {
     return new KeyspaceFolderError('incomplete', `the data folder of ${this.#title} ${what}`)
   }
+}
+
+function hasReplica(map: ShardMap, id: string): boolean {
+  return groupsOf(map).some(({ copies }) => copies.some((replica) => replica.id === id))
 }

@@ -10,6 +10,8 @@ export interface NodeRecord {
   readonly map: ShardMap | null
   /** Absent in records of bd99a459. */
   readonly logs?: LogRange
+  /** The ids of the replicas in this folder that have stopped with a `HistoryLostError`. 9d0ad4c3 ignores them. */
+  readonly outdated?: readonly string[]
 }
 
 /** Numbers of log files, 0 for none. The file `last` or a later one must exist. `first` was the oldest at that time. */

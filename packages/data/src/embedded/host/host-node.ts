@@ -47,7 +47,8 @@ export class HostNode {
     this.problems = new Problems(ctx)
     this.replicas = new Replicas(
       ctx,
-      { ...options, disk: this.identity.folder?.logDisk ?? null },
+      options,
+      this.identity.folder,
       (group) => new ControlledViews(group, () => this.editor.client),
       (shard) => this.feeds.changed(shard),
     )

@@ -85,6 +85,7 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $saved: (map) => maps.wasSaved(map),
         $notSaved: (error) => maps.notSaved(error),
         $ended: (replica) => maps.ended(replica),
+        childFailed: (failed) => node.replicas.failed(failed),
         $tick: tick,
         $poll: () => {
           tick()

@@ -1,5 +1,5 @@
-import type { ActorSystem, Context, Disk, Ref } from '@troupe/core'
-import type { ViewStore } from '@troupe/strategies/consensus'
+import type { ActorSystem, ChildFailed, Context, Disk, Ref } from '@troupe/core'
+import { HistoryLostError, type ViewStore } from '@troupe/strategies/consensus'
 import { assert, type Named } from '../../rows/errors.ts'
 import { FileRows } from '../../rows/files/file-rows.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
@@ -14,6 +14,7 @@ import type { DiskNeed } from '../capacity/disk-space.ts'
 import { type Footprint, footprintOf, sumOf } from '../capacity/footprint.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
+import type { Folder } from '../folder/folder.ts'
 import type { Replication, RowsCopyOptions } from '../replication/replication.ts'
 import { LoadMeter } from './load-meter.ts'
 import { fileOf, filesOf, ReplicaFiles, replicaIn } from './replica-files.ts'
@@ -82,6 +83,7 @@ export class Replicas {
   readonly files: ReplicaFiles | null
   readonly #ctx: Context<ReplicaMessages>
   readonly #options: ReplicasOptions
+  readonly #folder: Folder | null
   readonly #viewsOf: (group: number) => ViewStore
   readonly #changed: (shard: number) => void
   /** By group number. */
@@ -93,10 +95,15 @@ export class Replicas {
   #hasChanged = false
   #isChecking = false
 
-  /** @param viewsOf the views of a group, stored with the shard map @param changed called after changes of a shard */
+  /**
+   * @param folder null to keep all replicas in memory
+   * @param viewsOf the views of a group, stored with the shard map
+   * @param changed called after changes of a shard
+   */
   constructor(
     ctx: Context<ReplicaMessages>,
     options: ReplicasOptions,
+    folder: Folder | null,
     viewsOf: (group: number) => ViewStore,
     changed: (shard: number) => void,
   ) {
@@ -107,8 +114,8 @@ export class Replicas {
     this.#ctx = ctx
     this.#options = options
     this.#viewsOf = viewsOf
-    const { disk, name } = options
-    this.files = disk === null ? null : new ReplicaFiles(disk, name)
+    this.#folder = folder
+    this.files = folder === null ? null : new ReplicaFiles(folder.logDisk, options.name)
   }
 
   get footprint(): Footprint {
@@ -205,6 +212,19 @@ export class Replicas {
       meter: null,
       state: 'running',
     })
+    if (this.#folder?.isOutdated(id) !== true) return
+    // Its vote could elect a leader that lacks acknowledged writes. It stops before it has loaded its log, and so counts as broken.
+    this.#ctx.log.error(`the replica of group ${number} stays stopped`, new HistoryLostError(id, {}))
+    this.#ctx.stop(ref)
+  }
+
+  /** Called when a child of the host has failed for good. A replica that has lost its history stays stopped after a restart too. */
+  failed({ ref, error }: ChildFailed): void {
+    const folder = this.#folder
+    const running = [...this.#running.values()].find((one) => one.ref.id === ref.id)
+    if (folder === null || running === undefined || !(error instanceof HistoryLostError)) return
+    const warning = `cannot record that the replica of group ${running.number} is outdated; empty the data folder before a restart`
+    this.#ctx.task(() => folder.markOutdated(running.id).catch((cause) => this.#ctx.log.warn(warning, cause)))
   }
 
   /** The options of a shard's replica, whether it is a member of its group or was removed. */

@@ -1,9 +1,18 @@
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
+import { SimulatedDisk } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../../../scripts/testing/slow-suite.ts'
-import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError, keyspace } from '../../../index.ts'
+import {
+  byRange,
+  entities,
+  entity,
+  KeyspaceFolderError,
+  KeyspaceOptionsError,
+  keyspace,
+  readFolders,
+} from '../../../index.ts'
 import { type Program, StoreCluster } from '../../../testing/store-cluster.ts'
 
 const ALONE: Program = { minMembers: 1, seeds: [] }
@@ -383,20 +392,33 @@ slowTest('a new keyspace that was rolled back is kept by remove, and deployed ag
   t.is(await cluster.count('b'), 30)
 })
 
+function replicaOn(cluster: StoreCluster, node: string) {
+  const { actors } = cluster.system(node).inspect({ below: '/user/keyspace-host-rows', depth: 1 })
+  const { path } = actors.find(({ path }) => /copy-[1-9]/.test(path))!
+  return internalsOf(cluster.system(node)).actorAt(path) as Ref<RaftGroup<0, 0, 0, 0>>
+}
+
+async function leaderOf(cluster: StoreCluster) {
+  const statuses = await cluster.during(Promise.all([...'abc'].map((node) => replicaOn(cluster, node).ask('status'))))
+  return 'abc'[statuses.findIndex(({ role }) => role === 'leader')]!
+}
+
+/** A copy of the folder of a stopped node, on a running one. */
+function mounted({ world }: StoreCluster, stopped: string, running: string) {
+  const disk = new SimulatedDisk({ random: world.random.stream('copy') })
+  disk.setFiles(world.files(stopped))
+  return disk.mount(world.nodes.get(running)!.runtime.scheduler)
+}
+
 /** `a` and `b` acknowledge three rows that `c` misses, and crash. Then `a` gets a copy of its folder from before it led. */
 async function withOldFolder(miss: (cluster: StoreCluster) => void): Promise<StoreCluster> {
   const cluster = await StoreCluster.start('abc')
   const { world } = cluster
-  const replica = (node: string) => {
-    const { actors } = cluster.system(node).inspect({ below: '/user/keyspace-host-rows', depth: 1 })
-    const { path } = actors.find(({ path }) => /copy-[1-9]/.test(path))!
-    return internalsOf(cluster.system(node)).actorAt(path) as Ref<RaftGroup<0, 0, 0, 0>>
-  }
   const old = world.files('a')
   for (const next of 'ba') {
-    const statuses = await cluster.during(Promise.all([...'abc'].map((node) => replica(node).ask('status'))))
-    const leader = 'abc'[statuses.findIndex(({ role }) => role === 'leader')]!
-    if (leader !== next) await cluster.during(replica(leader).ask('transfer', statuses['abc'.indexOf(next)]!.id))
+    const leader = await leaderOf(cluster)
+    const { id } = await cluster.during(replicaOn(cluster, next).ask('status'))
+    if (leader !== next) await cluster.during(replicaOn(cluster, leader).ask('transfer', id))
     await world.advance(200)
   }
   miss(cluster)
@@ -414,6 +436,33 @@ test('an old folder forms no quorum with a lagging node that remembers a later t
   await cluster.world.advance(3_000)
   await cluster.start('b')
   t.is(await cluster.count('c'), 3)
+})
+
+test('a replica that was found outdated forms no quorum with a lagging node after another restart', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  const { world } = cluster
+  await cluster.fill('a', 1)
+  const leader = await leaderOf(cluster)
+  const [outdated, lagging] = [...'abc'].filter((node) => node !== leader)
+  world.network.partition([[leader], [lagging]])
+  const old = world.files(outdated)
+  await cluster.fill(leader, 3)
+  world.crash(outdated)
+  world.setFiles(outdated, old)
+  await cluster.start(outdated)
+  await world.advance(1_000)
+  t.regex((await cluster.health(outdated)).problem, /is missing entries that it had acknowledged/)
+
+  for (const node of [leader, outdated]) world.crash(node)
+  world.network.heal()
+  const { warnings } = await cluster.during(readFolders({ outdated: mounted(cluster, outdated, lagging) }))
+  t.regex(warnings.join(), /outdated has replicas of "rows" that may lack acknowledged writes/)
+  await cluster.start(outdated)
+  await world.advance(3_000)
+  await cluster.start(leader)
+  t.is(await cluster.count(lagging), 3)
+  await cluster.settle(60_000)
+  t.is((await cluster.during(cluster.store(outdated).status())).missing, 0)
 })
 
 slowTest(
