@@ -88,6 +88,8 @@ export interface Introduction {
   readonly storage?: string
   /** Its current term. Missing with an arbiter, whose terms need not be stored, and in earlier versions. */
   readonly term?: number
+  /** The index of its last entry. Missing without `term`, and in 9d0ad4c3. */
+  readonly lastIndex?: number
 }
 
 export interface SessionWrite<O> {

@@ -109,11 +109,11 @@ export function memberHandlers(
     $follow: (client) => whenLoaded((member) => member.follow(client)),
     $left: (client) => member?.left(client),
     $id: () =>
-      whenLoaded(({ founders, electedTerm }) => ({
+      whenLoaded(({ founders, position }) => ({
         id,
         founders,
         isNew,
-        ...(electedTerm !== null && { term: electedTerm }),
+        ...position,
         ...(storageName !== undefined && { storage: storageName }),
       })),
     // Messages that arrive before the log is loaded are dropped: their senders repeat them.
@@ -451,9 +451,10 @@ export class Member {
     return isPiece(piece) ? this.#snapshots.take(piece) : this.refuse('malformed')
   }
 
-  /** The current term; null if an arbiter assigns the terms. */
-  get electedTerm(): number | null {
-    return this.#views === null ? this.#core.term : null
+  /** How far its storage has come; empty if an arbiter assigns the terms. */
+  get position(): Pick<Introduction, 'term' | 'lastIndex'> {
+    const { term, log } = this.#core
+    return this.#views === null ? { term, lastIndex: log.lastIndex } : {}
   }
 
   get founders(): readonly string[] {

@@ -6,6 +6,15 @@ import type { Inner, Introduction, MemberRef } from './group.ts'
 import type { SessionMachine } from './sessions.ts'
 import { isIntroduction } from './well-formed.ts'
 
+/** What the messages of a member have proven to be in its storage. Within one term, it never loses an acknowledged entry. */
+interface Proof {
+  readonly term: number
+  /** The last entry that it has acknowledged in that term; 0 for none. */
+  readonly lastIndex: number
+}
+
+const NO_PROOF: Proof = { term: 0, lastIndex: 0 }
+
 /** The other members by their ids: those that are registered and have introduced themselves. */
 export class Peers {
   readonly #ctx: Context<Inner>
@@ -18,8 +27,8 @@ export class Peers {
   readonly #known = new Map<string, Set<string>>()
   /** Storages that were empty when their member was known already, by name; by the id of the member if they have none. */
   readonly #replacements = new Set<string>()
-  /** By member: the highest term that its messages have proven to be in its storage. */
-  readonly #terms = new Map<string, number>()
+  /** By member. */
+  readonly #proofs = new Map<string, Proof>()
 
   /** @param met called when another member can be reached */
   constructor(ctx: Context<Inner>, ownId: string, met: (other: Introduction) => void) {
@@ -35,8 +44,10 @@ export class Peers {
   /** A member stores a term before it leads in that term, and before it acknowledges entries of it. */
   heard(message: RaftMessage): void {
     const { kind, from, term } = message
-    const isProof = kind === 'append' || (kind === 'append-reply' && message.hint === null && message.index > 0)
-    if (isProof && term > (this.#terms.get(from) ?? 0)) this.#terms.set(from, term)
+    const lastIndex = kind === 'append-reply' && message.hint === null ? message.index : 0
+    if (kind !== 'append' && lastIndex === 0) return
+    const proof: Proof = { term, lastIndex }
+    if (isBefore(this.#proofs.get(from) ?? NO_PROOF, proof)) this.#proofs.set(from, proof)
   }
 
   /** @param refs all that are registered now */
@@ -60,7 +71,7 @@ export class Peers {
   meet(ref: MemberRef): void {
     if (!this.#registered.has(ref.id)) return
     // Messages that arrive after the question may be newer than the answer.
-    const terms = new Map(this.#terms)
+    const proofs = new Map(this.#proofs)
     this.#ctx.ask(ref, '$id', undefined, { timeoutMs: ASK_MS }).then(
       (other) => {
         if (!this.#registered.has(ref.id) || !isIntroduction(other)) return
@@ -69,7 +80,7 @@ export class Peers {
           return this.#ctx.log.error(
             `${ref} has the same member id as this member ("${id}"): stop one of them, or the group may lose data`,
           )
-        if (this.#hasForgotten(ref, other) || this.#isRewound(ref, other, terms.get(id) ?? 0)) return
+        if (this.#hasForgotten(ref, other) || this.#isRewound(ref, other, proofs.get(id) ?? NO_PROOF)) return
         this.#refs.set(id, ref)
         this.#met(other)
       },
@@ -101,16 +112,24 @@ export class Peers {
     return true
   }
 
-  /** Whether a member has an older copy of its storage, which is as dangerous as an empty one. @param known see `#terms` */
-  #isRewound(ref: MemberRef, { id, term = Infinity, storage }: Introduction, known: number): boolean {
-    if (term >= known) return false
+  /** Whether a member has an older copy of its storage, which is as dangerous as an empty one. */
+  #isRewound(ref: MemberRef, other: Introduction, proof: Proof): boolean {
+    const { id, term = Infinity, lastIndex = Infinity, storage } = other
+    if (!isBefore({ term, lastIndex }, proof)) return false
+    const gap =
+      term < proof.term
+        ? `term ${term}, expected at least ${proof.term}`
+        : `entry ${lastIndex}, expected at least ${proof.lastIndex}`
     this.#ctx.log.error(
-      `"${id}" has restarted with an older copy of its storage (term ${term}, expected at least ${known}): ` +
-        'remove it, and add it under a new id',
+      `"${id}" has restarted with an older copy of its storage (${gap}): remove it, and add it under a new id`,
     )
     ref.tell('$forgotten', storage)
     return true
   }
+}
+
+function isBefore(a: Proof, b: Proof): boolean {
+  return a.term < b.term || (a.term === b.term && a.lastIndex < b.lastIndex)
 }
 
 /** Far longer than an answer takes, and shorter than an election. */

@@ -101,6 +101,30 @@ slowTest('the status of a client has the lag of each member, and none for a lost
   )
 })
 
+test('a member with an older copy of its storage from the same term is stopped by its former leader', async (t) => {
+  const errors: string[] = []
+  const { world, client, leader } = await group(
+    {},
+    (level, _path, text) => void (level === 'error' && errors.push(text)),
+  )
+  const former = await leader()
+  const [outdated, lagging] = MEMBERS.filter((id) => id !== former)
+  await world.advance(100)
+  world.network.partition([[former], [lagging]])
+  const old = world.files(outdated)
+  await world.during(client.ask('write', 1))
+  world.crash(outdated)
+  world.setFiles(outdated, old)
+  // Without a quorum the leader steps down, and sends no more heartbeats.
+  await world.advance(3_000)
+  await world.during(world.boot(outdated))
+  await world.advance(3_000)
+
+  world.network.heal()
+  t.deepEqual(await world.during(client.ask('read', null, { timeoutMs: 30_000 })), [0, 1])
+  t.regex(errors.join(), /has restarted with an older copy of its storage/)
+})
+
 test('founders with new ids elect a leader without waiting for one', async (t) => {
   const { world } = await group({ isNewId: true, electionMs: [60_000, 90_000] })
   t.true(world.nowMs < 1_000)

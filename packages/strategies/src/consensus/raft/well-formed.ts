@@ -103,4 +103,5 @@ export const isIntroduction: (value: unknown) => value is Introduction = shaped(
   isNew: isFlag,
   storage: (value) => value === undefined || isText(value),
   term: (value) => value === undefined || Number.isSafeInteger(value),
+  lastIndex: (value) => value === undefined || Number.isSafeInteger(value),
 }) as (value: unknown) => value is Introduction
