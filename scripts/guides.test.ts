@@ -53,6 +53,7 @@ test('every guide has a program, or a test of its own', (t) => {
 /** The types whose methods the manual must show, by their files below packages/. */
 const TAUGHT = {
   'data/src/entities/api/entity.ts': ['EntityContext', 'EntityEvents', 'EntityRows'],
+  'data/src/entities/entities.ts': ['Entities'],
   'workflows/src/workflow/workflow.ts': ['WorkflowContext'],
   'workflows/src/workflow/workflows.ts': ['Workflows', 'WorkflowRun'],
   'workflows/src/queue/queue.ts': ['Queue'],
