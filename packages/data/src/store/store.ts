@@ -234,7 +234,8 @@ export class Store {
    * ```ts
    * await data.scheduleBackups({ to: nodeDisk('/mnt/backups'), cron: '0 * * * *', keep: 48, restore: true })
    * ```
-   * @returns the backup that this node has restored, or null. Rejects with {@link InvalidOptionError}, and like `restore`
+   * @returns the backup that this node has restored, or null. Rejects with {@link InvalidOptionError}, and like `restore`. It stays
+   *   pending if the system stops first
    */
   scheduleBackups(options: BackupScheduleOptions): Promise<BackupSummary | null> {
     return scheduleBackups(this.#system, options)

@@ -1,4 +1,4 @@
-import { createSystem, protocol } from '@troupe/core'
+import { actor, createSystem, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
@@ -236,6 +236,23 @@ slowTest('a cluster with data that starts slowly does not need the bucket', asyn
   }
   await site.opened('abc')
   t.is(site.nodes.size, 3, site.log.join('\n'))
+})
+
+slowTest('a node that stops while it waits for its cluster reports no failed restore', async (t) => {
+  const site = await new Site(new MemoryBucket()).start()
+  const { world } = site
+  for (const name of 'abc') site.crash(name)
+  const { system } = await world.during(world.boot('a'), MINUTE)
+  await world.advance(15_000)
+  const slowToStop = actor(protocol('slow'), (ctx) => {
+    ctx.onStop(() => world.sleep(4_000))
+    return {}
+  })
+  system.spawn(slowToStop)
+  await world.during(system.stop(), MINUTE)
+
+  t.false(site.nodes.has('a'))
+  t.notRegex(site.log.join(), /start failed/)
 })
 
 slowTest('a cluster with data starts while the bucket is down, and a new one does not', async (t) => {

@@ -10,7 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { statusParts, toError, warnLimited } from '@troupe/core/internal'
+import { internalsOf, statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime, problemOf } from '../../entities/turn/schedule.ts'
 import { HELD, localData } from '../../local/local-data.ts'
@@ -152,6 +152,8 @@ class Schedule {
       if (mayRestore) this.#holds.add(this)
       if (mayRestore) restored = await this.#restoreOnce()
     } catch (error) {
+      // A stop is no failed restore: the next start tries again. A rejection could end the process before the stop is complete.
+      if (internalsOf(system).isStopping) return new Promise(() => {})
       // Otherwise the other nodes would wait for this one. Its requests stay held: a write would prevent the restore.
       await system.stop(this.#self)
       throw error
