@@ -12,6 +12,7 @@ export type SystemInternals = Pick<
   | 'hiddenErrors'
   | 'holdsData'
   | 'isOutsider'
+  | 'isStopping'
   | 'missesSeeds'
   | 'requests'
   | 'runtime'
