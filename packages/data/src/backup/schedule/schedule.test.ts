@@ -101,6 +101,17 @@ slowTest('one node makes each backup, another one takes over, and only the newes
   t.deepEqual(site.restorers, [])
 })
 
+slowTest('a backup is only seconds late if its node crashes just before it is due', async (t) => {
+  for (const name of 'abc') {
+    const bucket = new MemoryBucket()
+    const site = await new Site(bucket).start()
+    await site.world.run(MINUTE - 100)
+    site.crash(name)
+    await site.world.advance(15_000)
+    t.is(bucket.objects.size, 1, `without ${name}`)
+  }
+})
+
 slowTest('a backup that is not intact replaces no good one, is reported, and lets the age grow', async (t) => {
   const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()

@@ -53,6 +53,7 @@ const NAME_RULE = '1 to 64 characters of A-Z, a-z, 0-9, _ and -, of which the fi
 /** The archive is listed at least this often, and a backup that has failed is retried after this time. */
 const CHECK_MS = 60_000
 const POLL_MS = 200
+const STANDBY_MS = 5_000
 
 /** The series that this node has a schedule for. */
 const scheduled = /* @__PURE__ */ extension('scheduled-backups', (): Series[] => [])
@@ -225,9 +226,9 @@ class Schedule {
   async #run(): Promise<void> {
     const system = this.#system
     for (;;) {
-      let waitMs = CHECK_MS
+      let wait: number | 'stand-by' = CHECK_MS
       try {
-        waitMs = await this.#check()
+        wait = await this.#check()
         this.#failure = null
       } catch (error) {
         this.#failure = `have failed, and are retried in a minute: ${toError(error).message}`
@@ -238,12 +239,16 @@ class Schedule {
           `backups ${this.#name}`,
         )
       }
-      await sleep(system, Math.min(waitMs, CHECK_MS))
+      await (wait === 'stand-by' ? this.#standBy() : sleep(system, Math.min(wait, CHECK_MS)))
     }
   }
 
-  /** Makes a backup if one is due, and if this node is the first. @returns the time until the next check */
-  async #check(): Promise<number> {
+  /**
+   * Makes a backup if one is due, and if this node is the first.
+   *
+   * @returns the time until the next check in ms, or `stand-by` if another node must make a due backup
+   */
+  async #check(): Promise<number | 'stand-by'> {
     const system = this.#system
     const kept = await this.#series.list()
     const nowMs = Math.floor(this.#clock.wall())
@@ -253,7 +258,7 @@ class Schedule {
     const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0))
     if (dueMs === null) throw new Error(`the pattern "${this.#repetition.pattern}" matches no future time`)
     if (dueMs > nowMs) return dueMs - nowMs
-    if (!this.#isFirst) return CHECK_MS
+    if (!this.#isFirst) return 'stand-by'
     const made = await this.#series.add(nowMs, backup(system, { omit: this.#omit }))
     this.#newestMs = made.atMs
     system.log.info(`the backup ${made.name} is written and verified`)
@@ -262,5 +267,11 @@ class Schedule {
     this.#conflict = foreign && `share their place with another cluster, which has made ${foreign.name}; ${wayOut}`
     if (this.#conflict !== null) system.log.warn(`the scheduled backups "${this.#name}" ${this.#conflict}`)
     return 0
+  }
+
+  /** Waits for the next check while another node makes a due backup. If that node is lost, the check comes early. */
+  async #standBy(): Promise<void> {
+    for (let waitedMs = 0; waitedMs < CHECK_MS && !this.#isFirst; waitedMs += STANDBY_MS)
+      await sleep(this.#system, STANDBY_MS)
   }
 }
