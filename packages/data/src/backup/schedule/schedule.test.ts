@@ -112,6 +112,18 @@ slowTest('a backup is only seconds late if its node crashes just before it is du
   }
 })
 
+slowTest('a backup that a short outage has failed is retried within seconds', async (t) => {
+  const bucket = new MemoryBucket()
+  const site = await new Site(bucket).start()
+  await site.world.run(MINUTE - 100)
+  bucket.isDown = true
+  await site.world.advance(2_000)
+  bucket.isDown = false
+  await site.world.advance(10_000)
+  t.regex(site.log.join(), /have failed, and are retried/)
+  t.is(bucket.objects.size, 1)
+})
+
 slowTest('a backup that is not intact replaces no good one, is reported, and lets the age grow', async (t) => {
   const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()

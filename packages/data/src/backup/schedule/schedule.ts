@@ -10,7 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { internalsOf, statusParts, toError, warnLimited } from '@troupe/core/internal'
+import { backoffMs, internalsOf, statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime, problemOf } from '../../entities/turn/schedule.ts'
 import { HELD, localData } from '../../local/local-data.ts'
@@ -50,8 +50,10 @@ interface Scheduler {
 
 const NAME = /^[A-Za-z0-9][\w-]{0,63}$/
 const NAME_RULE = '1 to 64 characters of A-Z, a-z, 0-9, _ and -, of which the first is a letter or digit'
-/** The archive is listed at least this often, and a backup that has failed is retried after this time. */
+/** The archive is listed at least this often. */
 const CHECK_MS = 60_000
+/** The delay after a failed backup doubles from this time to `CHECK_MS`. */
+const RETRY_MS = 5_000
 const POLL_MS = 200
 const STANDBY_MS = 5_000
 
@@ -225,13 +227,15 @@ class Schedule {
   /** It ends with the system, whose timers then never fire. */
   async #run(): Promise<void> {
     const system = this.#system
-    for (;;) {
-      let wait: number | 'stand-by' = CHECK_MS
+    for (let failures = 0; ; ) {
+      let wait: number | 'stand-by'
       try {
         wait = await this.#check()
         this.#failure = null
+        failures = 0
       } catch (error) {
-        this.#failure = `have failed, and are retried in a minute: ${toError(error).message}`
+        wait = backoffMs(RETRY_MS, CHECK_MS, failures++)
+        this.#failure = `have failed, and are retried within a minute: ${toError(error).message}`
         warnLimited(
           system,
           `the scheduled backups "${this.#name}" ${this.#failure}`,
