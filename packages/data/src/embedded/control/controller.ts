@@ -148,7 +148,7 @@ export class Controller {
     const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
     const isLost = (node: string): boolean =>
       hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : !isJoining && hasEnded(node, this.#system)
-    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), emptied: [...successors.keys()] }
+    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), successors }
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import type { ShardMap } from '../../shards/shard-map.ts'
+import type { Replica, ShardMap } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
 import type { Shortage } from '../capacity/capacity.ts'
 import type { CpuLoad } from './spread-need.ts'
@@ -100,6 +100,20 @@ export function successorsOf(
     if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
   }
   return successors
+}
+
+/**
+ * Omits the nodes that have had one of these replicas under an earlier id. Such a node must replace that replica and no other, or its
+ * disk would account for two members of one quorum.
+ *
+ * @param successors see {@link successorsOf}
+ */
+export function withoutSuccessors(
+  nodes: readonly string[],
+  replicas: readonly Replica[],
+  successors: ReadonlyMap<string, string>,
+): string[] {
+  return nodes.filter((node) => replicas.every((replica) => successors.get(replica.node) !== node))
 }
 
 /** The members that are neither down nor removed. */

@@ -7,6 +7,7 @@ import {
   type Shard,
   type ShardMap,
 } from '../../shards/shard-map.ts'
+import { withoutSuccessors } from './hosts.ts'
 import { Topology } from './topology.ts'
 
 /** The maximum number of groups that get a new replica only for a better placement. Lost replicas are replaced immediately. */
@@ -19,8 +20,8 @@ export interface PlanOptions {
   readonly present: readonly string[]
   /** Nodes whose data is permanently lost, or that were offline for too long. */
   readonly lost: ReadonlySet<string>
-  /** The earlier ids of nodes that have restarted with an empty folder. */
-  readonly emptied?: readonly string[]
+  /** The new ids of the nodes that have restarted with an empty folder, by their earlier ids. */
+  readonly successors?: ReadonlyMap<string, string>
 }
 
 /**
@@ -29,14 +30,14 @@ export interface PlanOptions {
  *
  * @returns the same map if nothing has to change
  */
-export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: PlanOptions): ShardMap {
+export function placed(map: ShardMap, { copies, present, lost, successors = new Map() }: PlanOptions): ShardMap {
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
-  const placement = new Placement(map, usable, lost)
+  const placement = new Placement(map, usable, lost, successors)
   let control = placement.repaired(map.control, controlReplicas(placement.nodes))
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
-  const isRefilling = emptied.some((node) => nodesOf(map).has(node))
+  const isRefilling = [...successors.keys()].some((node) => nodesOf(map).has(node))
   if (!isRefilling) control = placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {
@@ -86,17 +87,24 @@ class Placement {
   /** Nodes that are lost or draining. */
   readonly #over: ReadonlySet<string>
   readonly #offline: readonly string[]
+  readonly #successors: ReadonlyMap<string, string>
   /** The number of shard replicas on each usable node, without the leaving ones. */
   readonly #load: Map<string, number>
 
-  constructor(map: ShardMap, usable: readonly string[], lost: ReadonlySet<string>) {
+  constructor(
+    map: ShardMap,
+    usable: readonly string[],
+    lost: ReadonlySet<string>,
+    successors: ReadonlyMap<string, string>,
+  ) {
     const { control, shards, lastNumber, draining } = map
     this.lastNumber = lastNumber
     this.#topology = new Topology(map)
     this.#usable = usable
     this.#over = new Set([...draining, ...lost])
     const holders = [control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node))
-    this.#offline = holders.filter((node) => !this.#over.has(node))
+    this.#successors = successors
+    this.#offline = holders.filter((node) => !this.#over.has(node)).map((node) => successors.get(node) ?? node)
     this.#load = new Map(usable.map((node) => [node, 0]))
     for (const { copies } of shards) for (const replica of copies) if (!replica.isLeaving) this.#count(replica.node, 1)
   }
@@ -191,7 +199,8 @@ class Placement {
   /** The node for a further replica: the one that shares least with the `staying` replicas, and among those the emptiest. */
   #best(staying: readonly Replica[], taken: readonly Replica[]): string | undefined {
     const overlapOf = (node: string): number => this.#topology.overlap(node, staying)
-    const free = this.#usable.filter((node) => taken.every((replica) => replica.node !== node))
+    const untaken = this.#usable.filter((node) => taken.every((replica) => replica.node !== node))
+    const free = withoutSuccessors(untaken, staying, this.#successors)
     return free.sort((a, b) => overlapOf(a) - overlapOf(b) || this.#loadOf(a) - this.#loadOf(b))[0]
   }
 

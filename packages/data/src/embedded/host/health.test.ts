@@ -391,6 +391,27 @@ for (const [names, replicate] of [
     },
   )
 
+slowTest('an emptied node gets no second replica of a shard, so that it can be emptied again', async (t) => {
+  for (const leave of ['stop', 'drain'])
+    for (const emptied of 'abcd') {
+      const cluster = await StoreCluster.start('abcd', { keyspaces: { rows: { shards: 4 } } })
+      const { world } = cluster
+      await cluster.fill('a', 30)
+      await cluster.settle()
+      const [first, second, third] = [...'abcd'].filter((node) => node !== emptied)
+      world.wipe(emptied)
+      await cluster.start(emptied)
+      await world.advance(1_000)
+      if (leave === 'stop') await cluster.stop(first + second)
+      else await cluster.during(cluster.store(third).drain(first))
+      await world.advance(1_500)
+
+      world.wipe(emptied)
+      await cluster.start(leave === 'stop' ? emptied + first + second : emptied)
+      t.is(await cluster.count(third), 30, `${leave}, with ${emptied} emptied`)
+    }
+})
+
 for (const [names, emptied] of [
   ['ab', 'b'],
   ['abc', 'bc'],

@@ -1,7 +1,7 @@
 import type { Deferred } from '@troupe/core'
 import { type Group, groupsOf, type ShardMap, withDraining, withLeaving } from '../../shards/shard-map.ts'
 import type { MapEditor } from '../control/control-group.ts'
-import type { HostView } from '../control/hosts.ts'
+import { type HostView, successorsOf, withoutSuccessors } from '../control/hosts.ts'
 import type { Peers } from './peers.ts'
 
 /**
@@ -59,9 +59,11 @@ export class Shutdown {
     }
     if (this.#answered === null) return false
     const others = staying.filter((other) => this.#answered!.has(other))
-    const isNeeded = (group: Group): boolean => isMissed(group, node, others)
+    const successors = successorsOf(map, [own!, ...peers.filter(({ isConnected }) => isConnected)])
+    const othersFor = ({ copies }: Group): readonly string[] => withoutSuccessors(others, copies, successors)
+    const isNeeded = (group: Group): boolean => isMissed(group, node, othersFor(group))
     if (!groupsOf(map).some(isNeeded)) return true
-    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, others)
+    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
     if (withLeaving(map, node, mayLeave) !== map)
       this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, mayLeave))
     return false
