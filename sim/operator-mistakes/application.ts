@@ -133,7 +133,8 @@ export class Application {
   async put(ttlMs?: number): Promise<void> {
     const write = this.#ledger.begin(null, ttlMs)
     try {
-      await this.#rows.put(write.id, this.#site.configuration.token, { ...ASK, ...(ttlMs !== undefined && { ttlMs }) })
+      const options = { ...ASK, ...(ttlMs !== undefined && { ttlMs }) }
+      await this.#served(null, this.#rows.put(write.id, this.#site.configuration.token, options))
     } catch (error) {
       if (error instanceof KeyspaceLimitError) this.#ledger.refused.add(write.id)
       throw error
@@ -143,11 +144,14 @@ export class Application {
 
   async list(): Promise<void> {
     const expected = this.#ledger.acknowledged(null)
+    this.#ledger.checkFound(this.#node.name, expected, await this.#served(null, this.#keys()))
+  }
+
+  async #keys(): Promise<string[]> {
     const found: string[] = []
     for await (const { key, value } of this.#rows.list({ prefix: 'row/', ...ASK }))
       found.push(this.#checked(key, value))
-    this.#served(null)
-    this.#ledger.checkFound(this.#node.name, expected, found)
+    return found
   }
 
   async transfer(): Promise<void> {
@@ -171,8 +175,7 @@ export class Application {
 
   async #statement(key: string, asked: Promise<Statement>): Promise<Statement> {
     const expected = this.#ledger.acknowledged(key)
-    const statement = await asked
-    this.#served(key)
+    const statement = await this.#served(key, asked)
     this.#ledger.checkFound(this.#node.name, expected, statement.sent)
     return statement
   }
@@ -182,8 +185,7 @@ export class Application {
     const all = this.#ledger.acknowledged(null)
     const write = this.#pick([all.at(-1), this.#pick(all)])
     if (write === undefined) return
-    const row = await this.#rows.get(write.id, ASK)
-    this.#served(null)
+    const row = await this.#served(null, this.#rows.get(write.id, ASK))
     this.#ledger.checkFound(this.#node.name, [write], row === undefined ? [] : [this.#checked(write.id, row.value)])
   }
 
@@ -217,15 +219,18 @@ export class Application {
   }
 
   #acknowledge(write: Write): void {
-    this.#served(write.account)
     write.acknowledgedMs = this.#ledger.clock.now()
   }
 
-  /** The options of the rows do not concern the accounts. */
-  #served(account: string | null): void {
-    if (this.#wrong === null || this.#mayBeLoading || (account !== null && this.#node.mistake === 'wrong-options'))
-      return
-    this.#ledger.violate('a wrong node serves', this.#node.name, `${account ?? 'rows'}, with a wrong ${this.#wrong}`)
+  /** Awaits a request that has just begun. One that a loading node has sent to the others may be answered after the refusal. */
+  async #served<T>(account: string | null, request: Promise<T>): Promise<T> {
+    // The options of the rows do not concern the accounts.
+    const isConcerned = account === null || this.#node.mistake !== 'wrong-options'
+    const mustFail = this.#wrong !== null && isConcerned && !this.#mayBeLoading
+    const answer = await request
+    if (mustFail)
+      this.#ledger.violate('a wrong node serves', this.#node.name, `${account ?? 'rows'}, with a wrong ${this.#wrong}`)
+    return answer
   }
 
   #checked(key: string, value: number): string {
