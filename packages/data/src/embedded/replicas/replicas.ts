@@ -218,7 +218,7 @@ export class Replicas {
     this.#ctx.stop(ref)
   }
 
-  /** Called when a child of the host has failed for good. A replica that has lost its history stays stopped after a restart too. */
+  /** Called when a child of the host has failed permanently. Records a replica that has lost its history, so that it stays stopped. */
   failed({ ref, error }: ChildFailed): void {
     const folder = this.#folder
     const running = [...this.#running.values()].find((one) => one.ref.id === ref.id)

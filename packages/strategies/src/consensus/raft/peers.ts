@@ -6,7 +6,7 @@ import type { Inner, Introduction, MemberRef } from './group.ts'
 import type { SessionMachine } from './sessions.ts'
 import { isIntroduction } from './well-formed.ts'
 
-/** What the messages of a member have proven to be in its storage. Within one term, it never loses an acknowledged entry. */
+/** A position that a member's storage must have reached. Within one term, a member never loses an acknowledged entry. */
 interface Proof {
   readonly term: number
   /** The last entry that it has acknowledged in that term; 0 for none. */
