@@ -108,7 +108,8 @@ onUnix('a killed gateway is started again on its port, and ends nothing else', a
   // Its end must reach this one, and nobody else.
   const upload = request(`${url}/cut`, { method: 'PUT' })
   const cut = once(upload, 'error')
-  upload.write('the beginning')
+  // The callback follows the connection. A gateway that is killed earlier refuses it.
+  await new Promise((resolve) => upload.write('the beginning', resolve))
 
   process.kill(gateway!, 'SIGKILL')
 
