@@ -43,11 +43,20 @@ export function nodeDisk(folder: string): Disk {
   return disk
 }
 
+/** Calls that open different files, and share one place in the queue of a disk. */
+interface Opens {
+  readonly calls: Map<string, Promise<DiskFile>>
+  /** Resolves when that place is reached. */
+  readonly turn: Promise<void>
+}
+
 class NodeDisk implements Disk {
   readonly #folder: string
   readonly #names = new Serial()
   /** The calls that have not started, and after which no change of a name is queued. */
   readonly #waiting = new Map<'list' | 'sync', Promise<unknown>>()
+  /** The opens at the end of the queue, until they start. */
+  #opens: Opens | null = null
   readonly #open = new Map<string, NodeFile>()
   #made = false
 
@@ -56,7 +65,7 @@ class NodeDisk implements Disk {
   }
 
   open(name: string, options?: OpenOptions): Promise<DiskFile> {
-    return this.#change(async () => {
+    return this.#withOtherOpens(name, async () => {
       checkFileName('open', name)
       checkOptions('disk.open', options, { create: is.boolean })
       if (this.#open.has(name)) throw new FileInUseError(name, 'open')
@@ -142,13 +151,35 @@ class NodeDisk implements Disk {
   /** Queues a call that may change the names. */
   #change<T>(work: () => Promise<T>): Promise<T> {
     this.#waiting.clear()
+    this.#opens = null
     return this.#names.run(work)
+  }
+
+  /** Runs an open beside those that were queued just before it. The replicas of a starting node then share their listings and syncs. */
+  #withOtherOpens(name: string, work: () => Promise<DiskFile>): Promise<DiskFile> {
+    if (this.#opens === null || this.#opens.calls.has(name)) this.#opens = this.#queueOpens()
+    const call = this.#opens.turn.then(work)
+    this.#opens.calls.set(name, call)
+    return call
+  }
+
+  #queueOpens(): Opens {
+    const calls: Opens['calls'] = new Map()
+    const turn = new Promise<void>((begin) => {
+      void this.#change(async () => {
+        if (this.#opens?.calls === calls) this.#opens = null
+        begin()
+        await Promise.allSettled(calls.values())
+      })
+    })
+    return { calls, turn }
   }
 
   /** Joins a waiting call of the same kind. Dozens of keyspaces may start together in one folder, and would queue up for a second. */
   #shared<T>(kind: 'list' | 'sync', work: () => Promise<T>): Promise<T> {
     const waiting = this.#waiting.get(kind)
     if (waiting !== undefined) return waiting as Promise<T>
+    this.#opens = null
     const call: Promise<T> = this.#names.run(() => {
       if (this.#waiting.get(kind) === call) this.#waiting.delete(kind)
       return work()

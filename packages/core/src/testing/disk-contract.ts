@@ -120,6 +120,22 @@ const promises: Record<string, (t: Assertions, stage: DiskStage) => Promise<void
     t.deepEqual(await both, ['a', 'b'])
   },
 
+  'concurrent opens keep their order for one name, and among other calls': async (t, { disk }) => {
+    const outcomes = await Promise.allSettled([
+      disk.open('a'),
+      disk.open('missing', { create: false }),
+      disk.open('a'),
+      disk.list(),
+      disk.open('b'),
+      disk.rename('b', 'c'),
+      disk.open('b', { create: false }),
+    ])
+
+    const statuses = outcomes.map(({ status }) => status)
+    t.deepEqual(statuses, ['fulfilled', 'rejected', 'rejected', 'fulfilled', 'fulfilled', 'fulfilled', 'rejected'])
+    t.deepEqual(outcomes[3], { status: 'fulfilled', value: ['a'] })
+  },
+
   'truncate removes the end of a file, and appends continue from there': async (t, { disk }) => {
     const file = await disk.open('log')
     await file.append(bytesOf(10_000, 0))
