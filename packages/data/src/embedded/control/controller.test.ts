@@ -1,6 +1,8 @@
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { firstMap, leaving, type ShardMap } from '../../shards/shard-map.ts'
+import { ASK } from '../../testing/simulated.ts'
+import { StoreCluster } from '../../testing/store-cluster.ts'
 import { Controller, type ControllerOptions } from './controller.ts'
 import type { HostView } from './hosts.ts'
 
@@ -41,3 +43,23 @@ test('a leaving replica stays until its group confirms, although the group once 
   voters = ['a.2']
   t.deepEqual(await replicasAfterSteps(), ['a.2'])
 })
+
+for (const gapMs of [0, 200, 5_000])
+  test(`a drain ${gapMs} ms after the stop of another node keeps the quorum, and finishes when that node is back`, async (t) => {
+    const cluster = await StoreCluster.start('abc')
+    await cluster.fill('a', 20)
+    const replicasOnA = async () =>
+      (await cluster.during(cluster.on('b').status())).nodes.find(({ name }) => name === 'a').copies
+    await cluster.stop('c')
+    await cluster.world.advance(gapMs)
+
+    await cluster.during(cluster.store('b').drain('a'))
+    await cluster.world.advance(5_000)
+
+    await cluster.during(cluster.on('b').put('later', 1, ASK))
+    t.is(await replicasOnA(), 1)
+    await cluster.start('c')
+    await cluster.settle()
+    t.is(await replicasOnA(), 0)
+    t.is(await cluster.count('c'), 21)
+  })

@@ -91,8 +91,6 @@ export class Consensus implements Replication {
     const at = answers.findIndex((answer) => answer?.role === 'leader' && answer.term === term)
     const leader = answers[at]
     if (leader === undefined || leader === null || leader.configuration.outgoing.length > 0) return false
-    const isCurrent = (id: string): boolean =>
-      known.some((answer) => answer.id === id && leader.commit - answer.applied < MAX_LAG)
     const isFinal = ({ id, configuration: { voters, outgoing } }: RaftStatus): boolean =>
       wanted.includes(id) &&
       outgoing.length === 0 &&
@@ -100,7 +98,7 @@ export class Consensus implements Replication {
       wanted.every((one) => voters.includes(one))
     // The other replicas are deleted next, so a quorum must be able to elect a leader without their votes.
     if (isFinal(leader)) return known.filter(isFinal).length > wanted.length / 2
-    const step = nextStep(leader, wanted, isCurrent)
+    const step = nextStep(leader, wanted, known)
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)
     else if (step !== null) await ref.ask('change', step)
@@ -150,17 +148,26 @@ async function statuses(
   return { members, answers: await Promise.all(answers) }
 }
 
-/** The next membership change, or the name of the member that should take over leadership; null to wait. */
+/**
+ * The next membership change, or the name of the member that should take over leadership; null to wait.
+ *
+ * @param known the statuses of the members that have answered
+ */
 function nextStep(
-  { id, configuration: { voters, learners } }: RaftStatus,
+  { id, commit, configuration: { voters, learners } }: RaftStatus,
   wanted: readonly string[],
-  isCurrent: (id: string) => boolean,
+  known: readonly RaftStatus[],
 ): ConfigurationChange | string | null {
+  const hasAnswered = (one: string): boolean => known.some((answer) => answer.id === one)
+  const isCurrent = (one: string): boolean =>
+    known.some((answer) => answer.id === one && commit - answer.applied < MAX_LAG)
   const absent = wanted.filter((one) => !voters.includes(one) && !learners.includes(one))
   const asLearners = absent.map((one): MemberChange => ({ to: 'learner', id: one }))
   if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
   if (!added.every(isCurrent)) return null
+  // The leader still counts a replica that has just stopped, so it would accept new voters that have no quorum.
+  if (wanted.filter(hasAnswered).length <= wanted.length / 2) return null
   // Remove the leader last, or the others would have to wait for an election.
   const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && isCurrent(one))
   if (heir !== undefined) return heir
