@@ -28,8 +28,11 @@ export async function changeMap(control: ControlClient, change: (map: ShardMap) 
   }
 }
 
+/** Most entries are a whole map, so a snapshot costs no more than one of them, and a long log would slow down each start. */
+const SNAPSHOT_EVERY = 32
+
 /** The control group is replicated like any shard with `consensus`. */
-export const CONTROL: Consensus = /* @__PURE__ */ new Consensus()
+export const CONTROL: Consensus = /* @__PURE__ */ new Consensus(3, 'index', SNAPSHOT_EVERY)
 
 /** Changes the shard map from any node, through a client of the control group. */
 export class MapEditor {

@@ -65,6 +65,10 @@ export class HostNode {
   }
 
   async close(): Promise<void> {
-    await this.identity.folder?.close(this.ctx.log)
+    try {
+      await this.replicas.files?.release()
+    } finally {
+      await this.identity.folder?.close(this.ctx.log)
+    }
   }
 }

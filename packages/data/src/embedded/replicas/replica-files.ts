@@ -29,10 +29,13 @@ export interface Inventory {
 
 /** The logs of the replicas of one keyspace on a node's disk. */
 export class ReplicaFiles {
+  /** Lets the log close when no replica uses it. Until then it stays open, so that the inventory and the replicas share one read of it. */
+  readonly release: () => Promise<void>
   readonly #log: SharedRaftLog
 
   constructor(disk: Disk, keyspace: string) {
     this.#log = sharedRaftLog(disk, { name: `keyspace-${keyspace}` })
+    this.release = this.#log.keepOpen()
   }
 
   get lastFileBytes(): number {

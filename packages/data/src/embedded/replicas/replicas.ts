@@ -189,7 +189,7 @@ export class Replicas {
         running.leader = leader
         const leads = leader === id
         if (number !== 0) this.#options.lead(number, leads)
-        if (leads && (number === 0 || running.isBehind)) this.#ctx.self.tell('$tick')
+        if (leads && (number === 0 || (running.isBehind && !this.isStarting))) this.#ctx.self.tell('$tick')
       },
     }
     const options = { name: `copy-${number}` }
@@ -303,6 +303,7 @@ export class Replicas {
       if (state === 'running') this.#ctx.stop(ref)
       if (number !== 0) this.#options.lead(number, false)
     }
+    this.files?.release().catch((error) => this.#ctx.log.warn('cannot close the log of the stopped replicas', error))
   }
 
   /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */
@@ -331,6 +332,7 @@ export class Replicas {
     // A replica that stops meanwhile counts as broken.
     void Promise.allSettled(shards.map(load)).then(() => {
       this.isStarting = false
+      if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     })
   }
 

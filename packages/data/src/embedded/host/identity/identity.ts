@@ -94,6 +94,8 @@ export class Identity {
       await replicas.sweep(map, removed)
       return map
     } catch (error) {
+      // The next attempt opens the last file of the log, to check its size.
+      await replicas.files.release()
       const isCorrupt = error instanceof RaftStorageDamagedError
       if (isCorrupt || error instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN
       if (!isCorrupt) throw error

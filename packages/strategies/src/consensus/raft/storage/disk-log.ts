@@ -239,9 +239,20 @@ export class DiskLog {
     return this.#briefly((open) => open.drop(group))
   }
 
+  /** Counts as a user, without opening the log. @returns ends that */
+  keepOpen(): () => Promise<void> {
+    const user = this.#visitor()
+    this.#users.add(user)
+    return () => this.leave(user)
+  }
+
+  /** A user whose name no group can have. */
+  #visitor(): string {
+    return `${this.#names.log} ${++this.#visits}`
+  }
+
   async #briefly<T>(work: (open: OpenLog) => Promise<T>): Promise<T> {
-    // No name of a group.
-    const user = `${this.#names.log} ${++this.#visits}`
+    const user = this.#visitor()
     const open = await this.join(user)
     try {
       return await work(open)

@@ -56,7 +56,14 @@ export interface SharedRaftLog {
    * @returns rejects with {@link FileInUseError} until the member has stopped
    */
   drop(group: string): Promise<void>
-  /** The size of the log's last file, which a start needs as free space; 0 while no member runs. */
+  /**
+   * Keeps the log open and locked from its next use on, even while no member runs. Call it before `groups()` at a start, so that the
+   * members do not read the files a second time.
+   *
+   * @returns a function that lets the log close again
+   */
+  keepOpen(): () => Promise<void>
+  /** The size of the log's last file, which a start needs as free space; 0 while the log is closed. */
   lastFileBytes(): number
 }
 
@@ -87,6 +94,7 @@ export function sharedRaftLog(disk: Disk, options: SharedRaftLogOptions): Shared
     },
     groups: () => log.groups(),
     drop: (group) => log.drop(group),
+    keepOpen: () => log.keepOpen(),
     lastFileBytes: () => log.lastFileBytes,
   }
 }

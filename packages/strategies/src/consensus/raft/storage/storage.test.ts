@@ -486,6 +486,20 @@ test('drop removes all data of a group, also if a crash interrupts it', async (t
   }
 })
 
+test('keepOpen holds the lock of a shared log from its next use until the release', async (t) => {
+  const { mount, settle } = stage(1)
+  const disk = mount()
+  const [log, rival] = [sharedRaftLog(disk, { name: 'node' }), sharedRaftLog(disk, { name: 'node' })]
+  const release = log.keepOpen()
+  t.deepEqual(await settle(rival.groups()), [])
+
+  await settle(log.groups())
+  await t.throwsAsync(settle(rival.groups()), { code: 'FILE_IN_USE' })
+
+  await settle(release())
+  t.deepEqual(await settle(rival.groups()), [])
+})
+
 test('sharedRaftLog rejects names that no file can have', (t) => {
   const { mount } = stage(1)
   t.throws(() => sharedRaftLog(mount(), { name: '' }), { code: 'INVALID_OPTION' })
