@@ -86,10 +86,9 @@ export interface MapOperation {
   readonly map: ShardMap
 }
 
+/** It has no map, because each snapshot contains the last result of every client. */
 export interface MapResult {
   readonly isDone: boolean
-  /** The current map. */
-  readonly map: ShardMap
 }
 
 /** Replaces the view of a group if it succeeds the current one. Returns the valid view; null if the group no longer exists. */
@@ -124,7 +123,7 @@ export class MapMachine
       for (const group of this.#views.keys()) if (!numbers.has(group)) this.#views.delete(group)
       this.#changed(this.#map)
     }
-    return { isDone, map: this.#map }
+    return { isDone }
   }
 
   #replaceView({ group, view }: ViewOperation): GroupView | null {

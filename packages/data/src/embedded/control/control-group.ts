@@ -28,7 +28,7 @@ export async function changeMap(control: ControlClient, change: (map: ShardMap) 
   }
 }
 
-/** Most entries are a whole map, so a snapshot costs no more than one of them, and a long log would slow down each start. */
+/** Most entries are a whole map, so a snapshot costs about as much as one entry, and a long log would slow down each start. */
 const SNAPSHOT_EVERY = 32
 
 /** The control group is replicated like any shard with `consensus`. */

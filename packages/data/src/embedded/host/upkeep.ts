@@ -129,7 +129,7 @@ export class Upkeep {
     const { node } = identity
     problems.record(
       `the replicas of groups ${broken.join(', ')} have stopped (see the log). ` +
-        'They will be rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
+        'They will be rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe recover" or "troupe restore"',
     )
     const isBroken = ({ number, copies }: Group): boolean =>
       broken.includes(number) && copies.some((replica) => replica.node !== node && !replica.isLeaving)

@@ -55,9 +55,10 @@ test('the log of the shard map stays short, and a node that has missed its chang
 
   const all = await statuses('c')
   t.is(all.length, 3)
-  for (const { applied, log } of all) {
+  for (const { applied, log, snapshot } of all) {
     t.true(applied > 120)
     t.true(log.entries < 70)
+    t.true(snapshot.bytes < 1.5 * JSON.stringify(map).length)
   }
   await cluster.stop('abc')
   await cluster.start('bc')

@@ -49,7 +49,7 @@ export class Consensus implements Replication {
   readonly #reads: 'index' | 'lease'
   readonly #snapshotEvery: number | undefined
 
-  /** @param snapshotEvery see `raft`. Short simulations need a low number */
+  /** @param snapshotEvery see `raft` */
   constructor(copies = 3, reads: 'index' | 'lease' = 'index', snapshotEvery?: number) {
     // All replicas of a group must use the same read mode, so it is part of the name.
     this.name = reads === 'lease' ? 'consensus with leases' : 'consensus'
@@ -166,7 +166,7 @@ function nextStep(
   if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
   if (!added.every(isCurrent)) return null
-  // The leader still counts a replica that has just stopped, so it would accept new voters that have no quorum.
+  // The wanted voters need a quorum. The leader checks that too, but it still counts a replica that has just stopped.
   if (wanted.filter(hasAnswered).length <= wanted.length / 2) return null
   // Remove the leader last, or the others would have to wait for an election.
   const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && isCurrent(one))

@@ -94,7 +94,7 @@ export class Identity {
       await replicas.sweep(map, removed)
       return map
     } catch (error) {
-      // The next attempt opens the last file of the log, to check its size.
+      // The next attempt checks the size of the log's last file, which must not be open then.
       await replicas.files.release()
       const isCorrupt = error instanceof RaftStorageDamagedError
       if (isCorrupt || error instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN

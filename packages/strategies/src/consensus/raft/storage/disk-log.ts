@@ -163,7 +163,7 @@ export class DiskStorage implements RaftStorage {
 }
 
 /**
- * A log for one or many groups. It is open, and its name locked, while a group uses it. After a failure it is read again for the
+ * A log for one or many groups. It is open, and its name locked, while it has a user, such as a group. After a failure it is read again for the
  * next group that asks; the others ask too once their next write has failed.
  */
 export class DiskLog {
@@ -239,7 +239,7 @@ export class DiskLog {
     return this.#briefly((open) => open.drop(group))
   }
 
-  /** Counts as a user, without opening the log. @returns ends that */
+  /** Adds a user, without opening the log. @returns a function that removes this user */
   keepOpen(): () => Promise<void> {
     const user = this.#visitor()
     this.#users.add(user)
