@@ -10,7 +10,7 @@ import { RowsMachine } from '../machine/machine.ts'
 import type { Changes, Found, StoredRow } from '../operations.ts'
 import { byRange } from '../partition.ts'
 import { FileRows } from './file-rows.ts'
-import { LmdbFolder } from './lmdb-folder.ts'
+import { LmdbFolder, loadEngine } from './lmdb-folder.ts'
 import { MemoryBudget } from './memory-budget.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'troupe-files-'))
@@ -296,4 +296,48 @@ test('without the engine the rows stay in memory, where the guard counts them, a
   await machine.files!.room()
   t.true(machine.files!.stuckBytes > 100 * VALUE.length)
   t.is([...machine.entries()].length, 100)
+})
+
+test('a checkpoint reopens its file twice, and first frees the cursors and free lists that lmdb-js would leak', async (t) => {
+  const lmdb = await loadEngine()
+  const counts = { opens: 0, cursors: 0, leakedCursors: 0, leakedLists: 0 }
+  const open = (options) => {
+    const database = lmdb.open(options)
+    const { close, getRange, transactionSync } = database
+    let hasList = false
+    counts.opens++
+    return Object.assign(database, {
+      transactionSync: (work) => {
+        hasList = transactionSync.call(database, work) !== lmdb.ABORT
+      },
+      getRange: (range) => {
+        const entries = [...getRange.call(database, range)]
+        const cursor = database.db.availableCursor
+        counts.cursors++
+        counts.leakedCursors++
+        database.db.availableCursor = {
+          close: () => {
+            counts.leakedCursors--
+            cursor.close()
+          },
+        }
+        return entries
+      },
+      close: () => {
+        if (hasList) counts.leakedLists++
+        return close.call(database)
+      },
+    })
+  }
+  const file = await new LmdbFolder(mkdtempSync(join(root, 'node-')), async () => ({ ...lmdb, open })).create('k/a')
+
+  for (let i = 0; i < 10; i++) {
+    await file.unseal()
+    await file.write([['row', VALUE]], false)
+    await file.seal(MARK)
+    t.is([...file.entries('r')].length, 1)
+  }
+  await file.close(false)
+
+  t.deepEqual(counts, { opens: 20, cursors: 10, leakedCursors: 0, leakedLists: 0 })
 })

@@ -2,7 +2,12 @@ import type * as lmdb from 'lmdb'
 import { checked } from './encodings.ts'
 import type { FileEntry, FileView, RowFile } from './row-file.ts'
 
-export type Engine = Pick<typeof lmdb, 'open'>
+export type Engine = Pick<typeof lmdb, 'open' | 'ABORT'>
+
+/** An environment, with the undocumented place where lmdb-js keeps a cursor for the next range. */
+type Root = lmdb.RootDatabase<Uint8Array, string> & {
+  readonly db?: { readonly availableCursor?: { close(): void } | null }
+}
 
 /** Identifies one state of a file. */
 export interface Stamp {
@@ -37,7 +42,7 @@ export class LmdbFile implements RowFile {
   readonly #engine: Engine
   readonly #sealOf: (stamp: Stamp, note: Uint8Array) => Uint8Array
   /** Null until it is needed. */
-  #root: lmdb.RootDatabase<Uint8Array, string> | null = null
+  #root: Root | null = null
   /** Whether `#root` was opened for writing. */
   #isWritable = false
   #isSealed = false
@@ -79,7 +84,7 @@ export class LmdbFile implements RowFile {
   }
 
   /** Another program may cut or overwrite the file at any time. LMDB would then crash, or return old rows with valid checksums. */
-  #verify(database: lmdb.RootDatabase<Uint8Array, string>): void {
+  #verify(database: Root): void {
     // Views keep reading a file that was deleted on purpose.
     if (this.#isVerified || this.#token === null || this.#phase !== 'open') return
     this.#checkSize()
@@ -96,17 +101,17 @@ export class LmdbFile implements RowFile {
     if (this.sizeBytes > 0 && fs().statSync(this.name).size < this.sizeBytes) throw new Error('it was cut or replaced')
   }
 
-  get #database(): lmdb.RootDatabase<Uint8Array, string> {
+  get #database(): Root {
     // Only a writer creates the file.
     const database = this.#open(this.sizeBytes === 0)
     this.#verify(database)
     return database
   }
 
-  #open(isWritable: boolean): lmdb.RootDatabase<Uint8Array, string> {
+  #open(isWritable: boolean): Root {
     if (this.#phase === 'closed') throw new Error(`${this.name} is closed`)
     if (this.#root !== null && (this.#isWritable || !isWritable)) return this.#root
-    this.#closeRoot()
+    void this.#closeRoot()
     // LMDB would create an empty file, or crash on a short one.
     this.#checkSize()
     // `seal` syncs, and does that outside the event loop. With `eventTurnBatching`, a failed commit rejects a promise that cannot be
@@ -128,12 +133,15 @@ export class LmdbFile implements RowFile {
 
   /** A writable environment keeps 3.5 MiB of lists, and the pages of its largest transaction. So files are read-only between writes. */
   #freeBuffers(): void {
-    if (this.#isWritable && this.#views === 0 && this.#phase === 'open') this.#closeRoot()
+    if (this.#isWritable && this.#views === 0 && this.#phase === 'open') void this.#closeRoot()
   }
 
-  #closeRoot(): void {
-    void this.#root?.close()
+  async #closeRoot(): Promise<void> {
+    const root = this.#root
     this.#root = null
+    // lmdb-js would leak this cursor.
+    root?.db?.availableCursor?.close()
+    await root?.close()
   }
 
   get(key: string): Uint8Array | undefined {
@@ -224,13 +232,14 @@ export class LmdbFile implements RowFile {
       }
     })
     this.#token = token
+    // lmdb-js keeps the list of free pages after a commit, and leaks it when the environment is closed. An abort frees the list.
+    database.transactionSync(() => this.#engine.ABORT)
   }
 
   async seal(note: Uint8Array): Promise<void> {
-    this.#commit([], false)
     const token = this.#token!
-    this.#freeBuffers()
     await withFile(this.name, 'r+', (file) => file.sync())
+    this.#checkSize()
     const stamp = { ...(await LmdbFile.measure(this.name)), token }
     this.#isSealed = true
     // No sync: a seal that is lost or torn only costs a rebuild.
@@ -248,7 +257,7 @@ export class LmdbFile implements RowFile {
   async #close(): Promise<void> {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
-    await this.#root?.close()
+    await this.#closeRoot()
   }
 }
 

@@ -46,7 +46,7 @@ export interface RowFile {
    * @param isAppend whether all keys are greater than those of the file
    */
   write(changes: Iterable<readonly [key: string, bytes: Uint8Array | null]>, isAppend: boolean): Promise<void>
-  /** Makes the file durable, and then records that it is complete, together with a note. */
+  /** Call it after `write`. Makes the file durable, and then records that it is complete, together with a note. */
   seal(note: Uint8Array): Promise<void>
   /** Closes the file when its views are released. @param isRemoved whether it is deleted now */
   close(isRemoved: boolean): Promise<void>
