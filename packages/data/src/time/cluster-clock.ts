@@ -154,9 +154,8 @@ export class ClusterClock implements Clock {
 
   #correct(own: number): void {
     this.#own = own
-    const nearest = ({ least, most }: Offset): number => Math.min(most, Math.max(least, own))
-    const others = [...this.#others.values()].map(nearest)
-    const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database)]
+    const others = [...this.#others.values()].map((offset) => this.#estimate(offset))
+    const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database, own)]
     const lower = all[(all.length - 1) >> 1]!
     const upper = all[all.length >> 1]!
     const isAgreed = 2 * all.filter((offset) => isNear(offset, lower)).length > all.length && isNear(lower, upper)
@@ -165,6 +164,12 @@ export class ClusterClock implements Clock {
     const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
     this.#early = correction(continued ?? lower)
     this.#late = correction(continued ?? upper)
+  }
+
+  /** A slow answer leaves a wide range. If the local clock is outside it, the last agreed time is the better guess. */
+  #estimate(offset: Offset): number {
+    const guess = nearest(offset, this.#own)
+    return isNear(guess, this.#own) ? guess : nearest(offset, this.#agreed ?? this.#own)
   }
 
   #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
@@ -223,6 +228,10 @@ export class ClusterClock implements Clock {
       (error) => ctx.log.debug('a node did not report its time; retrying later', error),
     )
   }
+}
+
+function nearest({ least, most }: Offset, to: number): number {
+  return Math.min(most, Math.max(least, to))
 }
 
 function isNear(a: number, b: number): boolean {

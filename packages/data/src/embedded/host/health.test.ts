@@ -46,6 +46,26 @@ for (const names of [ABC, ['a', 'b']])
       },
     )
 
+for (const stepMs of [2 * HOUR, -2 * HOUR])
+  test(`a slow answer of its only peer does not move the time of a node whose clock has jumped by ${stepMs} ms`, async (t) => {
+    const { world } = await simulated<string>(['a', 'b'], () => ({}))
+    await world.advance(5_000)
+    const clock = clusterClockOf(world.nodes.get('a')!.system)
+    const right = world.nodes.get('b')!.system.clock
+    world.setClock('a', { stepMs })
+    let errorMs = 0
+
+    for (let round = 0; round < 20; round++) {
+      world.pause('b')
+      await world.advance(1_800)
+      world.resume('b')
+      await world.advance(50)
+      errorMs = Math.max(errorMs, ...[clock.wall(), clock.latestWall()].map((ms) => Math.abs(ms - right.wall())))
+    }
+
+    t.true(errorMs < 100, `${errorMs} ms`)
+  })
+
 for (const names of [ABC, ['a', 'b']])
   test(`one of ${names.length} nodes that starts with a wrong clock takes no lock with its first request`, async (t) => {
     const { world, on, during } = await simulated<string>(names, () => ({}))
