@@ -6,7 +6,10 @@ export type Engine = Pick<typeof lmdb, 'open' | 'ABORT'>
 
 /** An environment, with the undocumented place where lmdb-js keeps a cursor for the next range. */
 type Root = lmdb.RootDatabase<Uint8Array, string> & {
-  readonly db?: { readonly availableCursor?: { close(): void } | null }
+  readonly db?: {
+    readonly availableCursor?: { close(): void } | null
+    readonly cursorTxn?: { readonly isDone?: boolean }
+  }
 }
 
 /** Identifies one state of a file. */
@@ -139,8 +142,9 @@ export class LmdbFile implements RowFile {
   async #closeRoot(): Promise<void> {
     const root = this.#root
     this.#root = null
-    // lmdb-js would leak this cursor.
-    root?.db?.availableCursor?.close()
+    // lmdb-js would leak this cursor. But closing it reads its transaction, which the end of a view may have freed.
+    const { availableCursor, cursorTxn } = root?.db ?? {}
+    if (cursorTxn !== undefined && cursorTxn.isDone !== true) availableCursor?.close()
     await root?.close()
   }
 
@@ -208,6 +212,7 @@ export class LmdbFile implements RowFile {
         const step = takeStep(source, isAppend ? STEP.appends : STEP.changes)
         isDone = step.isLast
         this.#commit(step.changes, isAppend)
+        if (isDone) this.#dropFreeList()
         await process.getBuiltinModule('node:timers/promises').setImmediate()
       }
     } finally {
@@ -232,8 +237,11 @@ export class LmdbFile implements RowFile {
       }
     })
     this.#token = token
-    // lmdb-js keeps the list of free pages after a commit, and leaks it when the environment is closed. An abort frees the list.
-    database.transactionSync(() => this.#engine.ABORT)
+  }
+
+  /** lmdb-js keeps its list of free pages after a commit, and would leak it when the environment is closed. An abort frees it. */
+  #dropFreeList(): void {
+    this.#root!.transactionSync(() => this.#engine.ABORT)
   }
 
   async seal(note: Uint8Array): Promise<void> {
