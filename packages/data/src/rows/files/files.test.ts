@@ -20,10 +20,10 @@ const MARK = new Uint8Array([7])
 const MIB = 1024 * 1024
 
 /** The rows of one node, as a new process sees them. */
-function node(path = mkdtempSync(join(root, 'node-')), budgetBytes = 1024 * MIB) {
+function node(path = mkdtempSync(join(root, 'node-')), budgetBytes = 1024 * MIB, engine = loadEngine) {
   const lines: string[] = []
   const log = { info: (line: string) => void lines.push(line), warn: (line: string) => void lines.push(line) }
-  const rows = new FileRows({ folder: new LmdbFolder(path), budget: new MemoryBudget(budgetBytes), log })
+  const rows = new FileRows({ folder: new LmdbFolder(path, engine), budget: new MemoryBudget(budgetBytes), log })
   const machine = () => new RowsMachine(byRange(), [{ from: '', to: null }], undefined, rows.tables('k/a'))
   const file = () => join(path, readdirSync(path).find((name) => name.endsWith('.mdb'))!)
   return { path, lines, rows, machine, file }
@@ -341,3 +341,25 @@ test('a checkpoint reopens its file twice, and first frees the cursors and free 
 
   t.deepEqual(counts, { opens: 20, cursors: 10, leakedCursors: 0, leakedLists: 0 })
 })
+
+for (const [code, isKept] of [
+  [28, true], // ENOSPC
+  [-30_781, false], // MDB_BAD_VALSIZE
+] as const)
+  test(`a row file is ${isKept ? 'kept' : 'discarded'} after a write has failed with the code ${code}`, async (t) => {
+    const lmdb = await loadEngine()
+    const putSync = () => {
+      throw Object.assign(new Error('the write has failed'), { code })
+    }
+    const engine = { ...lmdb, open: (options) => Object.assign(lmdb.open(options), { putSync }) }
+    const machine = node((await stopped()).path, undefined, async () => engine).machine()
+    t.true(await machine.files!.reopen(() => true))
+    write(machine, 0, 10, VALUE)
+
+    t.false(await machine.files!.checkpoint(MARK, false))
+
+    const read = () => machine.query({ kind: 'get', keys: ['key-77'] })
+    if (isKept) t.notThrows(read)
+    else t.throws(read, { code: 'DISK_FAILED', message: /the write has failed.*rebuilt from the snapshot/ })
+    await machine.files!.close(false)
+  })

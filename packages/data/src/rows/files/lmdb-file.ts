@@ -53,6 +53,8 @@ export class LmdbFile implements RowFile {
   #token: string | null = null
   /** Whether the current synchronous run of code has compared the file with `#token`. */
   #isVerified = false
+  /** The error of a write after which the file is in doubt. */
+  #damage: Error | null = null
   #views = 0
   /** `closing`: it waits for its views. LMDB crashes the process if it is used after it was closed. */
   #phase: 'open' | 'closing' | 'closed' = 'open'
@@ -88,6 +90,7 @@ export class LmdbFile implements RowFile {
 
   /** Another program may cut or overwrite the file at any time. LMDB would then crash, or return old rows with valid checksums. */
   #verify(database: Root): void {
+    if (this.#damage !== null) throw this.#damage
     // Views keep reading a file that was deleted on purpose.
     if (this.#isVerified || this.#token === null || this.#phase !== 'open') return
     this.#checkSize()
@@ -215,6 +218,10 @@ export class LmdbFile implements RowFile {
         if (isDone) this.#dropFreeList()
         await process.getBuiltinModule('node:timers/promises').setImmediate()
       }
+    } catch (error) {
+      // Negative codes are LMDB's own, as for a corrupt list of free pages. The others come from the operating system.
+      if (error instanceof Error && 'code' in error && Number(error.code) < 0) this.#damage = error
+      throw error
     } finally {
       source.return?.()
       this.#freeBuffers()
