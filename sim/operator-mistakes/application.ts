@@ -18,13 +18,14 @@ import {
 import type { SimulatedNode } from '@troupe/testkit'
 import { checkReadiness } from '../../packages/console/src/readiness.ts'
 import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
+import { clusterClockOf } from '../../packages/data/src/time/cluster-clock.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
 import { spreadOf } from '../faults/cpu-load.ts'
 import { withFillingDisk } from '../faults/disk-space.ts'
 import { withFullMemory } from '../faults/memory.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
-import type { Ledger, Write } from './ledger.ts'
+import { CLOCK_TOLERANCE_MS, type Ledger, type Write } from './ledger.ts'
 import { Site } from './site.ts'
 
 const ASK = { timeoutMs: 2_000 } as const
@@ -103,7 +104,11 @@ export class Application {
           : new Consensus(copies, 'index', BALLAST[ballast].snapshotEvery),
     }
     this.#rows = keyspace<number>(system, 'rows', options)
-    this.#accounts = entities(system, account(site.ledger, node.name), { shards, ...spreadOf(node) })
+    this.#accounts = entities(
+      system,
+      account(site.ledger, node.name, () => this.#hasClockTie),
+      { shards, ...spreadOf(node) },
+    )
     this.#rows.watch({ prefix: 'row/', initial: true, onLost: () => this.watched.clear() }, (change) =>
       this.#onChange(change),
     )
@@ -117,6 +122,12 @@ export class Application {
         () => PROBE_MS,
         () => this.#probe(),
       )
+  }
+
+  /** A restarted process may meet only one peer, with another time. A first process has seen the clocks agree, and must keep that time. */
+  get #hasClockTie(): boolean {
+    const clock = clusterClockOf(this.#system)
+    return this.#node.incarnation > 1 && clock.latestWall() - clock.wall() > CLOCK_TOLERANCE_MS
   }
 
   /** The answer of `/readyz`. @returns the reasons why it is not ready */

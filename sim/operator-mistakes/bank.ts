@@ -35,8 +35,13 @@ export interface Notes {
 const Account: Protocol<Account> = protocol<Account>('account')
 export const ACCOUNTS = ['ada', 'bob', 'cy'] as const
 
-/** An account that may be overdrawn. All balances add up to 0 once no transfer is under way. */
-export function account(ledger: Ledger, node: string): Entity<Account> {
+/**
+ * An account that may be overdrawn. All balances add up to 0 once no transfer is under way.
+ *
+ * @param hasClockTie whether the node cannot know which of two clocks is right. An alarm is then late by their difference, so the
+ *   next statement sets it again
+ */
+export function account(ledger: Ledger, node: string, hasClockTie: () => boolean): Entity<Account> {
   return entity(Account, (ctx) => {
     const state = ctx.state({
       cents: 0,
@@ -44,10 +49,15 @@ export function account(ledger: Ledger, node: string): Entity<Account> {
       received: [] as string[],
       waiting: [] as Transfer[],
       dueMs: 0,
+      isAlarmLate: false,
       notes: [] as number[],
     })
     const notes = ctx.rows<number, number>('notes')
     const send = (transfer: Transfer): void => ctx.tell(ctx.entity(Account, transfer.to), 'deposit', transfer)
+    const setAlarm = (afterMs: number): void => {
+      state.isAlarmLate = hasClockTie()
+      ctx.alarm('pay', { afterMs })
+    }
     return {
       transfer: (transfer) => {
         state.cents -= transfer.cents
@@ -55,7 +65,7 @@ export function account(ledger: Ledger, node: string): Entity<Account> {
         if (transfer.delayMs === 0) send(transfer)
         else if (state.waiting.push(transfer) === 1) {
           state.dueMs = ledger.clock.now() + transfer.delayMs
-          ctx.alarm('pay', { afterMs: transfer.delayMs })
+          setAlarm(transfer.delayMs)
         }
         return state
       },
@@ -68,7 +78,10 @@ export function account(ledger: Ledger, node: string): Entity<Account> {
         state.cents += cents
         state.received.push(id)
       },
-      statement: () => state,
+      statement: () => {
+        if (state.isAlarmLate) setAlarm(Math.max(0, Math.ceil(state.dueMs - ledger.clock.now())))
+        return state
+      },
       note: (number) => {
         state.notes.push(number)
         notes.append(number)

@@ -26,7 +26,7 @@ export interface Write {
 }
 
 /** Nodes tolerate this difference between their wall clocks, in ms. */
-const CLOCK_TOLERANCE_MS = 1_000
+export const CLOCK_TOLERANCE_MS = 1_000
 
 /** Records the writes of a run, and judges what the nodes read. It lives outside of all nodes, and has the true time. */
 export class Ledger {
