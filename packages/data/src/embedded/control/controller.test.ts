@@ -63,3 +63,18 @@ for (const gapMs of [0, 200, 5_000])
     t.is(await replicasOnA(), 0)
     t.is(await cluster.count('c'), 21)
   })
+
+test('a node keeps its replicas after replaceAfterMs while no other node can take them, and then saves the quorum', async (t) => {
+  const program = { store: () => ({ replaceAfterMs: 2_000 }) }
+  const cluster = await StoreCluster.start('abc', program)
+  await cluster.fill('a', 20)
+  await cluster.stop('c')
+  await cluster.world.advance(10_000)
+  t.is((await cluster.during(cluster.on('a').status())).missing, 2)
+
+  cluster.world.wipe('a')
+  await cluster.start('ac', program)
+  await cluster.settle()
+
+  t.is(await cluster.count('a'), 20)
+})

@@ -148,7 +148,11 @@ export class Controller {
     const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
     const isLost = (node: string): boolean =>
       hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : !isJoining && hasEnded(node, this.#system)
-    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), successors }
+    const needsMajority = ({ number }: Group): boolean =>
+      number === 0 || this.#options.replicate.neededCopies === undefined
+    const mayVoteAgain = (group: Group, node: string): boolean =>
+      hasDisks && needsMajority(group) && !successors.has(node) && !map.draining.includes(node)
+    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), successors, mayVoteAgain }
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {

@@ -12,6 +12,8 @@ import { Topology } from './topology.ts'
 
 /** The maximum number of groups that get a new replica only for a better placement. Lost replicas are replaced immediately. */
 const MAX_MOVES = 4
+/** A smaller group that needs a majority survives no failure. */
+const MIN_VOTERS = 3
 
 export interface PlanOptions {
   /** The number of replicas of each shard. */
@@ -22,6 +24,8 @@ export interface PlanOptions {
   readonly lost: ReadonlySet<string>
   /** The new ids of the nodes that have restarted with an empty folder, by their earlier ids. */
   readonly successors?: ReadonlyMap<string, string>
+  /** Whether a lost node may return with its replica of a group, and that group needs a majority. Default: never. */
+  readonly mayVoteAgain?: (group: Group, node: string) => boolean
 }
 
 /**
@@ -30,12 +34,15 @@ export interface PlanOptions {
  *
  * @returns the same map if nothing has to change
  */
-export function placed(map: ShardMap, { copies, present, lost, successors = new Map() }: PlanOptions): ShardMap {
+export function placed(map: ShardMap, options: PlanOptions): ShardMap {
+  const { copies, present, lost, successors = new Map() } = options
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost, successors)
-  let control = placement.repaired(map.control, controlReplicas(placement.nodes))
-  let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
+  const repaired = <G extends Group>(group: G, wanted: number): G =>
+    placement.repaired(group, wanted, (node) => options.mayVoteAgain?.(group, node) === true)
+  let control = repaired(map.control, controlReplicas(placement.nodes))
+  let shards: readonly Shard[] = map.shards.map((shard) => repaired(shard, copies))
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
   const isRefilling = [...successors.keys()].some((node) => nodesOf(map).has(node))
   if (!isRefilling) control = placement.separated(control)
@@ -120,7 +127,7 @@ class Placement {
   }
 
   /** Replaces replicas that are lost or on draining nodes, and removes surplus ones. */
-  repaired<G extends Group>(group: G, wanted: number): G {
+  repaired<G extends Group>(group: G, wanted: number, mayVoteAgain: (node: string) => boolean): G {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
     // A node that is briefly offline keeps its replicas.
     const good = staying.filter(({ node }) => !this.#over.has(node))
@@ -131,7 +138,12 @@ class Placement {
       added.push(this.#newReplica(node))
       this.#count(node, 1)
     }
-    const going = new Set(staying.filter((replica) => !good.includes(replica)))
+    const bad = staying.filter((replica) => !good.includes(replica))
+    // A group gains nothing by shrinking from three voters to two, but it may need the third one when that returns.
+    const kept = bad
+      .filter(({ node, isJoining }) => !isJoining && mayVoteAgain(node))
+      .slice(0, Math.max(0, Math.min(wanted, MIN_VOTERS) - good.length - added.length))
+    const going = new Set(bad.filter((replica) => !kept.includes(replica)))
     for (let i = good.length; i > wanted; i--) {
       const surplus = this.#worstFirst(good.filter((replica) => !going.has(replica)))[0]!
       going.add(surplus)

@@ -475,7 +475,7 @@ slowTest('a lost node that no other one can replace stays missing until it is dr
   await world.advance(30_000)
   const { missing, nodes } = await during(on('a').status())
   const lost = nodes.find(({ name }) => name === null)!
-  t.deepEqual([missing, lost.copies], [2, 0])
+  t.deepEqual([missing, lost.copies], [2, 1])
 
   await during(on('a').drain(lost.id))
   await world.advance(5_000)
