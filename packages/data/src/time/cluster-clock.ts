@@ -153,6 +153,7 @@ export class ClusterClock implements Clock {
   }
 
   #correct(own: number): void {
+    if (!isNear(own, this.#own)) this.#forgetWrongOffsets()
     this.#own = own
     const others = [...this.#others.values()].map((offset) => this.#estimate(offset))
     const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database, own)]
@@ -164,6 +165,14 @@ export class ClusterClock implements Clock {
     const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
     this.#early = correction(continued ?? lower)
     this.#late = correction(continued ?? upper)
+  }
+
+  /** A peer may have been corrected since its last answer. So only a later answer can confirm a step of the local clock. */
+  #forgetWrongOffsets(): void {
+    const agreed = this.#agreed
+    if (agreed === null) return
+    for (const [id, offset] of this.#others)
+      if (!isNear(nearest(offset, agreed), agreed)) this.#others.set(id, { least: agreed, most: agreed })
   }
 
   /** A slow answer leaves a wide range. If the local clock is outside it, the last agreed time is the better guess. */

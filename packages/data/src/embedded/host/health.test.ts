@@ -67,6 +67,19 @@ for (const stepMs of [2 * HOUR, -2 * HOUR])
   })
 
 for (const names of [ABC, ['a', 'b']])
+  test(`a clock of ${names.length} nodes that was corrected does not confirm the same jump of another one`, async (t) => {
+    const { world, on, during } = await simulated<string>(names, () => ({}))
+    await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+    world.setClock('b', { stepMs: 2 * HOUR })
+    await world.advance(5_000)
+
+    world.setClock('b', { stepMs: -2 * HOUR })
+    world.setClock('a', { stepMs: 2 * HOUR })
+
+    await t.throwsAsync(during(on('a').put('lock', 'a', { revision: 0, ...ASK })), { code: 'REVISION_CONFLICT' })
+  })
+
+for (const names of [ABC, ['a', 'b']])
   test(`one of ${names.length} nodes that starts with a wrong clock takes no lock with its first request`, async (t) => {
     const { world, on, during } = await simulated<string>(names, () => ({}))
     await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
