@@ -38,6 +38,11 @@ interface Offset {
   readonly most: number
 }
 
+interface Answer extends Offset {
+  /** The time at which the question was sent. */
+  readonly sentMs: number
+}
+
 const clocks: Extension<ClusterClock> = /* @__PURE__ */ extension('cluster-clock', (system) => new ClusterClock(system))
 
 export function clusterClockOf(system: ActorSystem): ClusterClock {
@@ -47,6 +52,9 @@ export function clusterClockOf(system: ActorSystem): ClusterClock {
 /**
  * The wall clock for expiry and alarms: this node's while it agrees with the others, and otherwise the median of all. The other
  * nodes' clocks are stored relative to the monotonic clock, so a step of the local wall clock never has an effect.
+ *
+ * After a jump of any clock, the earlier answers are outdated, because those nodes may have been corrected since. The time continues
+ * unchanged until all nodes have answered again, or a majority has and agrees.
  *
  * If no majority agrees, as between two nodes, the clock that continues the last agreed time wins. Without such a clock, `wall` is
  * the earlier of the middle clocks and `latestWall` the later one, so that data expires late, never early.
@@ -66,7 +74,9 @@ export class ClusterClock implements Clock {
   /** The time at which a peer was last known to run. */
   #accompaniedMs = 0
   /** The offsets of the other nodes, by ref id. */
-  readonly #others = new Map<string, Offset>()
+  readonly #others = new Map<string, Answer>()
+  /** The time at which a jump of any clock was last noticed. */
+  #jumpedMs = Number.NEGATIVE_INFINITY
   /** The local offset from which the corrections were computed. */
   #own: number
   /** The local offset in the last round. */
@@ -153,26 +163,41 @@ export class ClusterClock implements Clock {
   }
 
   #correct(own: number): void {
-    if (!isNear(own, this.#own)) this.#forgetWrongOffsets()
+    const before = this.#own
+    if (!isNear(own, before)) this.#jumpedMs = this.now()
     this.#own = own
     const others = [...this.#others.values()].map((offset) => this.#estimate(offset))
     const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database, own)]
     const lower = all[(all.length - 1) >> 1]!
     const upper = all[all.length >> 1]!
+    const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
+    if (this.#awaitsAnswers(lower)) {
+      this.#early = correction(before + this.#early)
+      this.#late = correction(before + this.#late)
+      return
+    }
     const isAgreed = 2 * all.filter((offset) => isNear(offset, lower)).length > all.length && isNear(lower, upper)
     if (isAgreed && all.length > 1) this.#agreed = lower
     const continued = isAgreed ? undefined : all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
-    const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
     this.#early = correction(continued ?? lower)
     this.#late = correction(continued ?? upper)
   }
 
-  /** A peer may have been corrected since its last answer. So only a later answer can confirm a step of the local clock. */
-  #forgetWrongOffsets(): void {
-    const agreed = this.#agreed
-    if (agreed === null) return
-    for (const [id, offset] of this.#others)
-      if (!isNear(nearest(offset, agreed), agreed)) this.#others.set(id, { least: agreed, most: agreed })
+  /** Whether the median of all offsets depends on outdated answers, and newer ones may still come. */
+  #awaitsAnswers(median: number): boolean {
+    const current = [...this.#others.values()].filter(({ sentMs }) => sentMs >= this.#jumpedMs)
+    if (current.length === this.#others.size || this.#isLongAlone) return false
+    const offsets = [this.#own, ...current.map((answer) => this.#estimate(answer))]
+    return 2 * offsets.filter((offset) => isNear(offset, median)).length <= 1 + this.#others.size
+  }
+
+  /** Whether a peer that has answered is still running. */
+  get #isAccompanied(): boolean {
+    return this.#refs.some(({ id }) => this.#others.has(id))
+  }
+
+  get #isLongAlone(): boolean {
+    return !this.#isAccompanied && this.now() - this.#accompaniedMs >= ALONE_MS
   }
 
   /** A slow answer leaves a wide range. If the local clock is outside it, the last agreed time is the better guess. */
@@ -184,20 +209,19 @@ export class ClusterClock implements Clock {
   #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
     this.#refs = refs.filter(({ id }) => id !== ctx.self.id)
     // A node with a wrong clock keeps the time of its last peer until another peer has answered.
-    const hasOthers = this.#refs.some(({ id }) => this.#others.has(id))
-    if (hasOthers || (this.#early === 0 && this.#late === 0)) this.#dropEnded()
+    if (this.#isAccompanied || (this.#early === 0 && this.#late === 0)) this.#dropEnded()
     this.#correct(this.#own)
-    for (const ref of this.#refs) if (!this.#others.has(ref.id)) this.#ask(ctx, ref)
+    for (const ref of this.#refs) if (!this.#others.has(ref.id)) this.#ask(ctx, ref, this.now())
   }
 
   #dropEnded(): void {
-    if (this.#refs.some(({ id }) => this.#others.has(id))) this.#accompaniedMs = this.now()
-    else if (this.now() - this.#accompaniedMs < ALONE_MS) return
+    if (this.#isAccompanied) this.#accompaniedMs = this.now()
+    else if (!this.#isLongAlone) return
     for (const id of this.#others.keys()) if (this.#refs.every((ref) => ref.id !== id)) this.#others.delete(id)
   }
 
   #compare(ctx: Context<Inner>): void {
-    this.#ownWall()
+    this.#correct(this.#clock.wall() - this.now())
     const stepMs = this.#own - this.#ownBefore
     this.#ownBefore = this.#own
     if (this.#others.size === 0 && !this.#hasTable && Math.abs(stepMs) > TOLERANCE_MS)
@@ -211,7 +235,9 @@ export class ClusterClock implements Clock {
     this.#wasWrong = isWrong
     const { length } = this.#refs
     const count = isWrong ? length : Math.min(length, ASKED_NODES)
-    for (let i = 0; i < count; i++) this.#ask(ctx, this.#refs[this.#next++ % length]!)
+    // The answers of one round share their time, so that none outdates another.
+    const sentMs = this.now()
+    for (let i = 0; i < count; i++) this.#ask(ctx, this.#refs[this.#next++ % length]!, sentMs)
   }
 
   #described(): string {
@@ -224,12 +250,16 @@ export class ClusterClock implements Clock {
     return `the wall clock of this node is ${way} ${reference}; synchronize the clocks with NTP. ${effect}`
   }
 
-  #ask(ctx: Context<Inner>, ref: Ref<WallClock>): void {
-    const sentMs = this.now()
+  #ask(ctx: Context<Inner>, ref: Ref<WallClock>, sentMs: number): void {
     ctx.ask(ref, '$wall', undefined, { timeoutMs: COMPARE_MS }).then(
       (wallMs) => {
         if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
-        this.#others.set(ref.id, { least: wallMs - this.now(), most: wallMs - sentMs })
+        const answer = { least: wallMs - this.now(), most: wallMs - sentMs, sentMs }
+        const last = this.#others.get(ref.id)
+        // An outdated first answer would make a new node continue with its own, unchecked time.
+        if (last === undefined && sentMs < this.#jumpedMs) return this.#ask(ctx, ref, this.now())
+        if (last !== undefined && areApart(last, answer)) this.#jumpedMs = Math.max(this.#jumpedMs, sentMs)
+        this.#others.set(ref.id, answer)
         this.#dropEnded()
         this.#correct(this.#clock.wall() - this.now())
         this.#isCompared = true
@@ -241,6 +271,10 @@ export class ClusterClock implements Clock {
 
 function nearest({ least, most }: Offset, to: number): number {
   return Math.min(most, Math.max(least, to))
+}
+
+function areApart(a: Offset, b: Offset): boolean {
+  return Math.max(a.least - b.most, b.least - a.most) > TOLERANCE_MS
 }
 
 function isNear(a: number, b: number): boolean {
