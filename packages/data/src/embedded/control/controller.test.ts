@@ -64,17 +64,56 @@ for (const gapMs of [0, 200, 5_000])
     t.is(await cluster.count('c'), 21)
   })
 
-test('a node keeps its replicas after replaceAfterMs while no other node can take them, and then saves the quorum', async (t) => {
-  const program = { store: () => ({ replaceAfterMs: 2_000 }) }
-  const cluster = await StoreCluster.start('abc', program)
+const BRIEF_GRACE = { store: () => ({ replaceAfterMs: 2_000 }) }
+
+/** Three nodes, of which `c` has been offline for longer than `replaceAfterMs`. */
+async function withLostNode() {
+  const cluster = await StoreCluster.start('abc', BRIEF_GRACE)
   await cluster.fill('a', 20)
   await cluster.stop('c')
   await cluster.world.advance(10_000)
+  return cluster
+}
+
+test('a node keeps its replicas after replaceAfterMs while no other node can take them, and then saves the quorum', async (t) => {
+  const cluster = await withLostNode()
   t.is((await cluster.during(cluster.on('a').status())).missing, 2)
 
   cluster.world.wipe('a')
-  await cluster.start('ac', program)
+  await cluster.start('ac', BRIEF_GRACE)
   await cluster.settle()
 
   t.is(await cluster.count('a'), 20)
+})
+
+test('a drain that is undone beside a lost node leaves no move unfinished', async (t) => {
+  const cluster = await withLostNode()
+
+  await cluster.during(cluster.store('b').drain('a'))
+  await cluster.world.advance(5_000)
+  await cluster.during(cluster.store('b').undrain('a'))
+  await cluster.world.advance(5_000)
+
+  const { moving, nodes } = await cluster.during(cluster.on('b').status())
+  t.deepEqual([moving, nodes.find(({ name }) => name === 'a').copies], [0, 1])
+  t.is(await cluster.count('a'), 20)
+})
+
+test('a forced removal does not wait for a lost node', async (t) => {
+  const cluster = await withLostNode()
+
+  await cluster.during(cluster.store('b').remove('a', { force: true, timeoutMs: 30_000 }))
+  await cluster.stop('a')
+
+  t.is(await cluster.count('b'), 20)
+})
+
+test('the number of replicas changes without a lost node', async (t) => {
+  const cluster = await withLostNode()
+
+  await cluster.restart('ab', { ...BRIEF_GRACE, copies: 1 })
+  await cluster.world.advance(10_000)
+
+  await cluster.during(cluster.store('b').remove('c', { timeoutMs: 30_000 }))
+  t.is(await cluster.count('b'), 20)
 })

@@ -148,11 +148,10 @@ export class Controller {
     const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
     const isLost = (node: string): boolean =>
       hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : !isJoining && hasEnded(node, this.#system)
-    const needsMajority = ({ number }: Group): boolean =>
-      number === 0 || this.#options.replicate.neededCopies === undefined
-    const mayVoteAgain = (group: Group, node: string): boolean =>
-      hasDisks && needsMajority(group) && !successors.has(node) && !map.draining.includes(node)
-    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), successors, mayVoteAgain }
+    const lost = named.filter(isLost)
+    const mayReturn = new Set(lost.filter((node) => hasDisks && !successors.has(node) && !map.draining.includes(node)))
+    const needsMajority = this.#options.replicate.neededCopies === undefined
+    return { copies: map.terms.copies, present, lost: new Set(lost), successors, mayReturn, needsMajority }
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
@@ -161,7 +160,8 @@ export class Controller {
     const planned = mayBootstrap
       ? this.#leaders.withFirstLeaders(this.#withShards(located, options))
       : placed(located, options)
-    const next = withLimits(withNames(withReplicaCount(planned, hosts), hosts), hosts)
+    const awaited = [...nodesOf(planned)].filter((node) => !options.lost.has(node))
+    const next = withLimits(withNames(withReplicaCount(planned, hosts, awaited), hosts), hosts, awaited)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -217,19 +217,19 @@ function joined({ node, id, isLeaving }: Replica): readonly Replica[] {
   return isLeaving ? [] : [{ node, id }]
 }
 
-/** Changes the number of replicas when all nodes of the map are online and request the same new number. */
-function withReplicaCount(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+/** Changes the number of replicas when all `awaited` nodes are online, and all nodes request the same new number. */
+function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
   const copies = hosts[0]!.copies ?? map.terms.copies
   if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
-  const areAll = [...nodesOf(map)].every((node) => following.some((host) => host.node === node))
+  const areAll = awaited.every((node) => following.some((host) => host.node === node))
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
 }
 
-/** Allows large values once all nodes of the map are known to be updated. The map remembers that while a node is offline. */
-function withLimits(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+/** Allows large values once all `awaited` nodes are known to be updated. The map remembers that while a node is offline. */
+function withLimits(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
   const wereAllowed = map.allowsLargeValues === true
-  const areAllKnown = [...nodesOf(map)].every((node) => hosts.some((host) => host.node === node))
+  const areAllKnown = awaited.every((node) => hosts.some((host) => host.node === node))
   const allowsLargeValues = hosts.every((host) => host.allowsLargeValues) && (wereAllowed || areAllKnown)
   return allowsLargeValues === wereAllowed || map.shards.length === 0 ? map : { ...map, allowsLargeValues }
 }

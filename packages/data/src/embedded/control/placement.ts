@@ -14,6 +14,7 @@ import { Topology } from './topology.ts'
 const MAX_MOVES = 4
 /** A smaller group that needs a majority survives no failure. */
 const MIN_VOTERS = 3
+const NO_NODES: ReadonlySet<string> = new Set()
 
 export interface PlanOptions {
   /** The number of replicas of each shard. */
@@ -24,8 +25,10 @@ export interface PlanOptions {
   readonly lost: ReadonlySet<string>
   /** The new ids of the nodes that have restarted with an empty folder, by their earlier ids. */
   readonly successors?: ReadonlyMap<string, string>
-  /** Whether a lost node may return with its replica of a group, and that group needs a majority. Default: never. */
-  readonly mayVoteAgain?: (group: Group, node: string) => boolean
+  /** The lost nodes that may return with their replicas: they have a disk, were not emptied, and are not being removed. */
+  readonly mayReturn?: ReadonlySet<string>
+  /** Whether the shards need a majority of their replicas, as the shard map does. Default true. */
+  readonly needsMajority?: boolean
 }
 
 /**
@@ -35,14 +38,14 @@ export interface PlanOptions {
  * @returns the same map if nothing has to change
  */
 export function placed(map: ShardMap, options: PlanOptions): ShardMap {
-  const { copies, present, lost, successors = new Map() } = options
+  const { copies, present, lost, successors = new Map(), mayReturn = NO_NODES, needsMajority = true } = options
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost, successors)
-  const repaired = <G extends Group>(group: G, wanted: number): G =>
-    placement.repaired(group, wanted, (node) => options.mayVoteAgain?.(group, node) === true)
-  let control = repaired(map.control, controlReplicas(placement.nodes))
-  let shards: readonly Shard[] = map.shards.map((shard) => repaired(shard, copies))
+  let control = placement.repaired(map.control, controlReplicas(placement.nodes), mayReturn)
+  let shards: readonly Shard[] = map.shards.map((shard) =>
+    placement.repaired(shard, copies, needsMajority ? mayReturn : NO_NODES),
+  )
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
   const isRefilling = [...successors.keys()].some((node) => nodesOf(map).has(node))
   if (!isRefilling) control = placement.separated(control)
@@ -126,8 +129,12 @@ class Placement {
     if (load !== undefined) this.#load.set(node, load + by)
   }
 
-  /** Replaces replicas that are lost or on draining nodes, and removes surplus ones. */
-  repaired<G extends Group>(group: G, wanted: number, mayVoteAgain: (node: string) => boolean): G {
+  /**
+   * Replaces replicas that are lost or on draining nodes, and removes surplus ones.
+   *
+   * @param spareVoters the lost nodes that may stay as the third voter
+   */
+  repaired<G extends Group>(group: G, wanted: number, spareVoters: ReadonlySet<string>): G {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
     // A node that is briefly offline keeps its replicas.
     const good = staying.filter(({ node }) => !this.#over.has(node))
@@ -140,10 +147,10 @@ class Placement {
     }
     const bad = staying.filter((replica) => !good.includes(replica))
     // A group gains nothing by shrinking from three voters to two, but it may need the third one when that returns.
-    const kept = bad
-      .filter(({ node, isJoining }) => !isJoining && mayVoteAgain(node))
-      .slice(0, Math.max(0, Math.min(wanted, MIN_VOTERS) - good.length - added.length))
-    const going = new Set(bad.filter((replica) => !kept.includes(replica)))
+    // Beside a single other replica, a lost one would block every change.
+    const lacksThird = wanted >= MIN_VOTERS && good.length + added.length === MIN_VOTERS - 1
+    const third = lacksThird ? bad.find(({ node, isJoining }) => !isJoining && spareVoters.has(node)) : undefined
+    const going = new Set(bad.filter((replica) => replica !== third))
     for (let i = good.length; i > wanted; i--) {
       const surplus = this.#worstFirst(good.filter((replica) => !going.has(replica)))[0]!
       going.add(surplus)
