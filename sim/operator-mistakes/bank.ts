@@ -72,6 +72,7 @@ export function account(ledger: Ledger, node: string, hasClockTie: () => boolean
       pay: () => {
         if (ledger.isEarly(state.dueMs))
           ledger.violate('something expires early', node, `the alarm of ${ctx.key} is due at ${state.dueMs} ms`)
+        state.isAlarmLate = false
         for (const transfer of state.waiting.splice(0)) send(transfer)
       },
       deposit: ({ id, cents }) => {
