@@ -70,6 +70,14 @@ slowTest('with BACKUP_TO, a program that writes at its start first gets its back
   await t.throwsAsync(start({ BACKUP_TO: 'http://127.0.0.1:1/shop' }), { message: /"AWS_ACCESS_KEY_ID" must be set/ })
 })
 
+slowTest('a backup setting without BACKUP_TO is reported', async (t) => {
+  const lines = []
+  const env = { PORT: String(await freePort()), DATA_FOLDER: emptyFolder(t), BACKUP_KEEP: '7' }
+  const system = await startServer({ ...optionsWith(env), log: (level, _, line) => lines.push(`${level}: ${line}`) })
+  await system.stop()
+  t.true(lines.includes('warn: BACKUP_KEEP is set, but this node makes no backups; also set BACKUP_TO'))
+})
+
 slowTest('a stop finishes the HTTP requests in progress, which can still use entities and spawn actors', async (t) => {
   const port = await freePort()
   const begun = new EventEmitter()

@@ -87,6 +87,12 @@ export class Settings {
     return { to, cron: this.#read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
   }
 
+  /** A setting of the backups that has no effect, as after a typing error in the name `BACKUP_TO`. */
+  unusedBackupSetting(): string | undefined {
+    if (this.#read('BACKUP_TO') !== undefined) return undefined
+    return ['BACKUP_CRON', 'BACKUP_KEEP'].find((setting) => this.#read(setting) !== undefined)
+  }
+
   #bucket(endpoint: string): BucketSettings {
     if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
       throw this.invalid('BACKUP_TO', 'a folder, or the address of a bucket, such as https://HOST/BUCKET', endpoint)

@@ -48,6 +48,8 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
           : { engine }
       store(system, { ...place, rehearsal })
       if (backups !== null) await startBackups(system, settings, backups)
+      const unused = settings.unusedBackupSetting()
+      if (unused !== undefined) system.log.warn(`${unused} is set, but this node makes no backups; also set BACKUP_TO`)
     },
     console,
     explain: (error, part) =>
