@@ -309,6 +309,9 @@ function find(call: string, name: string, nodes: readonly StoreNode[]): StoreNod
   const choices = listed.map(
     ({ id, name, lastName }) => `${id} (${lastName ?? 'no name'}${name === null ? ', offline' : ''})`,
   )
-  const expected = node === undefined ? 'the name or id of a node' : 'a node id, because several nodes have that name'
+  const expected =
+    node === undefined
+      ? 'the name or id of a node that is online or still has replicas'
+      : 'a node id, because several nodes have that name'
   throw new InvalidOptionError(call, 'node', `${expected}: ${choices.join(', ')}`, name)
 }

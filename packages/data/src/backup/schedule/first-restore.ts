@@ -43,6 +43,18 @@ async function holdingsOf(system: ActorSystem, { options, map }: JoinedKeyspace)
   return Promise.all(known.shards.map(ask))
 }
 
+/** A cluster that was started with a wrong archive has written rows. Its backups are about to hide those with the real data. */
+export async function warnIfForeign(system: ActorSystem, series: Series, { ids }: StoreContents): Promise<void> {
+  const [newest] = await series.list()
+  if (newest === undefined) return
+  const { keyspaces } = await series.headOf(newest)
+  if (keyspaces.some(({ id }) => ids.includes(id))) return
+  system.log.warn(
+    `this cluster has data, so it does not restore ${newest.name}, which another cluster has made; if it lacks the data of ` +
+      'that backup, stop it, move all later backups away, and start it with an empty store',
+  )
+}
+
 /**
  * Restores the newest backup into a cluster without rows of its own, unless this cluster has made that backup.
  *

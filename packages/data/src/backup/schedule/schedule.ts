@@ -21,7 +21,7 @@ import { sleep } from '../../time/sleep.ts'
 import { areNames, backup } from '../backup.ts'
 import type { BackupChunks, BackupSummary } from '../format.ts'
 import { type Bucket, BucketArchive, DiskArchive, isBucket, isDisk } from './archive.ts'
-import { contentsOf, restoreNewest } from './first-restore.ts'
+import { contentsOf, restoreNewest, warnIfForeign } from './first-restore.ts'
 import { Series } from './series.ts'
 
 export interface BackupScheduleOptions {
@@ -203,7 +203,11 @@ class Schedule {
       // One shard without a quorum must not stop the others. It may still turn out to be locked, so the loop continues.
       if (isUsed) this.#holds.delete(this)
       if (!contents.isComplete) continue
-      if (isUsed) return null
+      if (isUsed) {
+        // The start does not wait for the archive, and the first check reports a failure to read it.
+        warnIfForeign(this.#system, this.#series, contents).catch(() => {})
+        return null
+      }
       // The nodes know each other by now. If two still restore concurrently, one of the restores is retried.
       if ((await this.#phaseOfPeers()) !== 'waiting' || !this.#isFirst) continue
       this.#phase = 'restoring'
