@@ -25,7 +25,7 @@ import type { BackupOptions } from './backup.ts'
 import { restoreEngine } from './engine-backup.ts'
 import { type BackupChunks, type BackupSummary, type CheckedBackup, checked, type SavedKeyspace } from './format.ts'
 import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
-import { refuseOldNodes } from './survey.ts'
+import { findReachable, refuseOldNodes } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
 const REVISION_GAP = 1_000_000_000
@@ -182,8 +182,7 @@ class Restoration {
     const system = this.#system
     for (const untilMs = system.clock.now() + this.#timeoutMs; ; await sleep(system, POLL_MS)) {
       // An unreachable node leads nothing, and checks its claims when it leads again.
-      const silent = new Set(system.members.filter(({ reachable }) => !reachable).map(({ address }) => address))
-      const agents = system.findAll(BackupAgent).filter(({ address }) => !silent.has(address))
+      const agents = findReachable(system, BackupAgent)
       try {
         return await each(agents, (agent) => agent.ask('reclaim', undefined, { timeoutMs: RECLAIM_MS }))
       } catch (error) {

@@ -1,4 +1,5 @@
-import type { ActorSystem, Ref } from '@troupe/core'
+import type { ActorSystem, Protocol, Ref } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import type { Trace } from '../embedded/folder/folder.ts'
 import { hostProtocol } from '../embedded/host/protocol.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
@@ -153,6 +154,12 @@ export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>,
     'old-nodes',
     `the version of Troupe on ${names} does not support ${action}; finish the rolling update first`,
   )
+}
+
+/** Like `findAll`, without the actors of unreachable members. A restarted node shares its address with such a member. */
+export function findReachable<P>(system: ActorSystem, token: Protocol<P>): readonly Ref<P>[] {
+  const silent = new Set(system.members.filter(({ reachable }) => !reachable).map(({ uid }) => uid))
+  return system.findAll(token).filter((ref) => !silent.has(nodeOf(ref)))
 }
 
 /** The name of the node with an address. */

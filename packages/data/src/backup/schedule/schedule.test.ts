@@ -101,6 +101,28 @@ slowTest('one node makes each backup, another one takes over, and only the newes
   t.deepEqual(site.restorers, [])
 })
 
+slowTest('only one node makes the backup that is due right after a rolling restart', async (t) => {
+  const bucket = new MemoryBucket()
+  const site = await new Site(bucket).start()
+  await site.world.run(1.5 * MINUTE)
+  for (const name of 'abc') {
+    await site.world.during(site.nodes.get(name).system.stop())
+    site.crash(name)
+    await site.world.during(site.world.boot(name), MINUTE)
+    await site.opened(name)
+  }
+  let uploads = 0
+  const begin = bucket.getMultipartUploadId.bind(bucket)
+  bucket.getMultipartUploadId = (key) => {
+    uploads++
+    return begin(key)
+  }
+
+  await site.world.run(2.5 * MINUTE)
+
+  t.is(uploads, 1)
+})
+
 slowTest('a backup is only seconds late if its node crashes just before it is due', async (t) => {
   for (const name of 'abc') {
     const bucket = new MemoryBucket()
@@ -246,6 +268,7 @@ slowTest('a rehearsal restores the newest backup, and neither adds nor deletes o
   await site.world.advance(3 * MINUTE)
   t.is(await site.add(1), 8)
   t.deepEqual([...bucket.objects.keys()], names)
+  t.true(viewOn(site.nodes.get('a').system).hasBackup)
 })
 
 slowTest('restoreEntity takes the last scheduled backup before a time', async (t) => {

@@ -20,6 +20,7 @@ import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { sleep } from '../../time/sleep.ts'
 import { areNames, backup } from '../backup.ts'
 import type { BackupChunks, BackupSummary } from '../format.ts'
+import { findReachable } from '../survey.ts'
 import { type Bucket, BucketArchive, DiskArchive, isBucket, isDisk } from './archive.ts'
 import { contentsOf, restoreNewest, warnIfForeign } from './first-restore.ts'
 import { Series } from './series.ts'
@@ -164,8 +165,7 @@ class Schedule {
     this.#phase = 'open'
     this.#holds.delete(this)
     this.#openedMs = this.#clock.wall()
-    // The backups of a rehearsal would replace those of the real cluster.
-    if (system.extension(localData).defaults?.rehearsal !== true) void this.#run()
+    void this.#run()
     return restored
   }
 
@@ -181,11 +181,7 @@ class Schedule {
 
   /** The other reachable nodes that have this schedule. */
   get #peers(): readonly Ref<Scheduler>[] {
-    const { members } = this.#system
-    const silent = new Set(members.filter(({ reachable }) => !reachable).map(({ address }) => address))
-    return this.#system
-      .findAll(this.#protocol)
-      .filter(({ id, address }) => id !== this.#self.id && !silent.has(address))
+    return findReachable(this.#system, this.#protocol).filter(({ id }) => id !== this.#self.id)
   }
 
   get #isFirst(): boolean {
@@ -262,6 +258,8 @@ class Schedule {
     const nowMs = Math.floor(this.#clock.wall())
     // A backup that a wrong clock has dated far ahead must not suspend the schedule.
     this.#newestMs = kept.find(({ atMs }) => atMs <= nowMs + CHECK_MS)?.atMs ?? null
+    // The backups of a rehearsal would replace those of the real cluster.
+    if (system.extension(localData).defaults?.rehearsal === true) return CHECK_MS
     // A new cluster does not catch up on missed times: its empty backup would become the newest one.
     const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0))
     if (dueMs === null) throw new Error(`the pattern "${this.#repetition.pattern}" matches no future time`)
