@@ -1,3 +1,4 @@
+import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../testing/entity-cluster.ts'
@@ -245,4 +246,54 @@ test('a node that is alone accepts the correction of its clock after a minute, i
   await world.advance(65_000)
 
   t.is(secondsAhead('a'), 0)
+})
+
+test('a node takes no lock if its clock is corrected while it waits for its first answer', async (t) => {
+  const { world, on, during } = await simulated<string>(['a', 'b'], () => ({}))
+  await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+  for (let afterMs = 0; afterMs <= 24; afterMs += 4) {
+    await during(world.nodes.get('b').system.stop())
+    world.crash('b')
+    const booted = world.boot('b')
+    world.setClock('b', { stepMs: 2 * HOUR })
+    await world.advance(afterMs)
+
+    world.setClock('b', { stepMs: -2 * HOUR })
+    await during(booted)
+    await world.advance(30)
+
+    await t.throwsAsync(during(on('b').put('lock', 'b', { revision: 0, ...ASK })), { code: 'REVISION_CONFLICT' })
+  }
+})
+
+test('a node logs no warning about a clock that has just been corrected', async (t) => {
+  const { world, during, log } = await simulated<string>(['a', 'b'], () => ({}))
+  for (const name of 'ab') world.crash(name)
+  const booted = Promise.all([world.boot('a'), world.boot('b')])
+  world.setClock('b', { stepMs: -2 * HOUR })
+  await during(booted)
+  await world.advance(2_500)
+
+  world.setClock('b', { stepMs: 2 * HOUR })
+  await world.advance(6_000)
+
+  t.notRegex(log.join('\n'), /^b: the wall clock/m)
+})
+
+slowTest('one of 17 nodes follows a jump of all other clocks within two rounds', async (t) => {
+  const world = new World({ seed: 1 })
+  const [first, ...others] = Array.from({ length: 17 }, (_, i) => `n${i}`)
+  for (const name of [first, ...others])
+    world.add(name, async (node) => {
+      const membership = { minMembers: 2, foundAfterMs: 100 }
+      clusterClockOf(await node.createSystem({ seeds: node.others, membership, log: false }))
+    })
+  await world.start()
+  await world.advance(6_000)
+
+  for (const name of others) world.setClock(name, { stepMs: 2 * HOUR })
+  await world.advance(4_200)
+
+  const errorMs = clusterClockOf(world.nodes.get(first).system).wall() - world.nodes.get('n1').system.clock.wall()
+  t.true(Math.abs(errorMs) < 1_000, `${errorMs} ms`)
 })

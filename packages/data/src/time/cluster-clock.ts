@@ -77,6 +77,8 @@ export class ClusterClock implements Clock {
   readonly #others = new Map<string, Answer>()
   /** The time at which a jump of any clock was last noticed. */
   #jumpedMs = Number.NEGATIVE_INFINITY
+  /** Whether the time continues unchanged, because too many answers are from before that jump. */
+  #isAwaiting = false
   /** The local offset from which the corrections were computed. */
   #own: number
   /** The local offset in the last round. */
@@ -171,7 +173,8 @@ export class ClusterClock implements Clock {
     const lower = all[(all.length - 1) >> 1]!
     const upper = all[all.length >> 1]!
     const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
-    if (this.#awaitsAnswers(lower)) {
+    this.#isAwaiting = this.#awaitsAnswers(lower)
+    if (this.#isAwaiting) {
       this.#early = correction(before + this.#early)
       this.#late = correction(before + this.#late)
       return
@@ -224,17 +227,18 @@ export class ClusterClock implements Clock {
     this.#correct(this.#clock.wall() - this.now())
     const stepMs = this.#own - this.#ownBefore
     this.#ownBefore = this.#own
-    if (this.#others.size === 0 && !this.#hasTable && Math.abs(stepMs) > TOLERANCE_MS)
+    const hasJumped = Math.abs(stepMs) > TOLERANCE_MS
+    if (this.#others.size === 0 && !this.#hasTable && hasJumped)
       ctx.log.warn(`the wall clock jumped by ${seconds(stepMs)}; on a single node this shifts TTLs and alarms`)
     const isWrong = this.#early !== 0 || this.#late !== 0
     if (!isWrong) this.#dropEnded()
     // The other clocks may have been adjusted at the same moment, so a first difference is checked against all of them.
-    const problem = isWrong && this.#wasWrong ? this.#described() : null
+    const problem = isWrong && this.#wasWrong && !hasJumped ? this.#described() : null
     if (problem !== null && this.#problem === null) ctx.log.warn(problem)
     this.#problem = problem
     this.#wasWrong = isWrong
     const { length } = this.#refs
-    const count = isWrong ? length : Math.min(length, ASKED_NODES)
+    const count = isWrong || this.#isAwaiting ? length : Math.min(length, ASKED_NODES)
     // The answers of one round share their time, so that none outdates another.
     const sentMs = this.now()
     for (let i = 0; i < count; i++) this.#ask(ctx, this.#refs[this.#next++ % length]!, sentMs)
@@ -254,6 +258,8 @@ export class ClusterClock implements Clock {
     ctx.ask(ref, '$wall', undefined, { timeoutMs: COMPARE_MS }).then(
       (wallMs) => {
         if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
+        // A jump of the local clock must be noticed first, because it outdates this answer.
+        this.#ownWall()
         const answer = { least: wallMs - this.now(), most: wallMs - sentMs, sentMs }
         const last = this.#others.get(ref.id)
         // An outdated first answer would make a new node continue with its own, unchecked time.
