@@ -13,6 +13,8 @@ import type { Series } from './series.ts'
 const ANSWER_MS = 3_000
 /** The time for the program to join the keyspaces of the backup. */
 const JOIN_MS = 30_000
+/** Most programs have joined their keyspaces this long after their start. */
+const USUAL_JOIN_MS = 5_000
 const POLL_MS = 100
 
 /** Asks the shards of all keyspaces that this node has joined. It does not need the archive. */
@@ -44,14 +46,16 @@ async function holdingsOf(system: ActorSystem, { options, map }: JoinedKeyspace)
 }
 
 /** A cluster that was started with a wrong archive has written rows. Its backups are about to hide those with the real data. */
-export async function warnIfForeign(system: ActorSystem, series: Series, { ids }: StoreContents): Promise<void> {
+export async function warnIfForeign(system: ActorSystem, series: Series): Promise<void> {
   const [newest] = await series.list()
   if (newest === undefined) return
   const { keyspaces } = await series.headOf(newest)
-  if (keyspaces.some(({ id }) => ids.includes(id))) return
+  await sleep(system, USUAL_JOIN_MS)
+  const { ids, hasRows } = await contentsOf(system)
+  if (!hasRows || keyspaces.some(({ id }) => ids.includes(id))) return
   system.log.warn(
-    `this cluster has data, so it does not restore ${newest.name}, which another cluster has made; if it lacks the data of ` +
-      'that backup, stop it, move all later backups away, and start it with an empty store',
+    `another cluster has made the newest backup, ${newest.name}. That is expected if this cluster was restored from it. ` +
+      'If it should have been, move all later backups away, and start the cluster with an empty store',
   )
 }
 

@@ -234,20 +234,21 @@ slowTest('a cluster keeps the backups of another one that shares its bucket, and
 slowTest('a cluster that has written before it finds the backups of its predecessor warns at its start', async (t) => {
   const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()
-  const restart = async () => {
+  const restart = async (names) => {
     site.log.length = 0
-    for (const name of 'abc') site.crash(name)
-    await site.world.during(Promise.all([...'abc'].map((name) => site.world.boot(name))), MINUTE)
-    await site.opened('abc')
-    await site.world.advance(1_000)
+    for (const name of names) site.crash(name)
+    await site.world.during(Promise.all([...names].map((name) => site.world.boot(name))), MINUTE)
+    await site.opened(names)
+    await site.world.advance(6_000)
     return site.log.join('\n')
   }
   for (const [name, parts] of (await bucketWithBackup({ seed: 2 })).objects)
     bucket.objects.set(name.replace(/T.*Z/, 'T00-00-00.000Z'), parts)
 
-  t.regex(await restart(), /has data, so it does not restore troupe-\S+\.backup, which another cluster has made/)
+  for (const names of ['abc', 'b'])
+    t.regex(await restart(names), /another cluster has made the newest backup, troupe-\S+\.backup/)
   await site.world.run(1.5 * MINUTE)
-  t.notRegex(await restart(), /does not restore/)
+  t.notRegex(await restart('abc'), /another cluster/)
 })
 
 slowTest('a backup survives an upload of a part that fails twice', async (t) => {

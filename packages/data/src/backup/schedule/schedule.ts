@@ -121,6 +121,8 @@ class Schedule {
   readonly #protocol: Protocol<Scheduler>
   readonly #self: Ref<Scheduler>
   #phase: Phase = 'waiting'
+  /** Whether this node has restored the cluster, or has waited for another one to do so. */
+  #hasSeenRestore = false
   /** The wall times at which this node opened, and of the newest backup that it knows. */
   #openedMs: number
   #newestMs: number | null = null
@@ -165,8 +167,14 @@ class Schedule {
     this.#phase = 'open'
     this.#holds.delete(this)
     this.#openedMs = this.#clock.wall()
+    // The start does not wait for the archive, and the first check reports a failure to read it.
+    if (mayRestore && !this.#hasSeenRestore && !this.#isRehearsal) warnIfForeign(system, this.#series).catch(() => {})
     void this.#run()
     return restored
+  }
+
+  get #isRehearsal(): boolean {
+    return this.#system.extension(localData).defaults?.rehearsal === true
   }
 
   get #holds(): Set<object> {
@@ -193,20 +201,18 @@ class Schedule {
     for (; ; await sleep(this.#system, POLL_MS)) {
       const before = await this.#phaseOfPeers()
       if (before === 'open') return null
+      this.#hasSeenRestore ||= before === 'restoring'
       if (before === 'restoring') continue
       const contents = await contentsOf(this.#system)
       const isUsed = contents.hasRows && !contents.isRestoring
       // One shard without a quorum must not stop the others. It may still turn out to be locked, so the loop continues.
       if (isUsed) this.#holds.delete(this)
       if (!contents.isComplete) continue
-      if (isUsed) {
-        // The start does not wait for the archive, and the first check reports a failure to read it.
-        warnIfForeign(this.#system, this.#series, contents).catch(() => {})
-        return null
-      }
+      if (isUsed) return null
       // The nodes know each other by now. If two still restore concurrently, one of the restores is retried.
       if ((await this.#phaseOfPeers()) !== 'waiting' || !this.#isFirst) continue
       this.#phase = 'restoring'
+      this.#hasSeenRestore = true
       try {
         return await restoreNewest(this.#system, this.#series, contents)
       } catch (error) {
@@ -259,7 +265,7 @@ class Schedule {
     // A backup that a wrong clock has dated far ahead must not suspend the schedule.
     this.#newestMs = kept.find(({ atMs }) => atMs <= nowMs + CHECK_MS)?.atMs ?? null
     // The backups of a rehearsal would replace those of the real cluster.
-    if (system.extension(localData).defaults?.rehearsal === true) return CHECK_MS
+    if (this.#isRehearsal) return CHECK_MS
     // A new cluster does not catch up on missed times: its empty backup would become the newest one.
     const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0))
     if (dueMs === null) throw new Error(`the pattern "${this.#repetition.pattern}" matches no future time`)
