@@ -112,11 +112,7 @@ slowTest('only one node makes the backup that is due right after a rolling resta
     await site.opened(name)
   }
   let uploads = 0
-  const begin = bucket.getMultipartUploadId.bind(bucket)
-  bucket.getMultipartUploadId = (key) => {
-    uploads++
-    return begin(key)
-  }
+  bucket.onUpload = () => void uploads++
 
   await site.world.run(2.5 * MINUTE)
 
@@ -249,6 +245,22 @@ slowTest('a cluster that has written before it finds the backups of its predeces
     t.regex(await restart(names), /another cluster has made the newest backup, troupe-\S+\.backup/)
   await site.world.run(1.5 * MINUTE)
   t.notRegex(await restart('abc'), /another cluster/)
+})
+
+slowTest('a node that cannot read the newest backup at its start says so, and serves', async (t) => {
+  const bucket = new MemoryBucket()
+  const site = await new Site(bucket).start()
+  await site.world.run(1.25 * MINUTE)
+  const [name] = bucket.objects.keys()
+  bucket.objects.set(name, [new TextEncoder().encode('this is no backup')])
+
+  site.crash('b')
+  await site.world.during(site.world.boot('b'), MINUTE)
+  await site.opened('b')
+  await site.world.advance(6_000)
+
+  t.regex(site.log.join('\n'), /cannot check the newest backup of "troupe"/)
+  t.is(await site.add(1), 1)
 })
 
 slowTest('a backup survives an upload of a part that fails twice', async (t) => {

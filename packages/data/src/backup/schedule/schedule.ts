@@ -167,8 +167,11 @@ class Schedule {
     this.#phase = 'open'
     this.#holds.delete(this)
     this.#openedMs = this.#clock.wall()
-    // The start does not wait for the archive, and the first check reports a failure to read it.
-    if (mayRestore && !this.#hasSeenRestore && !this.#isRehearsal) warnIfForeign(system, this.#series).catch(() => {})
+    // The start does not wait for the archive.
+    if (mayRestore && !this.#hasSeenRestore && !this.#isRehearsal)
+      warnIfForeign(system, this.#series).catch((error) =>
+        system.log.warn(`cannot check the newest backup of "${this.#name}": ${toError(error).message}`),
+      )
     void this.#run()
     return restored
   }
