@@ -50,6 +50,7 @@ export {
   restartScheduler,
   type SuspectView,
 } from './system/poison.ts'
+export { logRetry, type RetryOptions, retry } from './system/retry.ts'
 export { isShared, joinOnce } from './system/shared-system.ts'
 export { type KeyedActor, type SavedActor, type StatusPart, statusParts } from './system/status-parts.ts'
 export { privateData, type StoreActions, storeActions } from './system/store-actions.ts'

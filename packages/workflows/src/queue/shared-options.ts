@@ -1,9 +1,7 @@
 import { type ActorSystem, AskError } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { retry } from '@troupe/core/internal'
 import type { Entities } from '@troupe/data'
 import { PARTITION_KEYS, type QueueMessages, type Settings, type StoredOptions } from './messages.ts'
-
-const RETRY_MS = 1_000
 
 /**
  * This process's view of the options that the partitions of a queue store.
@@ -87,21 +85,20 @@ export class SharedOptions {
   }
 
   /** @returns null if the system has stopped */
-  async #retried<T>(ask: () => Promise<T>): Promise<T | null> {
+  #retried<T>(ask: () => Promise<T>): Promise<T | null> {
     const system = this.#system
-    for (;;) {
-      try {
-        return await ask()
-      } catch (error) {
+    const attempt = (): Promise<T | null> =>
+      ask().catch((error) => {
         if (system.stopped || (error instanceof AskError && error.reason === 'stopped')) return null
         if (this.#phase === 'declaring') this.#phase = 'retrying'
         this.onChange()
-        const line = `cannot save the options of queue "${this.#own.name}"; retrying`
-        if (error instanceof AskError && error.reason === 'timeout') system.log.debug(line, error)
-        else warnLimited(system, line, error)
-      }
-      await new Promise<void>((resolve) => system.after(RETRY_MS, resolve))
-    }
+        throw error
+      })
+    return retry(system, attempt, {
+      what: `cannot save the options of queue "${this.#own.name}"`,
+      delayMs: 1_000,
+      isExpected: (error) => error instanceof AskError && error.reason === 'timeout',
+    })
   }
 }
 

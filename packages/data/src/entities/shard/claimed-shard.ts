@@ -44,7 +44,6 @@ const OPERATION_BYTES = 2 * 1024 * 1024
 const BATCH_BYTES = 48
 /** The number of rows read together. With the longest keys that is at most 2.6 MiB. */
 const MAX_LOADS = 1_024
-const RETRY_MS = 50
 /** A claim with waiting requests is confirmed when its last confirmation is older than this. */
 const UNCONFIRMED_MS = 2_000
 
@@ -167,6 +166,11 @@ export class ClaimedShard {
     })
   }
 
+  /** Repeats a request to the storage until it is answered. @returns null if the claim has ended meanwhile */
+  retry<T>(what: string, request: () => Promise<T>, isOver: () => boolean = () => this.isOver): Promise<T | null> {
+    return this.type.retry(`${what} shard ${this.number}`, request, { isOver })
+  }
+
   /** Makes another node claim the shard, which ends this claim. */
   lendTo(region: Ref<Region>): void {
     if (!this.isOver) this.#owner.lend(this, region)
@@ -244,15 +248,11 @@ export class ClaimedShard {
   /** Retries until the storage answers. Control continues in `#written`. */
   #write(flush: number, writers: readonly Writer[], batches: readonly Batch[]): void {
     const ended = this.backlog.add(batches)
-    const attempt = (): void =>
-      void this.type.shards.write(this.number, this.fence, batches).then(
-        (results) => {
-          ended()
-          this.#written(flush, writers, results)
-        },
-        () => this.after(RETRY_MS, attempt),
-      )
-    attempt()
+    void this.retry('write to', () => this.type.shards.write(this.number, this.fence, batches)).then((results) => {
+      if (results === null) return
+      ended()
+      this.#written(flush, writers, results)
+    })
   }
 
   // A write, on the way back
@@ -295,14 +295,12 @@ export class ClaimedShard {
   }
 
   #confirm(flush: number): void {
-    this.type.shards.fence(this.number).then(
-      (fence) => (fence === this.fence ? this.#confirmed(flush) : this.end()),
-      () =>
-        this.after(RETRY_MS, () => {
-          // A later write or confirmation may have released these outputs meanwhile.
-          if ((this.#confirming[0]?.flush ?? Infinity) <= flush) this.#confirm(flush)
-        }),
-    )
+    // A later write or confirmation may release these outputs meanwhile.
+    const isOver = (): boolean => this.isOver || (this.#confirming[0]?.flush ?? Infinity) > flush
+    void this.retry('confirm the claim of', () => this.type.shards.fence(this.number), isOver).then((fence) => {
+      if (fence === this.fence) this.#confirmed(flush)
+      else if (fence !== null) this.end()
+    })
   }
 
   /** A token that was valid after a flush was valid after all earlier ones. Releasing their outputs too preserves the order. */
@@ -327,16 +325,13 @@ export class ClaimedShard {
 
   #load(loads: readonly Load[]): void {
     const keys = loads.map(({ row }) => row)
-    this.type.shards.get(this.number, keys, this.#revision).then(
-      (found) => {
-        if (this.isOver) return
-        // A transfer has ended the claim.
-        if ('elsewhere' in found) return this.end()
-        for (const [i, load] of loads.entries())
-          if (i < found.rows.length) load.loaded(found.rows[i]!)
-          else this.load(load)
-      },
-      () => this.after(RETRY_MS, () => this.#load(loads)),
-    )
+    void this.retry('read from', () => this.type.shards.get(this.number, keys, this.#revision)).then((found) => {
+      if (found === null || this.isOver) return
+      // A transfer has ended the claim.
+      if ('elsewhere' in found) return this.end()
+      for (const [i, load] of loads.entries())
+        if (i < found.rows.length) load.loaded(found.rows[i]!)
+        else this.load(load)
+    })
   }
 }

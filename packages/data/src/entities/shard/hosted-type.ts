@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
-import { type Carrier, warnLimited } from '@troupe/core/internal'
+import { type Carrier, logRetry, type RetryOptions, retry, warnLimited } from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Shards } from '../../shards/shards.ts'
@@ -98,13 +98,28 @@ export class HostedType {
     warnLimited(this.system, line, undefined, `${this.name} ${kind}`)
   }
 
-  /** Logs a failure that the caller recovers from. Failed asks are normal in a failover, and an engine logs its own errors. */
+  /** Repeats work on the storage or on another node. @param what follows "could not" @returns null once `isOver` */
+  retry<T>(
+    what: string,
+    work: () => Promise<T>,
+    options: Omit<RetryOptions, 'what' | 'isExpected'> & { readonly isOver: () => boolean },
+  ): Promise<T | null> {
+    return retry(this.system, work, { ...options, ...this.#failure(what) })
+  }
+
+  /** Logs a failure that a timer or a later message retries. */
   retries(what: string, error: unknown): null {
-    const line = `entity type "${this.name}" could not ${what}; retrying`
-    if (error instanceof AskError || error instanceof EngineError || this.isStopping) this.system.log.debug(line, error)
-    else warnLimited(this.system, line, error, `${this.name} retry`)
+    logRetry(this.system, error, this.#failure(what))
     return null
   }
+
+  #failure(what: string): Pick<RetryOptions, 'what' | 'isExpected'> {
+    return { what: `entity type "${this.name}" could not ${what}`, isExpected: this.#isExpected }
+  }
+
+  /** Failed asks are normal in a failover, and an engine logs its own errors. */
+  readonly #isExpected = (error: unknown): boolean =>
+    error instanceof AskError || error instanceof EngineError || this.isStopping
 }
 
 /** Notices that the process was blocked. Times are in ms of the system's clock. */

@@ -1,6 +1,5 @@
 /** Finds a node whose program has what an entity needs, during a rolling update or after a rollback. */
 import { AskError, type Ref } from '@troupe/core'
-import { sleep } from '../../time/sleep.ts'
 import { handlerOf } from '../api/handlers.ts'
 import { type Need, packProgramQuery, type Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
@@ -10,7 +9,6 @@ import type { HostedType } from './hosted-type.ts'
 const ASK = { timeoutMs: 1_000 } as const
 /** A node that has not answered about its program for this time counts as unable to run a message. */
 const CAN_RUN_MS = 60_000
-const RETRY_MS = 100
 
 /** Lends a shard to a node whose program has what this one lacks. @returns false if there is no such node */
 export async function lend(shard: ClaimedShard, key: string, need: Need): Promise<boolean> {
@@ -34,17 +32,16 @@ async function canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, ne
   const { type } = shard
   const { clock, router } = type
   const untilMs = clock.now() + CAN_RUN_MS
-  while (!shard.isOver && clock.now() < untilMs && router.regions.some(({ id }) => id === other.id)) {
-    try {
-      return await other.ask('$canRun', packProgramQuery({ key, need }), ASK)
-    } catch (error) {
+  const isOver = (): boolean =>
+    shard.isOver || clock.now() >= untilMs || router.regions.every(({ id }) => id !== other.id)
+  const ask = (): Promise<boolean> =>
+    other.ask('$canRun', packProgramQuery({ key, need }), ASK).catch((error) => {
       // A node of bd99a459 does not know the message.
       if (error instanceof AskError && error.reason === 'unhandled') return false
-      type.retries(`ask ${other.address} which handlers and state version it supports`, error)
-    }
-    await sleep(type.system, RETRY_MS)
-  }
-  return false
+      throw error
+    })
+  const what = `ask ${other.address} which handlers and state version it supports`
+  return !isOver() && (await type.retry(what, ask, { delayMs: 100, isOver })) === true
 }
 
 /** Whether the program of this node has what an entity needs. */

@@ -1,14 +1,12 @@
 import { EngineError } from '../../rows/errors.ts'
 import type { Listing, Page, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
-import { sleep } from '../../time/sleep.ts'
 import { positionOf } from '../format/row-keys.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
 export type Row = readonly [key: string, row: StoredRow]
 
 export const PAGE_ROWS = 1_000
-const RETRY_MS = 50
 
 /** Reads ranges of rows from a claimed shard: events, collections and the alarm index. A listing does not wait for a flush. */
 export class Listings {
@@ -28,15 +26,12 @@ export class Listings {
     let limit = firstRows
     for (let next: string | null = start; next !== null; ) {
       const listing: Listing = { start: next, end, reverse: false, limit }
-      const page: Page | null = await shard.type.shards.list(shard.number, listing).catch((error) => {
-        if (error instanceof EngineError) return null
-        throw error
-      })
-      if (page === null) {
-        await sleep(shard.type.system, RETRY_MS)
-        if (shard.isOver) return
-        continue
-      }
+      const page: Page | null = await shard.type.retry(
+        `list rows of shard ${shard.number}`,
+        () => shard.type.shards.list(shard.number, listing),
+        { isFinal: (error) => !(error instanceof EngineError), isOver: () => shard.isOver },
+      )
+      if (page === null) return
       for (const row of page.rows) {
         if (shard.isOver) return
         yield row
@@ -51,20 +46,14 @@ export class Listings {
     const shard = this.#shard
     const { revision } = shard
     return new Promise((resolve) => {
-      const attempt = (): void =>
-        void shard.type.shards.list(shard.number, listing, revision).then(
-          (page) => {
-            // A transfer has ended the claim, or the storage has lost writes.
-            const isOwned = page.spans.some((span) => isIn(span, positionOf(key)))
-            if (!isOwned || page.revision < revision) shard.end()
-            if (!shard.isOver) resolve(page)
-          },
-          (error) => {
-            shard.type.retries(`read rows of shard ${shard.number}`, error)
-            shard.after(RETRY_MS, attempt)
-          },
-        )
-      attempt()
+      const list = (): Promise<Page> => shard.type.shards.list(shard.number, listing, revision)
+      void shard.retry('read rows of', list).then((page) => {
+        if (page === null) return
+        // A transfer has ended the claim, or the storage has lost writes.
+        const isOwned = page.spans.some((span) => isIn(span, positionOf(key)))
+        if (!isOwned || page.revision < revision) shard.end()
+        if (!shard.isOver) resolve(page)
+      })
     })
   }
 

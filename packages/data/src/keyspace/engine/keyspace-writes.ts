@@ -1,3 +1,4 @@
+import { retry } from '@troupe/core/internal'
 import type { Database } from '../../engine/engine.ts'
 import type { EngineSpace } from '../../engine/node/engine-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'
@@ -6,9 +7,6 @@ import { overloadOf } from '../../engine/scheduler.ts'
 import { EngineError, isOverload } from '../../rows/errors.ts'
 import type { Batch, BatchResult } from '../../rows/operations.ts'
 import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
-import { sleep } from '../../time/sleep.ts'
-
-const RETRY_MS = 50
 
 interface PendingWrite {
   readonly batches: readonly Batch[]
@@ -20,16 +18,14 @@ interface PendingWrite {
 }
 
 /** Retries a query after each `EngineError` except an overload, until a time of the system's clock. */
-export async function retried<T>(lease: Lease, untilMs: number, query: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await query()
-    } catch (error) {
-      if (!(error instanceof EngineError) || isOverload(error)) throw error
-      await sleep(lease.system, RETRY_MS)
-      if (lease.clock.now() >= untilMs) throw error
-    }
-  }
+export function retried<T>(lease: Lease, untilMs: number, query: () => Promise<T>): Promise<T> {
+  return retry(lease.system, query, {
+    what: 'the database did not answer a query',
+    untilMs,
+    isFinal: (error) => !(error instanceof EngineError) || isOverload(error),
+    // The circuit breakers log the error.
+    isExpected: () => true,
+  })
 }
 
 /** Sends the writes of this node to one shard of a keyspace: in order, batched, and each applied at most once however often it is retried. */

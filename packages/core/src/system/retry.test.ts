@@ -1,0 +1,85 @@
+import test from 'ava'
+import { AskError, actor, createSystem, protocol } from '../index.ts'
+import { manualRuntime } from '../runtime/manual.ts'
+import { retry } from './retry.ts'
+
+async function start() {
+  const runtime = manualRuntime()
+  const lines = []
+  const log = (level, _path, message) => lines.push(`${level}: ${message}`)
+  const system = await createSystem({ name: 'a', runtime, log })
+  const times = []
+  const failing = (failures, error = new Error('no space')) => {
+    const sinceMs = system.clock.now()
+    return async () => {
+      if (times.push(system.clock.now() - sinceMs) <= failures) throw error
+      return 'done'
+    }
+  }
+  return { runtime, system, lines, times, failing }
+}
+
+test('retry doubles its pause up to the maximum, and returns the first result', async (t) => {
+  const { runtime, system, times, failing } = await start()
+  const result = retry(system, failing(4), { what: 'cannot save', delayMs: 10, maxDelayMs: 30 })
+  await runtime.advance(1_000)
+  t.is(await result, 'done')
+  t.deepEqual(times, [0, 10, 30, 60, 90])
+})
+
+test('retry starts no attempt while one is still running', async (t) => {
+  const { runtime, system } = await start()
+  let attempts = 0
+  const slow = () => new Promise((resolve) => system.after(60_000, () => resolve(++attempts)))
+  const result = retry(system, slow, { what: 'cannot send', untilMs: system.clock.now() + 1_000 })
+  await runtime.advance(120_000)
+  t.is(await result, 1)
+  t.is(attempts, 1)
+})
+
+test('retry rejects with the last error at its deadline, and with a final error immediately', async (t) => {
+  const { runtime, system, times, failing } = await start()
+  const late = retry(system, failing(99), { what: 'cannot save', untilMs: system.clock.now() + 120 })
+  const rejected = t.throwsAsync(late, { message: 'no space' })
+  await runtime.advance(120)
+  await rejected
+  t.deepEqual(times.splice(0), [0, 50, 100])
+  await t.throwsAsync(retry(system, failing(99), { what: 'cannot save', isFinal: () => true }), { message: 'no space' })
+  t.is(times.length, 1)
+})
+
+test('retry ends with null when its result is no longer needed', async (t) => {
+  const { runtime, system, times, failing } = await start()
+  let isOver = false
+  const result = retry(system, failing(99), { what: 'cannot save', isOver: () => isOver })
+  await runtime.advance(60)
+  isOver = true
+  await runtime.advance(1_000)
+  t.is(await result, null)
+  t.deepEqual(times, [0, 50])
+})
+
+test('retry warns of an unexpected error, ever more rarely, and not of a failed ask', async (t) => {
+  const { runtime, system, lines, times, failing } = await start()
+  void retry(system, failing(3, new AskError('/a', 'get', 'unknown', 'timeout', 'late')), { what: 'cannot ask' })
+  await runtime.advance(1_000)
+  times.length = 0
+  void retry(system, failing(7), { what: 'cannot save' })
+  await runtime.advance(1_000)
+  const warnings = lines.filter((line) => line.startsWith('warn'))
+  t.is(warnings.length, 3)
+  t.true(warnings.every((line) => line.includes('cannot save; retrying')))
+})
+
+test('retry in an actor ends when the actor stops', async (t) => {
+  const { runtime, system, times, failing } = await start()
+  const saver = actor(protocol('saver'), (ctx) => {
+    ctx.task(() => retry(ctx, failing(99), { what: 'cannot save' }))
+    return {}
+  })
+  const ref = system.spawn(saver)
+  await runtime.advance(60)
+  void system.stop(ref)
+  await runtime.advance(1_000)
+  t.is(times.length, 2)
+})

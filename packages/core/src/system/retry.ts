@@ -1,0 +1,74 @@
+import { AskError } from '../actor/ask/ask.ts'
+import type { Context } from '../actor/context.ts'
+import { backoffMs } from '../runtime/backoff.ts'
+import { warnLimited } from './actor-log.ts'
+import type { ActorSystem } from './actor-system.ts'
+
+/** Supplies the time and the log: a system, or the context of an actor. */
+export type RetryHost = Pick<ActorSystem, 'clock' | 'log' | 'after'> | Pick<Context<never>, 'clock' | 'log' | 'sleep'>
+
+export interface RetryOptions {
+  /** The line for the log, such as `cannot claim shard 3`. */
+  readonly what: string
+  /** The pause after the first failure. Default 50. */
+  readonly delayMs?: number
+  /** The pause doubles up to this. Default: it stays at `delayMs`. */
+  readonly maxDelayMs?: number
+  /** No attempt but the first starts after this time of the host's clock. Default: none. */
+  readonly untilMs?: number
+  /** Whether another attempt is pointless after an error. Default: never. */
+  readonly isFinal?: (error: unknown) => boolean
+  /** Whether an error is normal in a failover, or is logged elsewhere. It is logged at level `debug`. Default: any `AskError`. */
+  readonly isExpected?: (error: unknown) => boolean
+  /** Whether nobody needs the result any more. It is asked after each failure, and after each pause. */
+  readonly isOver?: () => boolean
+}
+
+const DELAY_MS = 50
+
+/**
+ * Repeats `work` until it succeeds. An attempt starts only after the one before has failed, so slow work is never doubled. Each error
+ * is logged or thrown.
+ *
+ * A pause never ends once the host's system has stopped. The pause of a context rejects when its actor stops.
+ *
+ * @returns the result of `work`, or null once `isOver`. Rejects with the last error if that is final, or the time is up
+ */
+export function retry<T>(
+  host: RetryHost,
+  work: () => Promise<T>,
+  options: RetryOptions & { readonly isOver: () => boolean },
+): Promise<T | null>
+export function retry<T>(host: RetryHost, work: () => Promise<T>, options: Omit<RetryOptions, 'isOver'>): Promise<T>
+export async function retry<T>(host: RetryHost, work: () => Promise<T>, options: RetryOptions): Promise<T | null> {
+  const { delayMs = DELAY_MS, maxDelayMs = delayMs, untilMs = Number.POSITIVE_INFINITY, isFinal, isOver } = options
+  for (let failures = 0; ; failures++) {
+    try {
+      return await work()
+    } catch (error) {
+      if (isFinal?.(error) === true) throw error
+      if (isOver?.() === true) return null
+      logRetry(host, error, options)
+      const pauseMs = backoffMs(delayMs, maxDelayMs, failures)
+      await pause(host, Math.max(0, Math.min(pauseMs, untilMs - host.clock.now())))
+      if (isOver?.() === true) return null
+      if (host.clock.now() >= untilMs) throw error
+    }
+  }
+}
+
+/** Logs a failure that a timer or a message retries, by the same rule as `retry`. */
+export function logRetry(
+  host: Pick<RetryHost, 'clock' | 'log'>,
+  error: unknown,
+  { what, isExpected }: Pick<RetryOptions, 'what' | 'isExpected'>,
+): void {
+  const line = `${what}; retrying`
+  if (isExpected?.(error) ?? error instanceof AskError) host.log.debug(line, error)
+  // Lines that differ only in numbers, such as those of shards, are of one kind.
+  else warnLimited(host, line, error, what.replace(/\d+/g, ''))
+}
+
+function pause(host: RetryHost, delayMs: number): Promise<void> {
+  return 'sleep' in host ? host.sleep(delayMs) : new Promise((resolve) => void host.after(delayMs, resolve))
+}
