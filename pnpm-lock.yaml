@@ -26,6 +26,9 @@ importers:
       '@opentelemetry/api':
         specifier: ^1.4.0
         version: 1.9.1
+      aws4fetch:
+        specifier: ^1.0.20
+        version: 1.0.20
       cbor-x:
         specifier: ^1.6.9
         version: 1.6.9
@@ -540,6 +543,12 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../transport-ws
+      aws4fetch:
+        specifier: ^1.0.20
+        version: 1.0.20
+      saxes:
+        specifier: ^6.0.0
+        version: 6.0.0
     devDependencies:
       '@hono/node-server':
         specifier: 2.1.13
@@ -2025,6 +2034,9 @@ packages:
 
   avvio@9.3.1:
     resolution: {integrity: sha512-QyTKW61/qlba+cUQBm/sT9X8lri4UdomqSDwCnrnj1IvLVDRRiXRkz4CgBRWB+/cmfC7SK5WQc8T1vSdGvaUcQ==}
+
+  aws4fetch@1.0.20:
+    resolution: {integrity: sha512-/djoAN709iY65ETD6LKCtyyEI04XIBP5xVvfmNxsEP0uJB5tyaGBztSryRr4HqMStr9R06PisQE7m9zDTXKu6g==}
 
   babel-polyfill@6.26.0:
     resolution: {integrity: sha512-F2rZGQnAdaHWQ8YAoeRbukc7HS9QgdgeyJ0rQDd485v9opwuPvjpPFcOOT/WmkKTdgy9ESgSPXDcTNpzrGr6iQ==}
@@ -5388,6 +5400,8 @@ snapshots:
     dependencies:
       '@fastify/error': 4.3.0
       fastq: 1.20.3
+
+  aws4fetch@1.0.20: {}
 
   babel-polyfill@6.26.0:
     dependencies:

@@ -77,10 +77,10 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   server: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/internal)?|transport-ws)|s3mini|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/internal)?|transport-ws)|aws4fetch|saxes|node:.*)$/.test(
         specifier,
       ),
-    wayOut: 'server imports @troupe/core, console, data and transport-ws, s3mini and node: only',
+    wayOut: 'server imports @troupe/core, console, data and transport-ws, aws4fetch, saxes and node: only',
   },
   demo: {
     allowed: (specifier) => !specifier.endsWith('/internal'),

@@ -1,6 +1,7 @@
 import '../../packages/data/src/backup/backup.test.ts'
 import '../../packages/data/src/backup/engine-backup.test.ts'
 import '../../packages/data/src/backup/entity-restore.test.ts'
+import '../../packages/data/src/backup/schedule/bucket-archive.test.ts'
 import '../../packages/data/src/backup/schedule/schedule.test.ts'
 import '../../packages/data/src/keyspace/client/updates.test.ts'
 import '../../packages/data/src/keyspace/watch/watch.test.ts'

@@ -1,7 +1,8 @@
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { type Bucket, store } from '@troupe/data'
-import type { BackupSettings, BucketSettings, Settings } from './settings.ts'
+import { store } from '@troupe/data'
+import { s3Bucket } from './s3/s3-bucket.ts'
+import type { BackupSettings, Settings } from './settings.ts'
 
 /**
  * Schedules the backups of a node. It does not wait for the restore, which needs the keyspaces that the program joins afterwards.
@@ -11,7 +12,7 @@ import type { BackupSettings, BucketSettings, Settings } from './settings.ts'
  */
 export async function startBackups(system: ActorSystem, settings: Settings, backups: BackupSettings): Promise<void> {
   const { cron, keep } = backups
-  const to = typeof backups.to === 'string' ? nodeDisk(backups.to) : await bucketOf(settings, backups.to)
+  const to = typeof backups.to === 'string' ? nodeDisk(backups.to) : s3Bucket(backups.to)
   const started = store(system).scheduleBackups({ to, cron, keep, restore: true })
   // An invalid option has already rejected it.
   await Promise.race([started, undefined]).catch((error) => {
@@ -26,11 +27,4 @@ export async function startBackups(system: ActorSystem, settings: Settings, back
     process.exitCode = 1
     void system.stop()
   })
-}
-
-async function bucketOf(settings: Settings, bucket: BucketSettings): Promise<Bucket> {
-  const { S3mini } = await import('s3mini').catch(() => {
-    throw settings.invalid('BACKUP_TO', 'a folder, unless you install the package s3mini', bucket.endpoint)
-  })
-  return new S3mini(bucket)
 }

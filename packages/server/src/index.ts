@@ -1,3 +1,5 @@
 export { type HttpHandler, type HttpHandlerOptions, httpHandler } from './http/handler.ts'
+export type { S3CredentialProvider, S3Credentials } from './s3/credentials.ts'
+export { type S3BucketOptions, s3Bucket } from './s3/s3-bucket.ts'
 export { type ServerOptions, startServer } from './server.ts'
 export { type NodeOptions, startNode } from './start-node.ts'

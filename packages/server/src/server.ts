@@ -8,6 +8,7 @@ import { defaultOrigins, httpHandler } from './http/handler.ts'
 import { mount } from './http/node-exchange.ts'
 import { drainOnStop, drainPortOnStop } from './http-drain.ts'
 import { launch } from './launch.ts'
+import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode } from './stored-node.ts'
 
@@ -27,6 +28,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
   readonly http?: boolean | undefined
   /** A stop waits this long for the HTTP requests in progress. Default 15,000. */
   readonly drainTimeoutMs?: number | undefined
+  /** Provides the credentials for a bucket in `BACKUP_TO`, such as those of a role. Default: the `AWS_` settings. */
+  readonly backupCredentials?: S3CredentialProvider | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
 }
@@ -41,7 +44,7 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  * ```
  * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`,
  * `CONSOLE_PORT`, `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`,
- * `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
+ * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
  *
  * The node logs a warning if a page's origin is not in `ORIGIN`, or if a proxy drops the `Upgrade` header.
  *
@@ -53,6 +56,7 @@ export async function startServer({
   env = process.env,
   drainTimeoutMs = 15_000,
   http,
+  backupCredentials,
   ...options
 }: ServerOptions): Promise<ActorSystem> {
   if (server !== null && server?.listening !== false) {
@@ -86,7 +90,16 @@ export async function startServer({
   })
 
   return launch({
-    ...planStoredNode(settings, { port, transport, endpoint, portSetting: 'NODE_PORT', seeds, engine, options }),
+    ...planStoredNode(settings, {
+      port,
+      transport,
+      endpoint,
+      portSetting: 'NODE_PORT',
+      seeds,
+      engine,
+      backupCredentials,
+      options,
+    }),
     start: async (system, url) => {
       defaultOrigins.set(system, origins)
       if (server === null) {

@@ -1,5 +1,7 @@
 import { isIP } from 'node:net'
 import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
+import type { S3CredentialProvider } from './s3/credentials.ts'
+import type { S3BucketOptions } from './s3/s3-bucket.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -20,16 +22,9 @@ export interface ConsoleSettings extends Endpoint {
 
 export interface BackupSettings {
   /** A folder, or a bucket. */
-  readonly to: string | BucketSettings
+  readonly to: string | S3BucketOptions
   readonly cron: string
   readonly keep: number
-}
-
-export interface BucketSettings {
-  readonly endpoint: string
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly region: string
 }
 
 const MIN_SECRET_BYTES = 16
@@ -77,13 +72,15 @@ export class Settings {
     return text === 'yes'
   }
 
-  /** @returns null without `BACKUP_TO` */
-  backups(): BackupSettings | null {
+  /** @param provider replaces the settings of the credentials @returns null without `BACKUP_TO` */
+  backups(provider?: S3CredentialProvider): BackupSettings | null {
+    if (provider !== undefined && typeof provider !== 'function')
+      throw this.invalid('backupCredentials', 'a function that returns credentials', typeof provider)
     const place = this.#read('BACKUP_TO')
     if (place === undefined) return null
     const keep = this.#read('BACKUP_KEEP') ?? '48'
     if (!/^[1-9]\d*$/.test(keep)) throw this.invalid('BACKUP_KEEP', 'the number of backups to keep, at least 1', keep)
-    const to = place.includes('://') ? this.#bucket(place) : place
+    const to = place.includes('://') ? this.#bucket(place, provider) : place
     return { to, cron: this.#read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
   }
 
@@ -93,20 +90,24 @@ export class Settings {
     return ['BACKUP_CRON', 'BACKUP_KEEP'].find((setting) => this.#read(setting) !== undefined)
   }
 
-  #bucket(endpoint: string): BucketSettings {
-    if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
-      throw this.invalid('BACKUP_TO', 'a folder, or the address of a bucket, such as https://HOST/BUCKET', endpoint)
+  #bucket(url: string, provider: S3CredentialProvider | undefined): S3BucketOptions {
+    if (!/^https?:\/\//.test(url) || !URL.canParse(url))
+      throw this.invalid('BACKUP_TO', 'a folder, or the address of a bucket, such as https://HOST/BUCKET', url)
     const required = (setting: string): string => {
       const value = this.#read(setting)
-      if (value === undefined) throw this.invalid(setting, 'set, because BACKUP_TO is a bucket', undefined)
-      return value
+      if (value !== undefined) return value
+      throw this.invalid(
+        setting,
+        'set, because BACKUP_TO is a bucket; for a role, pass the option backupCredentials',
+        undefined,
+      )
     }
-    return {
-      endpoint,
+    const credentials = provider ?? {
       accessKeyId: required('AWS_ACCESS_KEY_ID'),
       secretAccessKey: required('AWS_SECRET_ACCESS_KEY'),
-      region: this.#read('AWS_REGION') ?? 'auto',
+      sessionToken: this.#read('AWS_SESSION_TOKEN'),
     }
+    return { url, region: this.#read('AWS_REGION'), credentials }
   }
 
   /** The options of the store for the memory of its rows. */

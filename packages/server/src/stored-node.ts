@@ -4,6 +4,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import { startBackups } from './backups.ts'
 import type { LaunchPlan } from './launch.ts'
+import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Endpoint, listenError, type Settings } from './settings.ts'
 
 /** The values in which the nodes of `startServer` and `startNode` differ. */
@@ -16,6 +17,7 @@ export interface StoredNode {
   readonly portSetting: string
   readonly seeds: readonly string[]
   readonly engine: Engine | undefined
+  readonly backupCredentials: S3CredentialProvider | undefined
   /** These replace the values from the settings. */
   readonly options: Partial<CreateSystemOptions>
 }
@@ -29,7 +31,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
   if (transport.needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
   const console = settings.console()
   const rehearsal = settings.isRehearsal()
-  const backups = settings.backups()
+  const backups = settings.backups(node.backupCredentials)
   return {
     system: {
       name: settings.name(`${hostname()}-${port}`),

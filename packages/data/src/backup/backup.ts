@@ -4,6 +4,7 @@
  */
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
+import { retry } from '@troupe/core/internal'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'
 import type { ShardView } from '../local/views.ts'
@@ -39,7 +40,7 @@ interface Snapshot {
 }
 
 /** Writes flow for this time between two pauses. */
-const RETRY_MS = 700
+const BETWEEN_PAUSES_MS = 700
 /** Pages are read concurrently, because each waits in the queues of busy nodes, and a slow backup retains more old rows. */
 const CONCURRENT_VIEWS = 8
 
@@ -70,14 +71,19 @@ export async function* backup(
 }
 
 async function consistentCut(system: ActorSystem, timeoutMs: number, omit: readonly string[]): Promise<Snapshot> {
-  const untilMs = system.clock.now() + timeoutMs
-  for (;;) {
+  const cut = async (): Promise<Snapshot> => {
     const result = await attempt(system, omit)
     if (typeof result !== 'string') return result
-    if (system.clock.now() + RETRY_MS >= untilMs)
-      throw new BackupError('unavailable', `no backup was made: ${result}; check \`troupe status\`, and try again`)
-    await sleep(system, RETRY_MS)
+    throw new BackupError('unavailable', `no backup was made: ${result}; check \`troupe status\`, and try again`)
   }
+  const mayPass = (error: unknown): boolean => error instanceof BackupError && error.reason === 'unavailable'
+  return retry(system, cut, {
+    what: 'cannot take the snapshot of a backup',
+    delayMs: BETWEEN_PAUSES_MS,
+    untilMs: system.clock.now() + timeoutMs,
+    isFinal: (error) => !mayPass(error),
+    isExpected: mayPass,
+  })
 }
 
 /** @returns the reason for a failure that may be temporary */
@@ -147,16 +153,18 @@ async function pageOf(
   timeoutMs: number,
 ): Promise<Uint8Array | null> {
   const node = nameAt(system, agent.address)
-  for (const untilMs = system.clock.now() + timeoutMs; ; await sleep(system, RETRY_MS)) {
-    try {
-      return await agent.ask('page', { round, view, page }, { timeoutMs: Math.min(timeoutMs, 10_000) })
-    } catch (error) {
-      const isAlive = system.findAll(BackupAgent).some(({ id }) => id === agent.id)
-      const mayPass = isAlive && error instanceof AskError && error.reason !== 'refused'
-      if (mayPass && system.clock.now() < untilMs) continue
-      const what = `the backup is incomplete: shard ${shard} of "${keyspace}" can no longer be read on ${node}`
-      throw new BackupError('unavailable', `${what}, which may have stopped; make a new backup`, reasonOf(error))
-    }
+  const ask = async (): Promise<Uint8Array | null> =>
+    agent.ask('page', { round, view, page }, { timeoutMs: Math.min(timeoutMs, 10_000) })
+  const isFinal = (error: unknown): boolean => {
+    const isAlive = system.findAll(BackupAgent).some(({ id }) => id === agent.id)
+    return !isAlive || !(error instanceof AskError) || error.reason === 'refused'
+  }
+  const untilMs = system.clock.now() + timeoutMs
+  try {
+    return await retry(system, ask, { what: 'cannot read a page of a backup', delayMs: 700, untilMs, isFinal })
+  } catch (error) {
+    const what = `the backup is incomplete: shard ${shard} of "${keyspace}" can no longer be read on ${node}`
+    throw new BackupError('unavailable', `${what}, which may have stopped; make a new backup`, reasonOf(error))
   }
 }
 

@@ -11,8 +11,8 @@ import { retried } from '../keyspace/engine/keyspace-writes.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError, KeyspaceUnavailableError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
-import { type BackupChunks, type CheckedBackup, writeBackup } from './format.ts'
-import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import { writeBackup } from './format.ts'
+import { type BackupSource, bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { warnOfUnknown } from './survey.ts'
 
 /** The limits of one query. */
@@ -126,12 +126,7 @@ async function opened(node: EngineNode, except: readonly string[] = []): Promise
 }
 
 /** @param timeoutMs how long each step is retried */
-export async function restoreEngine(
-  node: EngineNode,
-  backup: CheckedBackup,
-  read: () => BackupChunks,
-  timeoutMs: number,
-): Promise<void> {
+export async function restoreEngine(node: EngineNode, backup: BackupSource, timeoutMs: number): Promise<void> {
   const { lease, spaces } = node
   const { system, breakers, clock } = lease
   const { keyspaces } = backup.head
@@ -160,7 +155,7 @@ export async function restoreEngine(
     }
     await announce()
     while ((await apply({ kind: 'clear', limit: PAGE_ROWS })) === 'more');
-    for await (const step of loadsOf(node, backup, read)) await apply(step)
+    for await (const step of loadsOf(node, backup)) await apply(step)
     await apply({ kind: 'open', revision: keyspaces.reduce((max, { revision }) => Math.max(max, revision), 0) })
   } catch (error) {
     throw failureOf(error, hasClosed)
@@ -171,8 +166,7 @@ export async function restoreEngine(
 /** The pages of an embedded store alternate between keyspaces, so a step collects rows by space. */
 async function* loadsOf(
   { lease, spaces }: EngineNode,
-  backup: CheckedBackup,
-  read: () => BackupChunks,
+  backup: BackupSource,
 ): AsyncGenerator<RestoreStep, void, undefined> {
   const collected = new Map<number, RestoredRow[]>()
   let bytes = 0
@@ -182,7 +176,7 @@ async function* loadsOf(
     bytes = 0
   }
   const storageOf = (name: string): string => String(spaces.get(name)!.id)
-  for await (const { keyspace, rows } of importedRows(lease.system, backup, read, storageOf)) {
+  for await (const { keyspace, rows } of importedRows(lease.system, backup, storageOf)) {
     const space = spaces.get(keyspace)!
     if (!collected.has(space.id)) collected.set(space.id, [])
     for (const row of rows) {

@@ -1,5 +1,6 @@
 /** Reads one entity from a backup, and sends it to the node that runs it. `entities/region/restores.ts` is the other side. */
 import { type ActorSystem, AskError, checkOptions, extension, InvalidOptionError, is, ReplyError } from '@troupe/core'
+import { retry } from '@troupe/core/internal'
 import { entityTypesOf } from '../entities/api/types.ts'
 import { packAlarm } from '../entities/format/alarm.ts'
 import { SUFFIX_LENGTH } from '../entities/format/placed-keys.ts'
@@ -10,7 +11,6 @@ import { eventRow, generationRows, positionOf, stateRow } from '../entities/form
 import type { Router } from '../entities/routing/router.ts'
 import { BackupError } from '../rows/errors.ts'
 import type { KeyedRow } from '../rows/row.ts'
-import { sleep } from '../time/sleep.ts'
 import type { BackupOptions } from './backup.ts'
 import { type BackupChunks, BackupReader } from './format.ts'
 import { bytesOfImport, STEP_BYTES } from './importing.ts'
@@ -36,7 +36,6 @@ export interface RestoredEntity {
 
 /** The state and the events are saved in one write. The events get what the state leaves of this size. */
 const CONTENT_BYTES = 2 * 1024 * 1024
-const RETRY_MS = 200
 /** Longer than a region waits for a running handler. */
 const STEP_MS = 15_000
 
@@ -90,17 +89,25 @@ class EntityRestoration {
   async run(timeoutMs: number): Promise<RestoredEntity> {
     const { system } = this.#router
     const found = await this.#find()
-    for (let untilMs: number | null = null; ; await sleep(system, RETRY_MS)) {
+    let untilMs: number | null = null
+    const attempt = async (): Promise<RestoredEntity> => {
       try {
         return await this.#send(found)
       } catch (error) {
-        untilMs ??= system.clock.now() + timeoutMs
         if (!(error instanceof Interruption)) throw error
+        untilMs ??= system.clock.now() + timeoutMs
         if (system.clock.now() >= untilMs)
           throw this.#failure('unavailable', `${error.message}; check \`troupe status\`, and try again`, error.cause)
         this.#router.askForClaims()
+        throw error
       }
     }
+    return retry(system, attempt, {
+      what: `cannot restore ${this.#path}`,
+      delayMs: 200,
+      isFinal: (error) => !(error instanceof Interruption),
+      isExpected: () => true,
+    })
   }
 
   async #find(): Promise<Found> {
@@ -131,7 +138,7 @@ class EntityRestoration {
         'mismatch',
         'the backup does not have that entity; check its type and key with `troupe export`',
       )
-    return { backup: reader.id, atMs, row, events: [...events.values()] }
+    return { backup: reader.checked.id, atMs, row, events: [...events.values()] }
   }
 
   async *#rowsIn(reader: BackupReader): AsyncGenerator<KeyedRow, void, undefined> {
@@ -170,7 +177,7 @@ class EntityRestoration {
       bytes += bytesOfImport(saved)
       count++
     }
-    if (reader.id !== backup) throw this.#failure('corrupt', 'the backup has changed since it was checked')
+    if (reader.checked.id !== backup) throw this.#failure('corrupt', 'the backup has changed since it was checked')
     if (rows.length > 0) await this.#step({ kind: 'stage', rows })
     return count
   }

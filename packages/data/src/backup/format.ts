@@ -79,7 +79,9 @@ export class BackupReader {
   #rest: Uint8Array = new Uint8Array(0)
   #offset = 0
   #checksum = 0
-  #keyspaces: ReadonlySet<string> = new Set()
+  #head: BackupHead | null = null
+  /** The number of rows that were read, by keyspace. */
+  #rows = new Map<string, number>()
 
   constructor(chunks: BackupChunks) {
     this.#source = (async function* () {
@@ -87,9 +89,11 @@ export class BackupReader {
     })()
   }
 
-  /** Identifies the backup, once all pages are read. */
-  get id(): string {
-    return `${this.#offset}.${this.#checksum}`
+  /** Call it once all pages are read. */
+  get checked(): CheckedBackup {
+    const head = this.#head!
+    const keyspaces = [...this.#rows].map(([name, rows]) => ({ name, rows }))
+    return { id: `${this.#offset}.${this.#checksum}`, head, summary: { atMs: head.atMs, keyspaces } }
   }
 
   /** @throws {BackupError | NewerFormatError} */
@@ -102,7 +106,8 @@ export class BackupReader {
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
       if (format === 0) throw corruptAt(SIGNATURE.length)
       const head = (await this.#record()) as BackupHead
-      this.#keyspaces = new Set(head.keyspaces.map(({ name }) => name))
+      this.#head = head
+      this.#rows = new Map(head.keyspaces.map(({ name }) => [name, 0]))
       return head
     } catch (error) {
       await this.close()
@@ -115,8 +120,11 @@ export class BackupReader {
     try {
       for (let content = await this.#record(); content !== END; content = await this.#record()) {
         const page = unpackPage(content)
+        const rows = this.#rows.get(page.keyspace)
         // Nodes of 9d0ad4c3 also wrote the rows of omitted keyspaces.
-        if (this.#keyspaces.has(page.keyspace)) yield page
+        if (rows === undefined) continue
+        this.#rows.set(page.keyspace, rows + page.rows.length)
+        yield page
       }
       const end = this.#offset
       if ((await this.#read(1)).length > 0) throw corruptAt(end)
@@ -185,11 +193,9 @@ export interface CheckedBackup {
 /** @throws {BackupError | NewerFormatError} */
 export async function checked(chunks: BackupChunks): Promise<CheckedBackup> {
   const reader = new BackupReader(chunks)
-  const head = await reader.head()
-  const counts = new Map(head.keyspaces.map(({ name }) => [name, 0]))
-  for await (const { keyspace, rows } of reader.pages()) counts.set(keyspace, counts.get(keyspace)! + rows.length)
-  const keyspaces = [...counts].map(([name, rows]) => ({ name, rows }))
-  return { id: reader.id, head, summary: { atMs: head.atMs, keyspaces } }
+  await reader.head()
+  for await (const _ of reader.pages());
+  return reader.checked
 }
 
 /**

@@ -7,7 +7,50 @@ import type { SavedPage } from '../local/backup-pages.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { KeyedRow } from '../rows/row.ts'
-import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup } from './format.ts'
+import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, checked } from './format.ts'
+
+/** The backup that a restore imports. */
+export class BackupSource {
+  readonly head: BackupHead
+  /** Tells the imports of this backup from those of another one. */
+  readonly name: string
+  readonly #read: () => BackupChunks
+  #checked: CheckedBackup | null = null
+
+  /** The backup is verified while it is imported, so that it is read only once. */
+  constructor(name: string, head: BackupHead, read: () => BackupChunks) {
+    this.name = name
+    this.head = head
+    this.#read = read
+  }
+
+  /** Verifies a backup first, so that a corrupt one locks no shard. @throws {BackupError | NewerFormatError} */
+  static async verified(read: () => BackupChunks): Promise<BackupSource> {
+    const backup = await checked(read())
+    const source = new BackupSource(backup.id, backup.head, read)
+    source.#checked = backup
+    return source
+  }
+
+  /** Reads the backup, unless it was read to its end before. */
+  async checked(): Promise<CheckedBackup> {
+    this.#checked ??= await checked(this.#read())
+    return this.#checked
+  }
+
+  /** @throws {BackupError} at the latest after the last page, if the backup is corrupt or has changed */
+  async *pages(): AsyncGenerator<SavedPage, void, undefined> {
+    const changed = (): BackupError => new BackupError('corrupt', 'the backup has changed since it was checked')
+    const reader = new BackupReader(this.#read())
+    if (JSON.stringify(await reader.head()) !== JSON.stringify(this.head)) {
+      await reader.close()
+      throw changed()
+    }
+    yield* reader.pages()
+    this.#checked ??= reader.checked
+    if (this.#checked.id !== reader.checked.id) throw changed()
+  }
+}
 
 /** The size of the rows that all shards import in one step. */
 export const STEP_BYTES: number = 1024 * 1024
@@ -37,33 +80,26 @@ export function checkJoined(head: BackupHead, partitionOf: (name: string) => Par
 }
 
 /**
- * Reads a backup again, and yields its pages as the new cluster must store them.
+ * Reads a backup, and yields its pages as the new cluster must store them.
  *
  * @param storageOf the id of a keyspace of the backup in the new cluster
- * @throws {BackupError} after the last page, if the backup differs from the checked one
+ * @throws {BackupError}
  */
 export async function* importedRows(
   system: ActorSystem,
-  backup: CheckedBackup,
-  read: () => BackupChunks,
+  backup: BackupSource,
   storageOf: (name: string) => string,
 ): AsyncGenerator<SavedPage, void, undefined> {
   const saved = new Map(backup.head.keyspaces.map((keyspace) => [keyspace.name, keyspace]))
   // The marks of an inbox name the sender's storage. With the old name, handled messages would count as new.
   const renamed = (type: string, id: string): string => (saved.get(type)?.id === id ? storageOf(type) : id)
-  const reader = new BackupReader(read())
-  await reader.head()
   const withNewIds = (row: KeyedRow): KeyedRow => {
     const isSide = row.key.startsWith(SIDE_ROWS)
     if (!isSide && row.key !== stateRow(keyOf(row.key))) return row
     return { ...row, value: withStorageIds(row.value, isSide, entityTypesOf(system).codec, renamed) }
   }
-  for await (const { keyspace, rows } of reader.pages()) {
-    const partition = saved.get(keyspace)?.partition
-    if (partition === undefined) break
-    yield { keyspace, rows: partition === byEntity.name ? rows.map(withNewIds) : rows }
-  }
-  if (reader.id !== backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
+  for await (const { keyspace, rows } of backup.pages())
+    yield { keyspace, rows: saved.get(keyspace)!.partition === byEntity.name ? rows.map(withNewIds) : rows }
 }
 
 /** Explains a failed restore. @param hasLocked whether it may have taken shards out of service */

@@ -10,6 +10,7 @@
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
+import { retry } from '@troupe/core/internal'
 import type { Growth } from '../embedded/host/growth.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
@@ -23,8 +24,8 @@ import { groupName, rangeAt, type ShardMap } from '../shards/shard-map.ts'
 import { sleep } from '../time/sleep.ts'
 import type { BackupOptions } from './backup.ts'
 import { restoreEngine } from './engine-backup.ts'
-import { type BackupChunks, type BackupSummary, type CheckedBackup, checked, type SavedKeyspace } from './format.ts'
-import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import type { BackupChunks, BackupSummary, SavedKeyspace } from './format.ts'
+import { BackupSource, bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { findReachable, refuseOldNodes } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
@@ -46,15 +47,21 @@ export async function restore(
       read,
     )
   checkOptions('restore', options, { timeoutMs: is.number(1) })
-  const backup = await checked(read())
-  const { timeoutMs = 30_000 } = options
+  return restoreFrom(system, await BackupSource.verified(read), options.timeoutMs)
+}
+
+export async function restoreFrom(
+  system: ActorSystem,
+  backup: BackupSource,
+  timeoutMs = 30_000,
+): Promise<BackupSummary> {
   const { engine } = system.extension(localData)
-  if (engine !== null) await restoreEngine(engine, backup, read, timeoutMs)
+  if (engine !== null) await restoreEngine(engine, backup, timeoutMs)
   else {
     const restoration = new Restoration(system, backup, timeoutMs)
-    await restoration.run(read).finally(() => restoration.close())
+    await restoration.run().finally(() => restoration.close())
   }
-  return backup.summary
+  return (await backup.checked()).summary
 }
 
 /** A keyspace of the new cluster. */
@@ -70,22 +77,22 @@ interface Destination {
 
 class Restoration {
   readonly #system: ActorSystem
-  readonly #backup: CheckedBackup
+  readonly #backup: BackupSource
   readonly #timeoutMs: number
   readonly #destinations = new Map<string, Destination>()
   readonly #clients: Ref<RowsClient>[] = []
   #hasLocked = false
 
-  constructor(system: ActorSystem, backup: CheckedBackup, timeoutMs: number) {
+  constructor(system: ActorSystem, backup: BackupSource, timeoutMs: number) {
     this.#system = system
     this.#backup = backup
     this.#timeoutMs = timeoutMs
   }
 
-  async run(read: () => BackupChunks): Promise<void> {
+  async run(): Promise<void> {
     await this.#connect()
     try {
-      await this.#restore(read)
+      await this.#restore()
     } catch (error) {
       throw failureOf(error, this.#hasLocked)
     }
@@ -134,7 +141,7 @@ class Restoration {
       const refs = replicate.writers?.(this.#system, group) ?? [this.#spawn(replicate, group)]
       const nowUs = saved?.isTimed ? Math.ceil(1_000 * this.#system.clock.wall()) : 0
       const revision = Math.max(saved?.revision ?? 0, nowUs) + REVISION_GAP
-      const options = { keyspace: name, span, revision, backup: this.#backup.id, timeoutMs: this.#timeoutMs }
+      const options = { keyspace: name, span, revision, backup: this.#backup.name, timeoutMs: this.#timeoutMs }
       targets.set(
         shard,
         refs.map((ref) => new Target(ref, options)),
@@ -149,14 +156,16 @@ class Restoration {
     return client
   }
 
-  async #restore(read: () => BackupChunks): Promise<void> {
+  async #restore(): Promise<void> {
     const all = [...this.#destinations.values()].flatMap(({ targets }) => [...targets.values()].flat())
     await each(all, (target) => target.inspect())
     const locked = all.filter(({ phase }) => phase === 'locked')
     // A keyspace that the backup lacks, such as an omitted one, keeps its rows.
     const used = all.find(({ phase, keyspace }) => phase === 'used' && this.#destinations.get(keyspace)!.saved)
     if (used !== undefined) {
-      if (locked.length === 0 || !locked.every(({ isSealed }) => isSealed)) throw hasData(used)
+      if (locked.length === 0) throw hasData(used)
+      const { id } = await this.#backup.checked()
+      if (!locked.every((target) => target.isSealedWith(id))) throw hasData(used)
       this.#hasLocked = true
       return each(locked, (target) => target.open())
     }
@@ -172,29 +181,26 @@ class Restoration {
       throw hasData(late)
     }
     await this.#reclaim()
-    await this.#import(read, targets)
-    await each(targets, (target) => target.seal())
+    await this.#import(targets)
+    const { id } = await this.#backup.checked()
+    await each(targets, (target) => target.seal(id))
     await each(targets, (target) => target.open())
   }
 
   /** The lock ended the claims of entities, which an idle shard would not notice. Its alarms and messages would never be delivered. */
   async #reclaim(): Promise<void> {
     const system = this.#system
-    for (const untilMs = system.clock.now() + this.#timeoutMs; ; await sleep(system, POLL_MS)) {
-      // An unreachable node leads nothing, and checks its claims when it leads again.
-      const agents = findReachable(system, BackupAgent)
-      try {
-        return await each(agents, (agent) => agent.ask('reclaim', undefined, { timeoutMs: RECLAIM_MS }))
-      } catch (error) {
-        if (system.clock.now() >= untilMs) throw error
-      }
-    }
+    // An unreachable node leads nothing, and checks its claims when it leads again.
+    const reclaim = (): Promise<void> =>
+      each(findReachable(system, BackupAgent), (agent) => agent.ask('reclaim', undefined, { timeoutMs: RECLAIM_MS }))
+    const untilMs = system.clock.now() + this.#timeoutMs
+    await retry(system, reclaim, { what: 'cannot renew the claims of the entities', delayMs: POLL_MS, untilMs })
   }
 
-  async #import(read: () => BackupChunks, targets: readonly Target[]): Promise<void> {
+  async #import(targets: readonly Target[]): Promise<void> {
     let bytes = 0
     const storageOf = (name: string): string => this.#destinations.get(name)!.map.id
-    for await (const { keyspace, rows } of importedRows(this.#system, this.#backup, read, storageOf)) {
+    for await (const { keyspace, rows } of importedRows(this.#system, this.#backup, storageOf)) {
       const { map, partition, growth, targets: byShard } = this.#destinations.get(keyspace)!
       for (const saved of rows) {
         const { key, ...row } = saved
@@ -229,7 +235,7 @@ interface TargetOptions {
   readonly span: Span
   /** All later revisions exceed this one. */
   readonly revision: number
-  /** The id of the backup. */
+  /** The name of the backup. */
   readonly backup: string
   readonly timeoutMs: number
 }
@@ -266,9 +272,9 @@ class Target {
     this.keyspace = options.keyspace
   }
 
-  /** Whether it has all rows of this backup. */
-  get isSealed(): boolean {
-    return this.#after === this.#options.backup
+  /** Whether it has all rows of the backup with this id. */
+  isSealedWith(id: string): boolean {
+    return this.#after === id
   }
 
   async inspect(): Promise<void> {
@@ -308,8 +314,8 @@ class Target {
     if (this.rows.length > 0) await this.#import(`${this.#options.backup}/${++this.#pages}`)
   }
 
-  seal(): Promise<void> {
-    return this.#import(this.#options.backup)
+  seal(id: string): Promise<void> {
+    return this.#import(id)
   }
 
   async #import(next: string): Promise<void> {

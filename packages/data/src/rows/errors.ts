@@ -188,7 +188,7 @@ export class BackupError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.BackupError')
   override readonly name = 'BackupError'
   readonly code = 'BACKUP_FAILED'
-  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch'
+  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch' | 'bucket' | 'cold'
 
   constructor(reason: BackupError['reason'], what: string, cause?: unknown) {
     super(what, { cause })

@@ -145,6 +145,8 @@ export interface BackupsView {
   readonly hasBackup: boolean
   /** The end of a sentence about the backups; null if they work. */
   readonly problem: string | null
+  /** Why the retention has left an outdated backup, as the end of a sentence about the backups; null if it has left none. */
+  readonly undeleted: string | null
   /** Why the requests of this node wait; null unless they wait for the restore at the start. */
   readonly waiting: string | null
 }

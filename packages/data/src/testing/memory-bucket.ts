@@ -1,4 +1,4 @@
-import type { Bucket } from '../backup/schedule/archive.ts'
+import type { Bucket } from '../backup/schedule/bucket.ts'
 
 /** A bucket in memory, outside of all nodes. */
 export class MemoryBucket implements Bucket {

@@ -7,7 +7,8 @@ import { groupName } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import { contentsOfEngine, type StoreContents } from '../engine-backup.ts'
 import type { BackupSummary } from '../format.ts'
-import { restore } from '../restore.ts'
+import { BackupSource } from '../importing.ts'
+import { restoreFrom } from '../restore.ts'
 import type { Series } from './series.ts'
 
 const ANSWER_MS = 3_000
@@ -67,9 +68,14 @@ export async function warnIfForeign(system: ActorSystem, series: Series): Promis
 export async function restoreNewest(
   system: ActorSystem,
   series: Series,
-  { ids }: StoreContents,
+  { ids, isRestoring }: StoreContents,
 ): Promise<BackupSummary | null> {
   const [newest] = await series.list()
+  if (newest === undefined && isRestoring)
+    throw new BackupError(
+      'mismatch',
+      'a restore into this cluster is incomplete, and no backup is left; provide one, or start with an empty store',
+    )
   if (newest === undefined) {
     system.log.warn(
       'this cluster has no data and finds no backup, so it starts empty; if that is wrong, stop it before it writes',
@@ -84,7 +90,8 @@ export async function restoreNewest(
       error,
     )
   }
-  const { keyspaces } = await series.headOf(newest).catch(unreadable)
+  const head = await series.headOf(newest).catch(unreadable)
+  const { keyspaces } = head
   // The application has deleted all of its rows since that backup.
   if (keyspaces.some(({ id }) => ids.includes(id))) return null
   const data = system.extension(localData)
@@ -93,7 +100,8 @@ export async function restoreNewest(
   while (keyspaces.some(({ name }) => !joined.has(name)) && system.clock.now() < untilMs) await sleep(system, POLL_MS)
   try {
     system.log.warn(`this cluster is new, and restores the backup ${newest.name}`)
-    const summary = await restore(system, () => series.archive.read(newest.name))
+    const source = new BackupSource(newest.name, head, () => series.archive.read(newest.name))
+    const summary = await restoreFrom(system, source)
     system.log.info(`the backup ${newest.name} is restored`)
     return summary
   } catch (error) {

@@ -167,14 +167,14 @@ for (const hasEngine of [false, true])
         const copy = new MemoryBucket()
         copy.objects = new Map(bucket.objects)
         const site = new Site(copy, { seed, hasEngine })
-        // The third read of the backup is its import, while the shards are locked.
+        // The second read of the backup is its import, while the shards are locked.
         let reads = 0
         const read = copy.getObjectResponse.bind(copy)
-        copy.getObjectResponse = (key) => (++reads === 3 && seed % 2 === 0 ? new Promise(() => {}) : read(key))
+        copy.getObjectResponse = (key) => (++reads === 2 && seed % 2 === 0 ? new Promise(() => {}) : read(key))
         await site.world.advance(2 * MINUTE)
         await site.world.start()
         if (seed % 2 === 0) {
-          await site.world.run(site.world.nowMs + MINUTE, () => reads >= 3)
+          await site.world.run(site.world.nowMs + MINUTE, () => reads >= 2)
           t.is(site.nodes.size, 0)
           for (const name of 'abc') {
             site.crash(name)
@@ -274,6 +274,74 @@ slowTest('a backup survives an upload of a part that fails twice', async (t) => 
   t.notRegex(site.log.join(), /failed/)
 })
 
+slowTest('a new cluster waits out an outage of its bucket, and downloads the rows of its backup once', async (t) => {
+  const bucket = await bucketWithBackup()
+  const read = bucket.getObjectResponse.bind(bucket)
+  let reads = 0
+  bucket.getObjectResponse = (key) => ++reads && read(key)
+  bucket.isDown = true
+  const site = new Site(bucket, { seed: 2 })
+  await site.world.start()
+  await site.world.advance(30_000)
+  bucket.isDown = false
+  await site.opened('abc')
+  t.is(await site.add(1), 8)
+  t.is(reads, 2, 'the head, and the whole')
+})
+
+for (const hasEngine of [false, true])
+  slowTest(
+    `a corrupt backup is never served ${hasEngine ? 'on an engine' : 'from disks'}, and the one before it is restored`,
+    async (t) => {
+      const bucket = await bucketWithBackup({ hasEngine })
+      const [[name, [bytes]]] = bucket.objects
+      const later = name.replace(/-00\.\d+Z/, '-30.000Z')
+      bucket.objects.set(later, [bytes.subarray(0, -1)])
+      const site = new Site(bucket, { seed: 2, hasEngine })
+      const restart = async () => {
+        for (const one of 'abc') site.crash(one)
+        await site.world.during(Promise.all([...'abc'].map((one) => site.world.boot(one))), MINUTE)
+        await site.world.advance(30_000)
+      }
+      await site.world.advance(2 * MINUTE)
+      await site.world.start()
+      await site.world.advance(30_000)
+      t.regex(site.log.join('\n'), /start failed: troupe-\S+-30.000Z.backup: .*incomplete.*move it away/)
+
+      bucket.objects.clear()
+      await restart()
+      t.regex(site.log.join('\n'), /start failed: a restore into this cluster is incomplete, and no backup is left/)
+      t.is(site.nodes.size, 0)
+
+      bucket.objects.set(name, [bytes])
+      await restart()
+      t.is(await site.add(1), 8)
+    },
+  )
+
+slowTest('a backup in cold storage or under a lock stays, and the retention deletes the others', async (t) => {
+  const bucket = new MemoryBucket()
+  const refuse = (code) => Promise.reject(Object.assign(new Error(code), { status: 403, code }))
+  const [ancient, cold] = ['2019-01-01', '2019-12-31'].map((day) => `troupe-${day}T00-00-00.000Z.backup`)
+  const site = await new Site(bucket).start()
+  bucket.objects.set(ancient, []).set(cold, [])
+  const { getObjectResponse, deleteObject } = MemoryBucket.prototype
+  bucket.getObjectResponse = (key) => (key <= cold ? refuse('InvalidObjectState') : getObjectResponse.call(bucket, key))
+  bucket.deleteObject = (key) => (key.includes('T00-02-') ? refuse('AccessDenied') : deleteObject.call(bucket, key))
+  await site.world.run(5.5 * MINUTE)
+
+  t.deepEqual(
+    [...bucket.objects.keys()].map((name) => name.slice(7, 23)),
+    ['2019-12-31T00-00', '2020-01-01T00-02', '2020-01-01T00-04', '2020-01-01T00-05'],
+  )
+  const views = [...site.nodes.values()].map(({ system }) => viewOn(system))
+  t.deepEqual(
+    views.map(({ problem }) => problem),
+    [null, null, null],
+  )
+  t.regex(views.map(({ undeleted }) => undeleted).join(), /cannot delete troupe-\S+: AccessDenied/)
+})
+
 slowTest('a rehearsal restores the newest backup, and neither adds nor deletes one', async (t) => {
   const bucket = await bucketWithBackup()
   const names = [...bucket.objects.keys()]
@@ -344,8 +412,11 @@ slowTest('a cluster with data starts while the bucket is down, and a new one doe
   t.is(await site.add(1), 8)
 
   const fresh = await new Site(bucket).start()
+  const problems = [...fresh.world.nodes.values()].map(({ system }) => viewOn(system).problem)
+  t.regex(problems.join(), /wait for their bucket: cannot list the bucket: the bucket is down/)
+  await fresh.world.advance(5 * MINUTE)
   t.is(fresh.nodes.size, 0)
-  t.is(fresh.log.filter((line) => line === 'start failed: the bucket is down').length, 3)
+  t.is(fresh.log.filter((line) => line === 'start failed: cannot list the bucket: the bucket is down').length, 3)
 })
 
 slowTest('a cluster that has deleted all its rows does not restore them', async (t) => {

@@ -10,7 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { backoffMs, internalsOf, statusParts, toError, warnLimited } from '@troupe/core/internal'
+import { internalsOf, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime, problemOf } from '../../entities/turn/schedule.ts'
 import { HELD, localData } from '../../local/local-data.ts'
@@ -21,12 +21,14 @@ import { sleep } from '../../time/sleep.ts'
 import { areNames, backup } from '../backup.ts'
 import type { BackupChunks, BackupSummary } from '../format.ts'
 import { findReachable } from '../survey.ts'
-import { type Bucket, BucketArchive, DiskArchive, isBucket, isDisk } from './archive.ts'
+import { DiskArchive, isDisk } from './archive.ts'
+import { type Bucket, isBucket } from './bucket.ts'
+import { BucketArchive } from './bucket-archive.ts'
 import { contentsOf, restoreNewest, warnIfForeign } from './first-restore.ts'
 import { Series } from './series.ts'
 
 export interface BackupScheduleOptions {
-  /** `nodeDisk(folder)` of `troupe/node-disk`, or an `S3mini` client of the package `s3mini`. */
+  /** `nodeDisk(folder)` of `troupe/node-disk`, `s3Bucket(options)` of `troupe/server`, or an `S3mini` client of the package `s3mini`. */
   readonly to: Disk | Bucket
   /** The times of the backups, such as `0 3 * * *`. */
   readonly cron: string
@@ -53,8 +55,6 @@ const NAME = /^[A-Za-z0-9][\w-]{0,63}$/
 const NAME_RULE = '1 to 64 characters of A-Z, a-z, 0-9, _ and -, of which the first is a letter or digit'
 /** The archive is listed at least this often. */
 const CHECK_MS = 60_000
-/** The delay after a failed backup doubles from this time to `CHECK_MS`. */
-const RETRY_MS = 5_000
 const POLL_MS = 200
 const STANDBY_MS = 5_000
 
@@ -67,7 +67,7 @@ export async function scheduleBackups(
   options: BackupScheduleOptions,
 ): Promise<BackupSummary | null> {
   const isPlace = (value: unknown): string | null =>
-    isDisk(value as Disk) || isBucket(value as Bucket) ? null : 'nodeDisk(folder), or a client of the package s3mini'
+    isDisk(value) || isBucket(value) ? null : 'nodeDisk(folder), s3Bucket(options), or a client of the package s3mini'
   const isName = (value: unknown): string | null => (typeof value === 'string' && NAME.test(value) ? null : NAME_RULE)
   requireOptions(
     'scheduleBackups',
@@ -129,6 +129,7 @@ class Schedule {
   /** Why the last check has failed, and what the last backup has found wrong with the archive. */
   #failure: string | null = null
   #conflict: string | null = null
+  #undeleted: string | null = null
 
   constructor(
     system: ActorSystem,
@@ -187,7 +188,9 @@ class Schedule {
   get #view(): BackupsView {
     const ageMs = Math.max(0, this.#clock.wall() - (this.#newestMs ?? this.#openedMs))
     const waiting = this.#holds.has(this) ? HELD : null
-    return { ageMs, hasBackup: this.#newestMs !== null, waiting, problem: this.#failure ?? this.#conflict }
+    const { trouble } = this.#series.archive
+    const problem = this.#failure ?? (trouble === null ? this.#conflict : `wait for their bucket: ${trouble}`)
+    return { ageMs, hasBackup: this.#newestMs !== null, waiting, problem, undeleted: this.#undeleted }
   }
 
   /** The other reachable nodes that have this schedule. */
@@ -236,14 +239,8 @@ class Schedule {
   /** It ends with the system, whose timers then never fire. */
   async #run(): Promise<void> {
     const system = this.#system
-    for (let failures = 0; ; ) {
-      let wait: number | 'stand-by'
-      try {
-        wait = await this.#check()
-        this.#failure = null
-        failures = 0
-      } catch (error) {
-        wait = backoffMs(RETRY_MS, CHECK_MS, failures++)
+    const check = (): Promise<number | 'stand-by'> =>
+      this.#check().catch((error) => {
         this.#failure = `have failed, and are retried within a minute: ${toError(error).message}`
         warnLimited(
           system,
@@ -251,7 +248,12 @@ class Schedule {
           undefined,
           `backups ${this.#name}`,
         )
-      }
+        throw error
+      })
+    const what = `the scheduled backups "${this.#name}" have failed`
+    for (;;) {
+      const wait = await retry(system, check, { what, delayMs: 5_000, maxDelayMs: CHECK_MS, isExpected: () => true })
+      this.#failure = null
       await (wait === 'stand-by' ? this.#standBy() : sleep(system, Math.min(wait, CHECK_MS)))
     }
   }
@@ -263,7 +265,7 @@ class Schedule {
    */
   async #check(): Promise<number | 'stand-by'> {
     const system = this.#system
-    const kept = await this.#series.list()
+    const kept = await this.#series.list(false)
     const nowMs = Math.floor(this.#clock.wall())
     // A backup that a wrong clock has dated far ahead must not suspend the schedule.
     this.#newestMs = kept.find(({ atMs }) => atMs <= nowMs + CHECK_MS)?.atMs ?? null
@@ -277,7 +279,9 @@ class Schedule {
     const made = await this.#series.add(nowMs, backup(system, { omit: this.#omit }))
     this.#newestMs = made.atMs
     system.log.info(`the backup ${made.name} is written and verified`)
-    const foreign = await this.#series.prune(made, this.#keep)
+    const { foreign, undeleted } = await this.#series.prune(made, this.#keep)
+    this.#undeleted = undeleted && `are more than ${this.#keep}, until an old one can be deleted: ${undeleted}`
+    if (this.#undeleted !== null) system.log.warn(`the scheduled backups "${this.#name}" ${this.#undeleted}`)
     const wayOut = 'a restore could load its data, so give each cluster its own folder, bucket or name'
     this.#conflict = foreign && `share their place with another cluster, which has made ${foreign.name}; ${wayOut}`
     if (this.#conflict !== null) system.log.warn(`the scheduled backups "${this.#name}" ${this.#conflict}`)
