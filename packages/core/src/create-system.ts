@@ -71,6 +71,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     judge: {
       judges: (peer: Peer) => members?.judges(peer) ?? false,
       refusedBy: (uid: string) => members?.refusedBy(uid),
+      dialOnce: (uid: string) => (members instanceof TableMembership ? members.dialOnce(uid) : undefined),
     },
   }
   const remoting: Remoting = new Remoting(system, transport, terms, (event) => {

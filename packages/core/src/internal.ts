@@ -28,6 +28,7 @@ export type { Facade, FacadeRequest, FacadeView, Schema } from './remoting/clien
 export { InternalError } from './remoting/clients/hidden-errors.ts'
 export type { AdmittedRequest, RequestAdmission } from './remoting/clients/requests.ts'
 export { clientUid } from './remoting/handshake/proofs.ts'
+export { carriedMsOf, hasRoomFor, lagOf, overdueMs, patiently, tellAhead, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
 export { whenSilent } from './remoting/peers/remote-ref.ts'
 export { backoffMs } from './runtime/backoff.ts'

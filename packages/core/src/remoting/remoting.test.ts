@@ -442,6 +442,7 @@ function answeredUntil(deadMs: number, stallMs = 0) {
     pings: 0,
     lastHeardMs: 0,
     receivedBytes: 0,
+    lagMs: 0,
     ping: () => {
       line.pings++
       if (now() >= deadMs) return

@@ -3,13 +3,14 @@ import type { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
 import type { Cbor, RefParts } from '../codec/cbor.ts'
 import { SystemStoppedError } from '../errors.ts'
-import type { Transport } from '../transport/transport.ts'
+import type { Link, Transport } from '../transport/transport.ts'
 import type { Access } from './clients/access.ts'
 import { type Admit, isRevoked, type Revoked } from './clients/admission.ts'
 import type { HiddenErrors } from './clients/hidden-errors.ts'
 import type { RateLimits } from './clients/rate-limit.ts'
 import type { Session } from './clients/session.ts'
 import { RevokedClients } from './clients/sign-in.ts'
+import { Tunnels } from './detours/tunnels.ts'
 import { Acceptor } from './handshake/accept.ts'
 import { Connection } from './handshake/connection.ts'
 import { Dialer } from './handshake/dial.ts'
@@ -57,6 +58,7 @@ export class Remoting {
   readonly introductions: Introductions
   readonly runs: PeerRuns
   readonly dialer: Dialer
+  readonly tunnels: Tunnels = new Tunnels(this)
   readonly traffic: Traffic = new Traffic()
   readonly openFrames: OpenFrames = new OpenFrames()
   readonly clientLimits: WireLimits
@@ -97,11 +99,16 @@ export class Remoting {
   /** @returns the address of this node; an empty string if it only dials */
   async listen(): Promise<string> {
     const address = await this.#transport.listen(
-      (link) => this.#acceptor.accept(new Connection(link, this)),
+      (link) => this.accept(link),
       this.node.runtime,
       (line) => this.node.logger('/').warn(line),
     )
     return address ?? ''
+  }
+
+  /** Lets the other side of a new link introduce itself. */
+  accept(link: Link): void {
+    this.#acceptor.accept(new Connection(link, this))
   }
 
   /** Connects to these addresses, again after each lost connection, until it is called with others or the node stops. */
@@ -120,7 +127,11 @@ export class Remoting {
   }
 
   get peers(): readonly Peer[] {
-    return this.runs.book.all.filter(({ connected }) => connected).map(({ peer }) => peer)
+    return this.runs.book.all.flatMap(({ peer, link }) => {
+      if (link === null) return []
+      const { via } = link.connection
+      return via === null ? peer : { ...peer, via }
+    })
   }
 
   /** The connected peer at an address; null if there is none. */
@@ -280,5 +291,7 @@ export interface RemotingSettings {
     judges(peer: Peer): boolean
     /** The peer refuses this node for good, as one that counts as down. */
     refusedBy(uid: string): void
+    /** Another node looks for a way to this member. With links on demand, this node may have no link to it yet. */
+    dialOnce(uid: string): void
   } | null
 }

@@ -181,6 +181,13 @@ export class TableMembership {
     return this.#isLive(uid) && !entry!.isLost && entry!.member.reachable
   }
 
+  /** Connects to a member that this node has no reason to miss. A failure is left to the node that needs that member. */
+  dialOnce(uid: string): void {
+    const address = this.canDial(uid) ? this.#entries.get(uid)!.member.address : ''
+    if (address !== '')
+      this.#remoting.dialer.dial(address).catch((error) => this.#log.debug(`cannot connect to ${address}`, error))
+  }
+
   /** Whether the membership decides when that node is down. During an outage of the table, a stranger may be a new member. */
   judges(peer: Peer): boolean {
     const { isStopped, isOverdue } = this.#renewals

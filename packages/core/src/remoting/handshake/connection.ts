@@ -2,6 +2,7 @@ import { MalformedFrameError, toError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { DialError } from '../../transport/link-errors.ts'
 import type { CloseCode, Link, LinkHandlers, LinkRequest } from '../../transport/transport.ts'
+import { Tunnel } from '../detours/tunnel.ts'
 import type { Association } from '../peers/association.ts'
 import type { Remoting } from '../remoting.ts'
 import { MAX_GREETING_BYTES } from './greeting.ts'
@@ -48,6 +49,11 @@ export class Connection implements LinkHandlers {
    */
   get sureWire(): string | null {
     return this.#link.sureWire ?? null
+  }
+
+  /** The name of the node that passes on the frames; null for a direct link. */
+  get via(): string | null {
+    return this.#link instanceof Tunnel ? this.#link.via : null
   }
 
   /** Bytes given to `send` that are still in this process. */

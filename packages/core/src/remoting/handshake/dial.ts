@@ -73,6 +73,22 @@ export class Dialer {
     return attempt
   }
 
+  /**
+   * Makes an attempt beside any other, which may wait on a broken link. Its link replaces a tunnel. A failure is only logged,
+   * because the caller tries again until the peer has a direct link.
+   *
+   * @param tunnel is used instead of the transport
+   */
+  dialAgain(address: string, tunnel?: Link): void {
+    const attempt = async (): Promise<void> => {
+      const link = tunnel ?? (await this.#link(address))
+      if (this.#introducing.has(address)) return link.close('normal', 'another connection is being established')
+      this.#introducing.add(address)
+      await this.#introduce(link, address, undefined).finally(() => this.#introducing.delete(address))
+    }
+    attempt().catch((error) => this.#remoting.node.logger('/').debug(`cannot connect to ${address}`, error))
+  }
+
   async #attempt(address: string): Promise<Peer> {
     const { token } = this.#remoting.settings
     const credential = typeof token === 'function' ? await this.#token(token) : token
@@ -117,7 +133,7 @@ export class Dialer {
       return Promise.reject(stopped)
     }
     const known = runs.book.byAddress(address)
-    if (known?.connected) {
+    if (known?.connected && known.link!.connection.via === null) {
       // The other side was faster. A hello that knows its link would replace that, and lose what is on its way.
       link.close('normal', 'the nodes are already connected')
       return Promise.resolve(known.peer)

@@ -107,6 +107,16 @@ export class Receiver {
         return void link.asked()
       case Kind.pong:
         return
+      case Kind.probe:
+        return void link.probed()
+      case Kind.receipt:
+        link.receipt(envelope[1])
+        return void sender.measured()
+      case Kind.ahead:
+        return void this.#deliverAhead(envelope[1], envelope[2], envelope[3], link)
+      case Kind.relay:
+      case Kind.relayed:
+        return void this.#remoting.tunnels.receive(this.#association, envelope)
       case Kind.bye:
         return void this.#association.goodbye()
       case Kind.idle:
@@ -184,6 +194,17 @@ export class Receiver {
     // Services of the runtime get the uid of the sending node with each message.
     else if (!target.enqueue(head, new FromPeer(this.#scope.peerUid, payload)))
       node.undelivered('mailbox-full', target.path, name, payload, originOf(head))
+  }
+
+  #deliverAhead(to: number, name: string, encoded: Encoded, link: OpenLink): void {
+    if (link.meter === null) throw new MalformedFrameError('unknown envelope kind')
+    const { node, cbor, traffic } = this.#remoting
+    traffic.received++
+    const payload = cbor.decodePart(encoded, this.#scope.resolveRef, false)
+    const isMessage = this.#isMessage(name)
+    const target = isMessage ? this.#targetOf(to) : null
+    if (target === null) node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, null)
+    else if (!target.enqueue(name, payload)) node.undelivered('mailbox-full', target.path, name, payload, null)
   }
 
   /** Delivers a client's message with its caller, if it is within the rate limit and passes the rules of `expose`. */

@@ -79,7 +79,9 @@ export class ChunkSender {
     if (stream === undefined || stream === null) return null
     const { item, payload, at } = stream
     if (payload.end - at <= pieceBytes) {
-      batch.push([Kind.join, this.#turn], withPayload(item.leaving(), { ...payload, start: at }))
+      // Pieces may have grown while the message waited, so that one holds all of it.
+      if (at > payload.start) batch.push([Kind.join, this.#turn])
+      batch.push(withPayload(item.leaving(), { ...payload, start: at }))
       this.#end(this.#turn)
       return this.#done(item)
     }

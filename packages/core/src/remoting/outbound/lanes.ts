@@ -140,7 +140,7 @@ export const MAX_LANES = 65_536
 
 /** Messages to one slow actor may fill half of the send queue. */
 const MAX_PARKED = 2_048
-const MAX_PARKED_BYTES = 4_194_304
+export const MAX_PARKED_BYTES = 4_194_304
 
 /** A message, or a notice that must not overtake earlier messages. */
 export interface Parked {

@@ -133,7 +133,7 @@ export type Large = OutgoingMessage | OutgoingAnswer
 
 /** Maximum of waiting user messages for one peer, and of their bytes. */
 const MAX_MESSAGES = 4096
-const MAX_BYTES = 8 * 1024 * 1024
+export const MAX_BYTES: number = 8 * 1024 * 1024
 /** Larger messages have a limit of their own. Otherwise one of them would leave no room for heartbeats, nor find room beside them. */
 const BULK_BYTES = MAX_BYTES / 2
 const MAX_BULK_BYTES = 32 * 1024 * 1024

@@ -196,7 +196,7 @@ test('messages in the next frame of a lost link come back, and go before all wai
   const batch = new OpenFrame()
   const traffic = new Traffic()
   const queue = new SendQueue(traffic)
-  queue.connected(LARGE_PORTIONS)
+  queue.setPortions(LARGE_PORTIONS)
   const targets = [target('/user/a'), target('/user/b')]
   for (let i = 0; i < 6; i++) {
     const to = i % 3 === 2 ? 2 : 1
@@ -273,7 +273,7 @@ test('the memory of frames is written again only after all of them have left, an
 
 test('a message is queued if its receiver has no credit, or others wait for it', (t) => {
   const queue = new SendQueue(new Traffic())
-  queue.connected(LARGE_PORTIONS)
+  queue.setPortions(LARGE_PORTIONS)
   for (let i = 0; i < 4_096; i++) queue.countSent(queue.freeLane(1)!, 10)
   t.is(queue.freeLane(1), null)
   t.not(queue.freeLane(2), null)
@@ -325,7 +325,7 @@ const payload = { bytes: Uint8Array.of(0xf6), start: 0, end: 1 }
 
 slowTest('messages go to 65,536 actors of a peer without credit; one more is rejected until it gives some', (t) => {
   const queue = new SendQueue(new Traffic())
-  queue.connected(LARGE_PORTIONS)
+  queue.setPortions(LARGE_PORTIONS)
   const push = (to: number): boolean => {
     const isTaken = queue.push(new OutgoingMessage([Kind.tell, to, 'm', payload], 1, null, {} as never, null))
     const batch: Envelope[] = []
@@ -421,7 +421,7 @@ const message = (to: number) => new OutgoingMessage([Kind.tell, to, 'm', none], 
 
 function stage() {
   const queue = new SendQueue(new Traffic())
-  queue.connected(LARGE_PORTIONS)
+  queue.setPortions(LARGE_PORTIONS)
   const offers = new Offers(queue)
   const offer = (to: number): PendingOffer => {
     const pending = new PendingOffer(nowhere, 'm', 1_000)

@@ -5,8 +5,8 @@ import type { Traffic } from '../peers/peer.ts'
 import { LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { ENVELOPE_BYTES, type Envelope, type SystemEnvelope } from '../wire/envelopes.ts'
 import { ChunkSender } from './chunks.ts'
-import { type Lane, Lanes } from './lanes.ts'
-import { Backlog, type Large, Notice, OutgoingAnswer, OutgoingMessage, SystemMessage } from './messages.ts'
+import { type Lane, Lanes, MAX_PARKED_BYTES } from './lanes.ts'
+import { Backlog, type Large, MAX_BYTES, Notice, OutgoingAnswer, OutgoingMessage, SystemMessage } from './messages.ts'
 
 /**
  * With so many messages in one lane, the payload of the next one is copied: the messages around it may be gone long
@@ -45,8 +45,28 @@ export class SendQueue {
 
   /** Whether nothing can be sent now. */
   get isIdle(): boolean {
-    const isEmpty = this.#items.isEmpty && this.#system.isEmpty && !this.lanes.hasReady
-    return isEmpty && (this.#chunks === null || this.#chunks.isIdle)
+    return !this.hasWhole && !this.hasChunks
+  }
+
+  /** Whether anything but chunks can be sent now. */
+  get hasWhole(): boolean {
+    return !this.#items.isEmpty || !this.#system.isEmpty || this.lanes.hasReady
+  }
+
+  get hasChunks(): boolean {
+    return this.#chunks !== null && !this.#chunks.isIdle
+  }
+
+  /** Whether a new message to that actor would have to wait for earlier ones. */
+  isHeld(to: number): boolean {
+    return this.lanes.known(to)?.isHeld === true
+  }
+
+  /** Whether a message would be accepted, and leave room for small ones. */
+  hasRoomFor(to: number, payloadBytes: number): boolean {
+    const laneBytes = this.lanes.known(to)?.queuedBytes ?? 0
+    if (laneBytes >= MAX_PARKED_BYTES / 4) return false
+    return payloadBytes <= this.#portions.batchBytes || this.backlog.messageBytes < MAX_BYTES / 4
   }
 
   /** Whether there is enough for a whole batch. */
@@ -127,7 +147,7 @@ export class SendQueue {
   }
 
   /**
-   * Adds messages to a batch, and counts them as sent. Asks that were given up are left out.
+   * Adds whole messages to a batch, and counts them as sent. Asks that were given up are left out.
    *
    * @param begun size of the frame so far
    */
@@ -150,8 +170,11 @@ export class SendQueue {
       if (item === undefined) break
       bytes += this.#take(item, batch)
     }
-    if (this.#chunks === null || this.#chunks.isIdle) return
-    this.#chunks.take(batch, this.#portions.pieceBytes, (item, isWanted) => {
+  }
+
+  /** Adds the next chunk of a large message to a batch. */
+  takeChunk(batch: Envelope[]): void {
+    this.#chunks?.take(batch, this.#portions.pieceBytes, (item, isWanted) => {
       if (isWanted && item instanceof OutgoingMessage) this.#begin(item, item.lane!)
       this.#finish(item)
     })
@@ -167,7 +190,7 @@ export class SendQueue {
     return this.#takeOut(() => true)
   }
 
-  connected(portions: Portions): void {
+  setPortions(portions: Portions): void {
     this.#portions = portions
   }
 

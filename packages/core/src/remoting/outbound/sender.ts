@@ -125,6 +125,20 @@ export class Sender {
     return true
   }
 
+  /** @see tellAhead */
+  tellAhead(to: number, name: string, payload: unknown): boolean {
+    if (this.#link?.meter == null || !this.#queue.isHeld(to)) return false
+    const encoded = this.#encode(to, name, payload)
+    this.#remoting.traffic.sent++
+    this.pushSystem([Kind.ahead, to, name, encoded], encoded.end - encoded.start)
+    return true
+  }
+
+  /** @see hasRoomFor */
+  hasRoomFor(to: number, payloadBytes: number): boolean {
+    return this.#queue.hasRoomFor(to, payloadBytes)
+  }
+
   /** @param contexts of traces, if there are any @throws {NotSerializableError} */
   ask(to: To, target: Asked, name: string, payload: unknown, pending: PendingAsk, contexts?: Encoded): void {
     this.#asks ??= new OpenAsks()
@@ -273,11 +287,26 @@ export class Sender {
   /** A link is open, and takes the waiting messages. @param portions how much is sent at once */
   open(link: OpenLink, terms: LinkTerms, portions: Portions): void {
     this.#link = link
-    this.#nextFrame.opened(link, terms, portions)
-    this.#portions = portions
-    this.#queue.connected(portions)
+    this.#setPortions(link, link.meter?.portions ?? portions)
     this.#credit.connected(terms.epoch === 1)
     this.#scheduleFlush()
+  }
+
+  #setPortions(link: OpenLink, portions: Portions): void {
+    this.#portions = portions
+    this.#nextFrame.opened(link, this.#association.links.terms, portions)
+    this.#queue.setPortions(portions)
+  }
+
+  /** The meter of the link has a new measurement, and perhaps room for chunks. */
+  measured(): void {
+    this.#followMeter()
+    if (this.#queue.hasChunks) this.#scheduleFlush()
+  }
+
+  #followMeter(): void {
+    const portions = this.#link?.meter?.portions ?? this.#portions
+    if (portions !== this.#portions) this.#setPortions(this.#link!, portions)
   }
 
   /** The link has room again. */
@@ -361,23 +390,36 @@ export class Sender {
     while (this.#link?.isFull === false) {
       // Messages of the lost link were sent before the waiting ones.
       if (this.log.resends > 0) this.#send(this.log.takeResends())
-      else if (!this.#nextFrame.isEmpty || !this.#queue.isIdle || this.#credit.isUrgent) this.#sendNext()
+      else if (!this.#nextFrame.isEmpty || this.#queue.hasWhole || this.#hasChunk || this.#credit.isUrgent)
+        this.#sendNext()
       else if (this.log.isUrgent) this.#send([])
       else return
     }
   }
 
+  /** Whether a chunk can be sent now. A node that leaves waits for no receipts. */
+  get #hasChunk(): boolean {
+    return this.#queue.hasChunks && (this.#isLeaving || this.#link!.takesChunk)
+  }
+
   #sendNext(): void {
+    const link = this.#link!
     const batch = this.#credit.take()
-    if (!this.#queue.isIdle) {
-      this.#queue.takeBatch(batch, this.#nextFrame.sizeBytes)
-      this.#offers.admit()
+    const wasIdle = this.#queue.isIdle
+    if (!wasIdle) this.#queue.takeBatch(batch, this.#nextFrame.sizeBytes)
+    const hasChunk = !wasIdle && this.#hasChunk
+    if (hasChunk) {
+      link.beforeChunk()
+      this.#followMeter()
+      this.#queue.takeChunk(batch)
     }
+    if (!wasIdle) this.#offers.admit()
     if (this.#isLeaving && this.#queue.isIdle) {
       batch.push([Kind.bye])
       this.#isLeaving = false
     }
     if (batch.length > 0 || !this.#nextFrame.isEmpty) this.#send(batch)
+    if (hasChunk) link.afterChunk()
   }
 
   #send(batch: Envelope[]): void {

@@ -1,6 +1,7 @@
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import { Session } from '../clients/session.ts'
+import { Detour } from '../detours/detour.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
 import type { Answer, Question } from '../inbound/answers.ts'
@@ -9,7 +10,7 @@ import { Receiver } from '../inbound/receiver.ts'
 import type { OutgoingMessage } from '../outbound/messages.ts'
 import { Sender } from '../outbound/sender.ts'
 import type { Remoting } from '../remoting.ts'
-import { DIALECT, LARGE_PORTIONS, SMALL_PORTIONS } from '../wire/dialect.ts'
+import { DIALECT, LARGE_PORTIONS, NODE_FEATURES, SMALL_PORTIONS } from '../wire/dialect.ts'
 import { IdleClosing } from './idle.ts'
 import { LinkHistory, OpenLink } from './link.ts'
 import type { Peer } from './peer.ts'
@@ -45,6 +46,8 @@ export class Association {
   #idleClosing: IdleClosing | null = null
   /** Whether the last link was closed as idle, and no other is needed yet. */
   #isIdle = false
+  /** Null until a member has needed one. */
+  #detour: Detour | null = null
   #down = false
   /** Ends the wait of {@link leave}. */
   #parted: (() => void) | null = null
@@ -102,9 +105,14 @@ export class Association {
     if (peer.role === 'client') this.#credit.countWith(clientLoad)
     if (peer.role === 'client' && this.#remoting.screensClients) this.session ??= new Session(this.#remoting, this)
     const { messageBytes } = peer.role === 'client' ? clientLimits : DIALECT
-    const link = new OpenLink(this.#remoting, this, connection, terms.features, messageBytes)
-    this.#link = link
     const { node, settings } = this.#remoting
+    const hasClient = peer.role === 'client' || settings.role === 'client'
+    const features = hasClient ? terms.features & ~NODE_FEATURES : terms.features
+    const link = new OpenLink(this.#remoting, this, connection, features, messageBytes)
+    this.#link = link
+    if (connection.via !== null) this.#detour ??= new Detour(this.#remoting, this)
+    this.#detour?.connected(connection.via)
+    link.measure()
     // Either side must be able to dial again.
     const mayClose = this.#remoting.isTableMember(peer) && peer.address !== '' && node.address !== ''
     this.#idleClosing = mayClose ? new IdleClosing(this, link, node.runtime.clock, settings.idleLinkMs!) : null
@@ -113,6 +121,13 @@ export class Association {
     // A listener may have ended the association.
     if (this.#link !== link) return
     this.sender.open(link, terms, peer.role === 'client' ? SMALL_PORTIONS : LARGE_PORTIONS)
+  }
+
+  /** Looks for a way through a third member, while the peer is dialled. */
+  seekDetour(): void {
+    if (this.#remoting.settings.rules === null || this.peer.address === '') return
+    this.#detour ??= new Detour(this.#remoting, this)
+    this.#detour.wanted()
   }
 
   /** Writes an answer into the next frame. @returns false if it has to be encoded first, or if `link` is lost */
@@ -151,6 +166,7 @@ export class Association {
   /** Both sides have agreed that the link is idle. Watches and the order of messages outlive it. */
   closeIdle(): void {
     this.#detach(IDLE)
+    this.#detour?.stop()
     this.#isIdle = true
     this.#remoting.emit({ type: 'peer-idle', peer: this.peer })
     if (!this.sender.isIdle) this.want()
@@ -253,6 +269,7 @@ export class Association {
 
   #end(reason: 'node-down' | 'unreachable', forGood: boolean): void {
     this.#down = true
+    this.#detour?.stop()
     if (this.#link === null) this.session?.end()
     this.#remoting.runs.forget(this, forGood)
     this.sender.end(reason)
@@ -267,6 +284,7 @@ export class Association {
       this.#parted = resolve
     })
     this.sender.leave()
+    this.#detour?.stop()
     // For this node the peer is gone already.
     this.#remoting.runs.forget(this, true)
     this.#remoting.emit({ type: 'peer-down', peer: this.peer, reason: 'left' })

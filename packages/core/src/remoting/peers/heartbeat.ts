@@ -116,11 +116,13 @@ export class Heartbeat extends Deadline {
 interface Line extends Pick<Pulse, 'ping' | 'receivedBytes'> {
   /** When the last frame arrived, in ms. */
   readonly lastHeardMs: number
+  /** The part of the round trip that the listeners do not allow for, in ms. */
+  readonly lagMs: number
 }
 
 /**
  * Tells listeners that the other side of a link has been silent for some time, or that the link has ended. It pings twice in the
- * shortest of these times, if nothing else is heard: once for all listeners.
+ * shortest of these times, if nothing else is heard: once for all listeners. A slow link lengthens each time.
  */
 export class SilenceWatch extends Deadline {
   readonly #node: Pick<CellHost, 'timers' | 'runtime'>
@@ -169,15 +171,19 @@ export class SilenceWatch extends Deadline {
 
   expire(): void {
     const nowMs = this.#node.runtime.clock.now()
-    const leastMs = Math.min(...this.#listeners.keys())
+    const extraMs = 2 * this.#line.lagMs
+    const leastMs = Math.min(...this.#listeners.keys()) + extraMs
     // After a stall of this node silence does not count, nor while a large frame arrives.
     if (this.#isArriving() || nowMs - this.#dueMs > leastMs / 4) this.#sinceMs = nowMs
     const quietMs = nowMs - Math.max(this.#sinceMs, this.#line.lastHeardMs)
-    for (const [limitMs, listeners] of [...this.#listeners]) if (quietMs >= limitMs) this.#tell(limitMs, listeners)
+    for (const [limitMs, listeners] of [...this.#listeners])
+      if (quietMs >= limitMs + extraMs) this.#tell(limitMs, listeners)
     if (this.#listeners.size === 0) return
     const isAsked = quietMs >= leastMs / 3
     if (isAsked) this.#line.ping()
-    const nextMs = Math.min(...Array.from(this.#listeners.keys(), (limitMs) => Math.max(limitMs - quietMs, 1)))
+    const nextMs = Math.min(
+      ...Array.from(this.#listeners.keys(), (limitMs) => Math.max(limitMs + extraMs - quietMs, 1)),
+    )
     // The answer to a ping has half of the time.
     this.#wait(nowMs, Math.min(isAsked ? leastMs / 2 : leastMs / 2 - quietMs, nextMs))
   }

@@ -1,3 +1,4 @@
+import { MalformedFrameError } from '../../errors.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkNumber, LinkTerms } from '../handshake/greeting.ts'
 import type { AnswerRoute } from '../inbound/answers.ts'
@@ -8,10 +9,14 @@ import { type Envelope, Kind, LinkNames, SentNames } from '../wire/envelopes.ts'
 import { encodeBatch } from '../wire/write.ts'
 import type { Association } from './association.ts'
 import { Heartbeat, type Pulse, SilenceWatch } from './heartbeat.ts'
+import { LinkMeter } from './link-meter.ts'
 
 /** Encoded once: heartbeats acknowledge nothing. */
 const PING: Uint8Array = encodeBatch([[Kind.ping]], new SentNames())
 const PONG: Uint8Array = encodeBatch([[Kind.pong]], new SentNames())
+const PROBE: Uint8Array = encodeBatch([[Kind.probe]], new SentNames())
+/** A frame of this size shows whether a link is narrow. */
+const MEASURED_BYTES = 32 * 1024
 
 /** The open link of an association, and what ends with it. */
 export class OpenLink implements Pulse {
@@ -30,6 +35,9 @@ export class OpenLink implements Pulse {
   readonly names: LinkNames
   /** Whether frames have no checksum. */
   readonly isSure: boolean
+  /** Null if the peer sends no receipts. */
+  readonly meter: LinkMeter | null
+  readonly #features: number
   readonly #mostBytes: number
   readonly #association: Association
   /** Joins the pieces of large messages. Null before the first one. */
@@ -39,6 +47,8 @@ export class OpenLink implements Pulse {
   readonly #heartbeat: Heartbeat
   readonly #remoting: Remoting
   #isFull = false
+  /** The latest frame with messages at the last heartbeat. */
+  #beatFrame = 0
   #sentFrames = 0
   #sentBytes = 0
   /** Bytes sent before the last heartbeat, and those of them that were still buffered at the next one. */
@@ -64,9 +74,19 @@ export class OpenLink implements Pulse {
     this.#association = association
     this.connection = connection
     this.names = new LinkNames()
-    this.isSure = (features & Feature.sureWires) !== 0
+    this.#features = features
+    this.isSure = this.has(Feature.sureWires)
+    this.meter = this.has(Feature.metering) ? new LinkMeter() : null
     this.#mostBytes = mostBytes
     this.#heartbeat = new Heartbeat(remoting.node, remoting.settings.heartbeatMs, this)
+  }
+
+  has(feature: Feature): boolean {
+    return (this.#features & feature) !== 0
+  }
+
+  get lagMs(): number {
+    return this.meter?.lagMs ?? 0
   }
 
   ping(): void {
@@ -76,6 +96,8 @@ export class OpenLink implements Pulse {
   beat(): void {
     this.#lateBytes = Math.max(0, this.#beatBytes - this.takenBytes)
     this.#beatBytes = this.#sentBytes
+    if (this.lastMessageFrame !== this.#beatFrame) this.measure()
+    this.#beatFrame = this.lastMessageFrame
     this.#association.beat()
   }
 
@@ -113,7 +135,54 @@ export class OpenLink implements Pulse {
   send(frame: Uint8Array): void {
     this.#send(frame)
     this.lastMessageFrame = this.#sentFrames
+    if (frame.length >= MEASURED_BYTES) this.measure(frame.length)
   }
+
+  // Measuring
+
+  /** Sends a probe, unless one is under way. @param frameBytes the size of the frame that it measures, if there is one */
+  measure(frameBytes = 0): void {
+    if (this.meter?.isIdle === true) this.#probe(this.meter, frameBytes)
+  }
+
+  /** Whether another chunk may be sent. If not, the association hears of the next receipt. */
+  get takesChunk(): boolean {
+    return this.meter?.hasRoom(this.#sentBytes) ?? true
+  }
+
+  /** Call it before a frame with a chunk. A probe ahead of the first chunk measures the link without a queue. */
+  beforeChunk(): void {
+    this.meter?.sendsChunk(this.#nowMs)
+    this.measure()
+  }
+
+  afterChunk(): void {
+    if (this.isOpen && this.meter?.needsProbe(this.#sentBytes) === true) this.#probe(this.meter, 0)
+  }
+
+  /** A probe has arrived. @throws {MalformedFrameError} on a link without that feature */
+  probed(): void {
+    if (this.meter === null) throw new MalformedFrameError('unknown envelope kind')
+    this.#send(encodeBatch([[Kind.receipt, this.#nowMs]], new SentNames()))
+  }
+
+  /** A receipt has arrived. @throws {MalformedFrameError} if no probe waits for it */
+  receipt(arrivedMs: number): void {
+    if (!Number.isFinite(arrivedMs) || this.meter?.received(this.#nowMs, arrivedMs) !== true)
+      throw new MalformedFrameError('received a receipt that answers no probe')
+    if (this.meter.isInDoubt) this.measure()
+  }
+
+  #probe(meter: LinkMeter, frameBytes: number): void {
+    this.#send(PROBE)
+    meter.probed(this.#nowMs, this.#sentBytes, frameBytes)
+  }
+
+  get #nowMs(): number {
+    return this.#remoting.node.runtime.clock.now()
+  }
+
+  // Other frames
 
   /** @see IdleClosing */
   sendIdle(frames: number): void {
@@ -131,7 +200,7 @@ export class OpenLink implements Pulse {
    */
   #pong(): void {
     this.#isAsked = false
-    const nowMs = this.#remoting.node.runtime.clock.now()
+    const nowMs = this.#nowMs
     if (this.#isFull && nowMs - this.#answeredMs < this.#remoting.settings.heartbeatMs / 2) return
     this.#answeredMs = nowMs
     this.#send(PONG)
@@ -165,6 +234,7 @@ export class OpenLink implements Pulse {
       if (envelope[0] !== Kind.chunk && envelope[0] !== Kind.join) return envelope
       this.#reassembly = new Reassembly(this.#remoting.node.timers, (why) => this.dead(why), this.#mostBytes)
     }
+    if (envelope[0] === Kind.chunk) this.meter?.carried(this.lastHeardMs, envelope[3] === 0)
     return this.#reassembly.whole(envelope)
   }
 
@@ -187,11 +257,12 @@ export class OpenLink implements Pulse {
 
   end(why: string): void {
     this.isOpen = false
-    this.endedMs = this.#remoting.node.runtime.clock.now()
+    this.endedMs = this.#nowMs
     this.#heartbeat.cancel()
     this.#silence?.end()
     this.#reassembly?.close()
     this.connection.end('normal', why)
+    this.#remoting.tunnels.linkEnded(this)
   }
 
   #send(frame: Uint8Array): void {

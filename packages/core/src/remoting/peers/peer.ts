@@ -7,6 +7,8 @@ export interface Peer {
   readonly address: string
   /** Set for a client, which reaches only the actors that it was given a ref of. Absent for a node. */
   readonly role?: 'client'
+  /** In `system.peers`: the name of the member that passes on the messages, because the direct link is broken. Otherwise absent. */
+  readonly via?: string
 }
 
 /**

@@ -12,6 +12,7 @@ import type { Watcher } from '../../actor/watcher.ts'
 import type { RefParts } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { toError } from '../../errors.ts'
+import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import type { Remoting } from '../remoting.ts'
 import type { To } from '../wire/envelopes.ts'
 import type { Association } from './association.ts'
@@ -31,6 +32,16 @@ export class RemoteRef<P> extends ActorRef<P> {
     this.nodeUid = parts.nodeUid
     this.path = parts.path
     this.uid = parts.uid
+  }
+
+  /** The association with its node; null without a connection. */
+  get connected(): Association | null {
+    const association = this.#remoting.runs.book.byUid(this.nodeUid)
+    return association?.connected ? association : null
+  }
+
+  get timers(): TimerQueue {
+    return this.#remoting.node.timers
   }
 
   /** Calls `listener` once its node is silent for so long, or not connected. @returns ends the wait */

@@ -123,6 +123,7 @@ export class PeerRuns {
     const reconnect = new Reconnect(this.#remoting, association)
     this.#reconnects.set(association, reconnect)
     reconnect.start()
+    association.seekDetour()
   }
 
   /** A link to that run has ended after so long. */

@@ -16,6 +16,10 @@ export const Feature = {
   sureWires: 8,
   /** A failure says whether its error was replied on purpose. */
   repliedErrors: 16,
+  /** Between nodes: probes get receipts, and a small message may overtake large ones. */
+  metering: 32,
+  /** Between nodes: each passes on the packets of the other's tunnels, and accepts tunnels. */
+  tunnels: 64,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -49,10 +53,13 @@ export const MIN_LIMIT_BYTES: number = 256 * 1024
  */
 const BESIDE_BYTES = 128 * 1024
 
-/** The dialect of this version. Nodes of 5d15697 and later speak the same. */
+/** The features that links with clients never use. */
+export const NODE_FEATURES: number = Feature.metering | Feature.tunnels
+
+/** The dialect of this version. Nodes of 5d15697 and later speak the same, with fewer features. */
 export const DIALECT: Dialect = {
   versions: PROTOCOL_VERSIONS,
-  features: Feature.sequencing | Feature.flowControl | Feature.sureWires | Feature.repliedErrors,
+  features: Feature.sequencing | Feature.flowControl | Feature.sureWires | Feature.repliedErrors | NODE_FEATURES,
   messageBytes: MAX_MESSAGE_BYTES,
   frameBytes: MAX_MESSAGE_BYTES + BESIDE_BYTES,
 }

@@ -30,6 +30,14 @@ export const Kind = {
   credit: 13,
   /** Proposes to close an idle link, or answers that. Only members of a table send it, and only to each other. */
   idle: 14,
+  /** Asks for a receipt, which has the time of the probe's arrival. */
+  probe: 15,
+  receipt: 16,
+  /** A tell that overtakes large messages to the same actor, and needs no credit. */
+  ahead: 17,
+  /** A packet of a tunnel, on its way to the third node, and from there. */
+  relay: 18,
+  relayed: 19,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -69,6 +77,10 @@ export type Envelope =
   | readonly [kind: typeof Kind.pong]
   | readonly [kind: typeof Kind.bye]
   | readonly [kind: typeof Kind.idle, frames: number]
+  | readonly [kind: typeof Kind.probe]
+  | readonly [kind: typeof Kind.receipt, arrivedMs: number]
+  | readonly [kind: typeof Kind.ahead, to: number, name: string, payload: Encoded]
+  | Packet
   | readonly [kind: typeof Kind.offer, to: To, name: string, payload: Encoded]
   | readonly [kind: typeof Kind.chunk, stream: number, totalBytes: number, offset: number, piece: Encoded]
   | readonly [kind: typeof Kind.join, stream: number]
@@ -77,6 +89,16 @@ export type Envelope =
    * are not handled. {@link EVERYBODY} comes behind those.
    */
   | readonly [kind: typeof Kind.credit, to: number, messages: number, payloadBytes: number]
+
+/** `uid` names the other end of the tunnel. @see Tunnels */
+export type Packet = readonly [
+  kind: typeof Kind.relay | typeof Kind.relayed,
+  uid: string,
+  tunnel: number,
+  step: number,
+  offset: number,
+  bytes: Encoded,
+]
 
 export type Tell = Extract<Envelope, readonly [typeof Kind.tell, ...unknown[]]>
 export type Ask = Extract<Envelope, readonly [typeof Kind.ask, ...unknown[]]>

@@ -77,7 +77,7 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5]
 /** Kinds with an optional number at the end. */
 const NUMBERED: ReadonlySet<number> = new Set([Kind.failure, Kind.watch, Kind.unwatch, Kind.terminated])
 
@@ -113,7 +113,15 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
       return [Kind.chunk, readNumber(), readNumber(), readNumber(), readBytes()]
     case Kind.join:
     case Kind.idle:
+    case Kind.receipt:
       return [kind, readNumber()]
+    case Kind.probe:
+      return [Kind.probe]
+    case Kind.ahead:
+      return [Kind.ahead, readNumber(), readText(), readBytes()]
+    case Kind.relay:
+    case Kind.relayed:
+      return [kind, readText(), readNumber(), readNumber(), readNumber(), readBytes()]
     default:
       return [Kind.credit, readNumber(), readNumber(), readNumber()]
   }

@@ -1,0 +1,157 @@
+import { Ring } from '../../runtime/ring.ts'
+import { LARGE_PORTIONS, type Portions, SMALL_PORTIONS } from '../wire/dialect.ts'
+
+/** Constant waits allow for a round trip of this length, in ms. Large messages may also delay other frames by about as much. */
+const USUAL_MS = 50
+/** A peer that is slower than this is treated like one that does not answer, in ms. */
+const MAX_LAG_MS = 5_000
+/** A link is assumed to carry 10 Mbit/s until it is measured. */
+const ASSUMED_BYTES_PER_MS = 1_250
+/** A window that has been unused for this long is out of date, in ms. */
+const IDLE_MS = 1_000
+/** A queue that has lasted this long is left to drain, because a longer route looks the same, in ms. */
+const DRAIN_AFTER_MS = 2_000
+/** Below this window, a message of ordinary size would delay heartbeats. */
+const NARROW_BYTES = 48 * 1024
+/** From this window on, chunks have their full size. */
+const WIDE_BYTES = 256 * 1024
+const SMALL_CHUNK_BYTES = SMALL_PORTIONS.pieceBytes
+const SMALL_CHUNKS: Portions = { ...LARGE_PORTIONS, pieceBytes: SMALL_CHUNK_BYTES }
+
+/** A probe without a receipt. */
+interface Probe {
+  readonly sentMs: number
+  /** Its offset in the sent bytes. */
+  readonly offset: number
+  /** The bytes in flight when it was sent. */
+  readonly aheadBytes: number
+}
+
+/**
+ * Measures a link between two nodes, and limits the chunks in flight on it. Buffers of sockets and routers hold seconds of data on a
+ * narrow link, and nothing can overtake that data. So chunks wait in the send queue, where other messages can.
+ *
+ * The peer answers each probe with a receipt, which has the time of its arrival. The difference between the two clocks is unknown,
+ * but its growth is the time that the probe has spent in queues.
+ *
+ * @see RFC 6817, "Low Extra Delay Background Transport (LEDBAT)"
+ */
+export class LinkMeter {
+  /** When a chunk last made progress in a transfer that had lasted for a while, in either direction. */
+  carriedMs: number = Number.NEGATIVE_INFINITY
+  readonly #probes = new Ring<Probe>()
+  /** The last two round trips. The shorter one counts, so that one pause of a process lengthens no wait. */
+  #lastTripMs = 0
+  #previousTripMs: number | null = null
+  /** The one-way delay without queues, plus the difference between the clocks. */
+  #baseMs = Number.POSITIVE_INFINITY
+  /** Offsets in the sent bytes: what has arrived, and the last probe. */
+  #arrivedBytes = 0
+  #probedBytes = 0
+  /** Maximum bytes in flight before a chunk; null before the first measurement. */
+  #windowBytes: number | null = null
+  /** Since when chunks have found a queue; null while they find none. */
+  #queuedSinceMs: number | null = null
+  #isDraining = false
+  /** The first and the latest chunk of the current transfer. */
+  #transferSinceMs = 0
+  #chunkMs = Number.NEGATIVE_INFINITY
+
+  get roundTripMs(): number {
+    return Math.min(this.#lastTripMs, this.#previousTripMs ?? this.#lastTripMs)
+  }
+
+  /** The part of the round trip that constant waits do not allow for. It is 0 on a fast link. */
+  get lagMs(): number {
+    return Math.min(MAX_LAG_MS, Math.max(0, this.roundTripMs - USUAL_MS))
+  }
+
+  /** Whether the last round trip was much longer than the one before, so that only another probe can tell. */
+  get isInDoubt(): boolean {
+    return this.isIdle && this.#lastTripMs > this.roundTripMs + USUAL_MS
+  }
+
+  /** Whether all probes have their receipts. */
+  get isIdle(): boolean {
+    return this.#probes.size === 0
+  }
+
+  get portions(): Portions {
+    const window = this.#window
+    if (window < NARROW_BYTES) return SMALL_PORTIONS
+    return window < WIDE_BYTES ? SMALL_CHUNKS : LARGE_PORTIONS
+  }
+
+  get #window(): number {
+    return this.#windowBytes ?? this.#assumedWindow
+  }
+
+  get #assumedWindow(): number {
+    return ASSUMED_BYTES_PER_MS * (this.roundTripMs + USUAL_MS)
+  }
+
+  /** Whether another chunk may be sent. If not, a receipt is due. */
+  hasRoom(sentBytes: number): boolean {
+    return this.isIdle || (!this.#isDraining && sentBytes - this.#arrivedBytes < this.#window)
+  }
+
+  /** Whether a probe must follow the chunk that was just sent. */
+  needsProbe(sentBytes: number): boolean {
+    return sentBytes - this.#probedBytes >= this.#window / 4 || !this.hasRoom(sentBytes)
+  }
+
+  /** A chunk is about to be sent. */
+  sendsChunk(nowMs: number): void {
+    if (this.isIdle && nowMs - this.#chunkMs > IDLE_MS) this.#windowBytes = Math.min(this.#window, this.#assumedWindow)
+    this.carried(nowMs, this.isIdle)
+  }
+
+  /** A chunk is sent or has arrived. @param isFirst whether no other one was under way */
+  carried(nowMs: number, isFirst: boolean): void {
+    if (isFirst && nowMs - this.#chunkMs > USUAL_MS + this.lagMs) this.#transferSinceMs = nowMs
+    this.#chunkMs = nowMs
+    if (nowMs - this.#transferSinceMs > USUAL_MS) this.carriedMs = nowMs
+  }
+
+  /** A probe is sent. @param frameBytes the size of the frame that it measures, if there is one */
+  probed(nowMs: number, sentBytes: number, frameBytes: number): void {
+    if (this.isIdle) this.#arrivedBytes = sentBytes - frameBytes
+    this.#probedBytes = sentBytes
+    this.#probes.push({ sentMs: nowMs, offset: sentBytes, aheadBytes: sentBytes - this.#arrivedBytes })
+  }
+
+  /** Handles the receipt of the oldest probe. @param arrivedMs on the peer's clock @returns false if there is no such probe */
+  received(nowMs: number, arrivedMs: number): boolean {
+    const probe = this.#probes.shift()
+    if (probe === undefined) return false
+    const { sentMs, offset, aheadBytes } = probe
+    const tripMs = nowMs - sentMs
+    const delayMs = arrivedMs - sentMs
+    this.#previousTripMs = this.#previousTripMs === null ? tripMs : this.#lastTripMs
+    this.#lastTripMs = tripMs
+    this.#arrivedBytes = offset
+    this.#baseMs = aheadBytes === 0 ? delayMs : Math.min(this.#baseMs, delayMs)
+    if (aheadBytes >= SMALL_CHUNK_BYTES) {
+      this.carried(nowMs, false)
+      this.#resize(nowMs, aheadBytes, tripMs, Math.min(tripMs, delayMs - this.#baseMs))
+    }
+    if (this.isIdle) {
+      this.#isDraining = false
+      this.#queuedSinceMs = null
+    }
+    return true
+  }
+
+  #resize(nowMs: number, aheadBytes: number, tripMs: number, queueMs: number): void {
+    if (queueMs < USUAL_MS / 2) {
+      this.#windowBytes = Math.max(this.#window, 2 * aheadBytes)
+      this.#queuedSinceMs = null
+      return
+    }
+    // By Little's law, the link carries `aheadBytes` in `tripMs`.
+    const fittingBytes = (aheadBytes / tripMs) * (tripMs - queueMs + USUAL_MS) + SMALL_CHUNK_BYTES
+    this.#windowBytes = queueMs > USUAL_MS ? fittingBytes : Math.max(this.#window, fittingBytes)
+    this.#queuedSinceMs = queueMs > 2 * USUAL_MS ? (this.#queuedSinceMs ?? nowMs) : null
+    if (nowMs - (this.#queuedSinceMs ?? nowMs) > DRAIN_AFTER_MS + 4 * tripMs) this.#isDraining = true
+  }
+}
