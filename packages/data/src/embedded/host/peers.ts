@@ -1,4 +1,5 @@
 import type { Context, Member, Ref } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
@@ -82,7 +83,7 @@ export class Peers {
       if (this.#asked.has(ref.id) || (this.isCurrent(ref, known) && ref !== next)) continue
       this.#asked.add(ref.id)
       this.#ctx
-        .ask(ref, '$introduce', known, { timeoutMs: ANSWER_MS })
+        .ask(ref, '$introduce', known, { timeoutMs: withLag(ref, ANSWER_MS) })
         .then(
           (host) => this.#ctx.self.tell('$met', { ...host, ref }),
           () => {},
@@ -104,7 +105,7 @@ export class Peers {
   async refresh(known: MapVersion | null): Promise<ReadonlySet<string>> {
     const answered = new Set<string>()
     const ask = async (ref: Ref<HostMessages>): Promise<void> => {
-      const host = await ref.ask('$introduce', known, { timeoutMs: ANSWER_MS })
+      const host = await ref.ask('$introduce', known, { timeoutMs: withLag(ref, ANSWER_MS) })
       this.meet({ ...host, ref })
       answered.add(host.node)
     }

@@ -1,4 +1,5 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import {
   type ConfigurationChange,
   type MemberChange,
@@ -130,7 +131,7 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   if (!voters.includes(id) || outgoing.length > 0) return false
   // A member applies only entries that it has stored. A busy member catches up with the first answer shortly afterwards.
   for (let tries = 0; tries < CATCH_UP_TRIES; tries++) {
-    const { log, applied } = await member.ask('status', undefined, { timeoutMs: STATUS_MS })
+    const { log, applied } = await member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) })
     if (log.last.term !== term || log.last.index < leader.commit) return false
     if (applied >= leader.commit) return true
     await sleep(system, STATUS_MS / CATCH_UP_TRIES)
@@ -144,7 +145,9 @@ async function statuses(
   group: string,
 ): Promise<{ readonly members: readonly Ref<AnyMember>[]; readonly answers: readonly (RaftStatus | null)[] }> {
   const members = system.findAll(raftGroup(group))
-  const answers = members.map((member) => member.ask('status', undefined, { timeoutMs: STATUS_MS }).catch(() => null))
+  const answers = members.map((member) =>
+    member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) }).catch(() => null),
+  )
   return { members, answers: await Promise.all(answers) }
 }
 

@@ -1,4 +1,5 @@
 import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
@@ -130,7 +131,8 @@ class ArbitratedReplication implements Replication {
     // Members forward the request to the leader. Members that have left the group know no leader, and never answer.
     const members = system.findAll(raftGroup(group))
     return (
-      members.length > 0 && Promise.any(members.map((member) => member.ask('settle', wanted, { timeoutMs: SETTLE_MS })))
+      members.length > 0 &&
+      Promise.any(members.map((member) => member.ask('settle', wanted, { timeoutMs: withLag(member, SETTLE_MS) })))
     )
   }
 }

@@ -1,7 +1,9 @@
 import type { Context, DataCodec } from '@troupe/core'
+import { overdueMs } from '@troupe/core/internal'
 import type { RaftCore } from './core/raft-core.ts'
 import { RaftStorageDamagedError } from './errors.ts'
 import type { Inner } from './group.ts'
+import type { Peers } from './peers.ts'
 import type { Command, SessionMachine } from './sessions.ts'
 import type { Pause } from './state-pieces.ts'
 import type { RaftArchive } from './storage.ts'
@@ -28,7 +30,7 @@ export async function replayArchive(
   }
 }
 
-/** A member that does not acknowledge archived entries gets them again after this time. */
+/** A member that does not acknowledge archived entries gets them again after this time, plus that of its link. */
 const RESEND_MS = 1_000
 
 /** Reads archived entries for the members that lag behind the leader's log in memory. */
@@ -50,12 +52,12 @@ export class CatchUp {
   }
 
   /** Call it after each turn. */
-  serve(nowMs: number): void {
+  serve(nowMs: number, peers: Peers): void {
     const { leadership } = this.#core
     if (leadership === null) return
     for (const { to, from } of leadership.takeLagging()) {
       const last = this.#reads.get(to)
-      if (last?.from === from && nowMs - last.atMs < RESEND_MS) continue
+      if (last?.from === from && nowMs < overdueMs(peers.get(to), last.atMs, RESEND_MS)) continue
       this.#reads.set(to, { from, atMs: nowMs })
       this.#ctx.task(async () => {
         const batch = await this.#archive.read(from).catch((error: unknown) => this.#cannotRead(error))

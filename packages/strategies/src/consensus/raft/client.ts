@@ -11,6 +11,7 @@ import {
   protocol,
   ReplyError,
 } from '@troupe/core'
+import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal'
 import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
 import { type Part, type PartResult, Uploader } from './uploads.ts'
@@ -25,20 +26,21 @@ export interface RaftClient<O, R, Q, A> {
   followerRead: (question: Q) => A
   /** Answers from the present state of any member, without a leader too. It may lack any number of the latest operations. */
   staleRead: (question: Q) => A
-  /** Asks all members for their state. Those that do not answer within 1 s have none. */
+  /** Asks all members for their state. Those that do not answer within 1 s, plus the time of a slow link, have none. */
   status: () => RaftGroupStatus
 }
 
 interface Inner extends RaftClient<unknown, unknown, unknown, unknown>, LeaderListener {
   $members: (refs: readonly MemberRef[]) => void
   $again: (number: number) => void
+  $check: () => void
 }
 
-/** One ask to a member. */
+/** One ask to a member. It lasts until the deadline of its request, so that an answer counts however long it takes. */
 interface Attempt {
   readonly member: MemberRef
-  /** In ms of the system's clock. */
-  readonly sinceMs: number
+  /** Since when the client waits for this member, in ms of the system's clock. */
+  sinceMs: number
 }
 
 /** A request to the members. */
@@ -52,16 +54,17 @@ interface Request {
   place: { readonly session: number; readonly sequence: number } | null
   /** Whether the member on this node is to be asked first. */
   isForNearest: boolean
-  /** The latest attempt; null while the request waits for a session, or for its next attempt. */
+  /** The attempt that it waits for; null while the request waits for a session, or for its next attempt. */
   attempt: Attempt | null
-  /** Attempts that have timed out. */
-  timeouts: number
+  /** Overdue attempts that may still be answered. Their members have the request, and do not get it again. */
+  overdue: readonly Attempt[]
 }
 
-/** After this time without an answer, another member is asked. */
+/** After this time without a sign of life, another member is asked. A slow link adds to it. */
 const ATTEMPT_MS = 1_000
-/** Each attempt restarts a query, so later ones wait longer, up to this time: it may wait for a slow disk. */
-const MAX_ATTEMPT_MS = 4_000
+/** How often the attempts are checked. */
+const CHECK_MS = 250
+const NONE: readonly Attempt[] = []
 const PAUSE_MS = 50
 /** Longer than it usually takes to forward a request to the leader, and to answer it. */
 const FORWARDED_MS = 100
@@ -94,7 +97,7 @@ export interface RaftClientOptions<O = never> {
  * of a program that writes independently.
  *
  * The first request waits up to 5 s for the members to start; increase `timeoutMs` if they take longer. After 2 s, the client logs
- * what it is waiting for. A retried request waits for the log entry that its first attempt created.
+ * what it is waiting for. A request is not sent again while its link makes progress, or its leader still leads.
  *
  * @throws {UnknownOptionError | InvalidOptionError}
  */
@@ -123,6 +126,7 @@ export function raftClient(
         $members: (refs) => client.update(refs),
         $leads: (notice) => client.follow(notice),
         $again: (number) => client.send(number),
+        $check: () => client.check(),
       }
     },
     { supervise: alwaysResume },
@@ -137,6 +141,10 @@ class Client {
   #members: readonly MemberRef[] = []
   /** Null if it is unknown, or does not answer. */
   #leader: LeaderNotice | null = null
+  /** When the leader last said that it leads, in ms. */
+  #confirmedMs = Number.NEGATIVE_INFINITY
+  /** Whether a `$check` is scheduled. */
+  #willCheck = false
   /** The term of the last leader; null before the first one. */
   #term: number | null = null
   /** The index of the member that is asked while the leader is unknown. */
@@ -177,26 +185,66 @@ class Client {
 
   /** A member leads. Sends it the requests that may have been lost with the leader before. */
   follow(notice: LeaderNotice): void {
+    const { member, term } = notice
     // Notices of two members may arrive in any order.
-    if (this.#leader !== null && this.#leader.term >= notice.term) return
+    if (this.#leader !== null && this.#leader.term > term) return
+    const nowMs = this.#ctx.clock.now()
+    this.#confirmedMs = nowMs
+    if (this.#leader?.term === term) return
     this.#leader = notice
     // The first notice shows no change: a member that was asked just now has forwarded the request to this leader.
-    const isOther = this.#term !== null && this.#term !== notice.term
-    this.#term = notice.term
-    const beforeMs = this.#ctx.clock.now() - (isOther ? 0 : FORWARDED_MS)
-    const isLost = (attempt: Attempt | null): boolean => attempt !== null && attempt.sinceMs <= beforeMs
-    if (isLost(this.#opening)) this.#opening = null
+    const isOther = this.#term !== null && this.#term !== term
+    this.#term = term
+    const isLost = (attempt: Attempt): boolean =>
+      isOther || (attempt.member.id !== member.id && nowMs >= overdueMs(attempt.member, attempt.sinceMs, FORWARDED_MS))
+    if (this.#opening !== null && isLost(this.#opening)) this.#opening = null
     for (const [number, request] of this.#requests) {
       if (request.attempt !== null && !isLost(request.attempt)) continue
+      if (isOther) request.overdue = NONE
+      else if (request.attempt !== null) request.overdue = [...request.overdue, request.attempt]
       request.attempt = null
       this.send(number)
     }
   }
 
+  /**
+   * Gives up the attempts that are overdue. A leader answers each request unless it is replaced, so it is asked whether it still
+   * leads, which costs less than to send it the request again.
+   */
+  check(): void {
+    this.#willCheck = false
+    const nowMs = this.#ctx.clock.now()
+    const leader = this.#leader?.member
+    let isLeaderLate = false
+    for (const [number, request] of this.#requests) {
+      const { attempt, kind } = request
+      if (attempt === null) continue
+      this.#checkSoon()
+      const { member, sinceMs } = attempt
+      const isAtLeader = member.id === leader?.id && needsLeader(kind)
+      isLeaderLate ||= isAtLeader && nowMs - sinceMs >= CHECK_MS
+      const heardMs = isAtLeader ? Math.max(sinceMs, this.#confirmedMs) : sinceMs
+      if (nowMs >= overdueMs(member, sinceMs, ATTEMPT_MS))
+        this.#noAnswer(`no reply from ${member} within ${Math.round(nowMs - sinceMs)} ms`)
+      if (nowMs < overdueMs(member, heardMs, isAtLeader ? ATTEMPT_MS : this.#withLags(ATTEMPT_MS))) continue
+      request.overdue = [...request.overdue, attempt]
+      request.attempt = null
+      this.#avoid(member, kind)
+      this.#later(number)
+    }
+    if (isLeaderLate && !tellAhead(leader!, '$follow', this.#ctx.self)) leader!.tell('$follow', this.#ctx.self)
+  }
+
+  #checkSoon(): void {
+    if (this.#willCheck) return
+    this.#willCheck = true
+    this.#ctx.after(CHECK_MS, '$check')
+  }
+
   add(payload: unknown, kind: Request['kind'], isForNearest = false): Deferred<unknown> {
     const untilMs = this.#deadline
     const reply = this.#ctx.reply<unknown>()
-    this.#start({ reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, timeouts: 0 })
+    this.#start({ reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, overdue: NONE })
     return reply
   }
 
@@ -229,7 +277,7 @@ class Client {
         place: null,
         isForNearest: false,
         attempt: null,
-        timeouts: 0,
+        overdue: NONE,
       })
     }) as Promise<PartResult>
   }
@@ -241,7 +289,7 @@ class Client {
   status(): Deferred<RaftGroupStatus> {
     const reply = this.#ctx.reply<RaftGroupStatus>()
     // Leaves a part of the caller's time for the answer.
-    const timeoutMs = Math.min(ATTEMPT_MS, 0.8 * (this.#ctx.remainingMs ?? DEFAULT_MS))
+    const timeoutMs = Math.min(this.#withLags(ATTEMPT_MS), 0.8 * (this.#ctx.remainingMs ?? DEFAULT_MS))
     const isStatus = (answer: RaftStatus | null): answer is RaftStatus => answer !== null
     const answers = this.#members.map((ref) => ref.ask('status', undefined, { timeoutMs }).catch(() => null))
     Promise.all(answers).then((all) => reply.resolve(groupStatus(all.filter(isStatus))), reply.reject)
@@ -265,8 +313,8 @@ class Client {
       )
       return void this.#later(number)
     }
-    const attemptMs = isWrite(kind) ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS
-    const options = { timeoutMs: Math.min(attemptMs, MAX_ATTEMPT_MS, leftMs) }
+    if (request.overdue.length > 0 && this.#resume(request, member)) return
+    const options = { timeoutMs: leftMs }
     if (!isWrite(kind)) return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
@@ -281,9 +329,20 @@ class Client {
     this.#attempt(number, request, member, answer)
   }
 
+  /** Waits for an overdue attempt again. @returns false if the member has none */
+  #resume(request: Request, member: MemberRef): boolean {
+    const attempt = request.overdue.find((one) => one.member.id === member.id)
+    if (attempt === undefined) return false
+    request.overdue = request.overdue.filter((one) => one !== attempt)
+    request.attempt = attempt
+    attempt.sinceMs = this.#ctx.clock.now()
+    this.#checkSoon()
+    return true
+  }
+
   #memberFor(request: Request): MemberRef | undefined {
     const { kind } = request
-    if (isWrite(kind) || kind === 'read') return this.#leader?.member ?? this.#members[this.#substitute]
+    if (needsLeader(kind)) return this.#leader?.member ?? this.#members[this.#substitute]
     if (request.isForNearest) {
       const nearest = this.#members.find(({ address }) => address === this.#ctx.self.address)
       // If it does not answer, the others are asked in turn.
@@ -304,7 +363,8 @@ class Client {
     const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
     this.#opening = attempt
     this.#openingName ??= `${this.#ctx.self.id} ${attempt.sinceMs}`
-    member.ask('$open', this.#openingName, { timeoutMs: ATTEMPT_MS }).then(
+    const name = this.#openingName
+    patiently(member, this.#withLags(ATTEMPT_MS), (options) => member.ask('$open', name, options)).then(
       (session) => {
         // An earlier attempt may have been answered meanwhile.
         if (this.#session !== null) return
@@ -323,6 +383,11 @@ class Client {
     )
   }
 
+  /** Lengthens a wait for a member by the time that it may need to reach a quorum. */
+  #withLags(waitMs: number): number {
+    return Math.max(waitMs, ...this.#members.map((member) => withLag(member, waitMs)))
+  }
+
   /** Calls `next` for each operation that waits for a session. */
   #eachWaiting(next: (number: number) => void): void {
     for (const [number, { kind, place }] of this.#requests) if (isWrite(kind) && place === null) next(number)
@@ -331,6 +396,7 @@ class Client {
   #attempt(number: number, request: Request, member: MemberRef, answer: Promise<unknown>): void {
     const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
     request.attempt = attempt
+    this.#checkSoon()
     answer.then(
       (result) => {
         this.#silentSinceMs = null
@@ -348,20 +414,25 @@ class Client {
           request.reply.reject(error.cause)
           return
         }
-        // The request was sent to a new leader meanwhile.
+        request.overdue = request.overdue.filter((one) => one !== attempt)
+        // The request was sent to another member meanwhile.
         if (request.attempt !== attempt) return
         request.attempt = null
-        if (error instanceof AskError && error.reason === 'timeout') request.timeouts++
         this.#noAnswer(error instanceof Error ? error.message : String(error))
         // The request had little time left. This says nothing about a member that has just answered others.
         const nowMs = this.#ctx.clock.now()
         const isHasty = nowMs >= request.untilMs && nowMs - this.#answeredMs < ATTEMPT_MS
-        if (!isHasty) this.#tryAnother(member)
-        if (!isHasty && (request.kind === 'followerRead' || request.kind === 'staleRead'))
-          this.#avoided.set(member.id, nowMs + AVOID_MS)
+        // A full send queue says nothing about the member either, and another one would add a hop.
+        const isQueueFull = error instanceof AskError && error.reason === 'outbound-full'
+        if (!isHasty && !isQueueFull) this.#avoid(member, request.kind)
         this.#later(number)
       },
     )
+  }
+
+  #avoid(member: MemberRef, kind: Request['kind']): void {
+    this.#tryAnother(member)
+    if (!needsLeader(kind)) this.#avoided.set(member.id, this.#ctx.clock.now() + AVOID_MS)
   }
 
   #forgetSession(): void {
@@ -401,6 +472,10 @@ class Client {
 
 function isWrite(kind: Request['kind']): kind is 'write' | 'part' {
   return kind === 'write' || kind === 'part'
+}
+
+function needsLeader(kind: Request['kind']): boolean {
+  return kind !== 'followerRead' && kind !== 'staleRead'
 }
 
 /** Whether the state machine or the group has rejected the request for good. */

@@ -13,7 +13,7 @@ import { CatchUp } from './archived-entries.ts'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'
 import type { RaftMessage } from './core/message.ts'
-import type { RaftCore } from './core/raft-core.ts'
+import type { Links, RaftCore } from './core/raft-core.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Ready } from './core/ready.ts'
 import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts'
@@ -66,6 +66,9 @@ const IDLE_UPLOAD_MS = 15_000
 /** How long a turn may take before the rest of its work waits for the next one, in ms. */
 const TURN_MS = 5
 
+/** Large messages from the leader's node put off an election by at most this time, in ms. They may belong to other groups. */
+const MAX_TRANSFER_MS = 10_000
+
 /** How long a change waits for new members, in ms. */
 const MEETING_MS = 1_000
 
@@ -78,7 +81,7 @@ export function memberHandlers(
   ctx: Context<Inner>,
   id: string,
   storage: RaftStorage,
-  partsOf: (loaded: Loaded) => MemberParts,
+  partsOf: (loaded: Loaded, links: Links) => MemberParts,
 ): Handlers<Inner> {
   const peers = new Peers(ctx, id, (other) => ctx.self.tell('$met', other))
   let member: Member | null = null
@@ -137,7 +140,7 @@ export function memberHandlers(
     $loaded: (loaded) => {
       isNew = loaded.isNew
       storageName = loaded.stored.snapshot.storage
-      member = new Member(ctx, peers, partsOf(loaded))
+      member = new Member(ctx, peers, partsOf(loaded, peers))
       // Peers check the founders of the group, which are known only now.
       peers.update(registered)
       ctx.unstash()
@@ -301,7 +304,7 @@ export class Member {
     if (this.#core.role !== 'leader') return this.elsewhere()
     if (this.#keepsMajority(change)) return this.#proposal(this.#core.proposeChange(change))
     const reply = this.#ctx.reply<unknown>()
-    this.changeAgain({ change, reply, untilMs: this.#clock.now() + MEETING_MS })
+    this.changeAgain({ change, reply, untilMs: this.#clock.now() + MEETING_MS + 2 * this.#core.lagMs(null) })
     return reply
   }
 
@@ -369,7 +372,7 @@ export class Member {
   leave(): void {
     this.#saveCommit()
     const message = this.#views === null ? this.#core.farewell() : null
-    if (message !== null) this.#send(message)
+    if (message !== null) this.#peers.send(message)
   }
 
   /** Forwards the present message to the leader, or stashes it until there is one. */
@@ -495,7 +498,7 @@ export class Member {
       this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
     }
     this.queries.answerApplied()
-    if (this.#core.log.hasArchive) this.#catchUp?.serve(nowMs)
+    if (this.#core.log.hasArchive) this.#catchUp?.serve(nowMs, this.#peers)
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
     this.watchOthers()
@@ -571,11 +574,24 @@ export class Member {
       this.#tickAfter(this.#heartbeatMs + this.#ctx.random.below(most - least), nowMs)
       return void this.#ctx.unstash()
     }
+    if (this.#isBehindTransfer(nowMs, deadline)) return void this.#tickAfter(this.#heartbeatMs, nowMs)
+    for (const id of leadership?.progress.keys() ?? []) if (this.#isCarrying(id, nowMs)) leadership?.delayed(id)
     this.#core.advance(nowMs)
     this.#resignIfStalled(nowMs)
     // Drops stashed asks that are past their deadline, and stashes the others again. They would fill the stash otherwise.
     if (this.#core.leader === null) this.#ctx.unstash()
     this.turn()
+  }
+
+  /** Whether the heartbeats of the leader may wait behind a large message, on a link that has not been measured yet. */
+  #isBehindTransfer(nowMs: number, deadline: number): boolean {
+    const { leader, leadership } = this.#core
+    if (leadership !== null || leader === null || nowMs < deadline) return false
+    return nowMs < deadline + MAX_TRANSFER_MS && this.#isCarrying(leader, nowMs)
+  }
+
+  #isCarrying(id: string, nowMs: number): boolean {
+    return nowMs - this.#peers.carriedMs(id) < this.#electionMs[0]
   }
 
   #tickAfter(ms: number, nowMs: number): void {
@@ -597,7 +613,7 @@ export class Member {
   #do({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
     for (const message of now) {
       if (message.kind === 'install') this.#snapshots.send(message)
-      else if (!this.#send(message)) this.#core.unreachable(message.to)
+      else if (!this.#peers.send(message)) this.#core.unreachable(message.to)
     }
     if (persist?.sync === true) this.#persist(persist, afterPersist)
     else {
@@ -613,11 +629,6 @@ export class Member {
     this.#ctx.log.info(`${role.role} in term ${this.#core.term}, leader: ${role.leader ?? 'none'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
     if (role.leader !== null) this.#ctx.unstash()
-  }
-
-  /** @returns false when the member cannot be reached now */
-  #send(message: RaftMessage): boolean {
-    return this.#peers.get(message.to)?.tell('$step', message) ?? false
   }
 
   #saveCommit(): void {
@@ -647,7 +658,7 @@ export class Member {
       if (install !== null) this.#proposals.forgetUpTo(this.#core.log.applied)
       for (const message of promises) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
-        else this.#send(message)
+        else this.#peers.send(message)
       }
     }
   }

@@ -1,6 +1,17 @@
 import type { Context, Logger } from '@troupe/core'
-import { type ActorRef, firstUidOf, whenSilent } from '@troupe/core/internal'
+import {
+  type ActorRef,
+  carriedMsOf,
+  firstUidOf,
+  hasRoomFor,
+  lagOf,
+  patiently,
+  tellAhead,
+  whenSilent,
+} from '@troupe/core/internal'
 import type { RaftMessage } from './core/message.ts'
+import type { Links } from './core/raft-core.ts'
+import { bytesOf, type Entry } from './core/raft-log.ts'
 import { FoundersDifferError } from './errors.ts'
 import type { Inner, Introduction, MemberRef } from './group.ts'
 import type { SessionMachine } from './sessions.ts'
@@ -16,7 +27,7 @@ interface Proof {
 const NO_PROOF: Proof = { term: 0, lastIndex: 0 }
 
 /** The other members by their ids: those that are registered and have introduced themselves. */
-export class Peers {
+export class Peers implements Links {
   readonly #ctx: Context<Inner>
   readonly #ownId: string
   readonly #met: (other: Introduction) => void
@@ -39,6 +50,30 @@ export class Peers {
 
   get(id: string): MemberRef | undefined {
     return this.#refs.get(id)
+  }
+
+  lagMs(id: string): number {
+    return lagOf(this.#refs.get(id))
+  }
+
+  hasRoom(id: string, entries: readonly Entry[]): boolean {
+    return hasRoomFor(this.#refs.get(id), bytesOf(entries))
+  }
+
+  /** When the link to a member last made progress with large messages. */
+  carriedMs(id: string): number {
+    return carriedMsOf(this.#refs.get(id))
+  }
+
+  /**
+   * Only appends wait for the large messages before them. Raft tolerates any order, but an append out of order would be rejected.
+   *
+   * @returns false when the member cannot be reached now
+   */
+  send(message: RaftMessage): boolean {
+    const ref = this.#refs.get(message.to)
+    if (ref === undefined) return false
+    return (message.kind !== 'append' && tellAhead(ref, '$step', message)) || ref.tell('$step', message)
   }
 
   /** A member stores a term before it leads in that term, and before it acknowledges entries of it. */
@@ -72,7 +107,7 @@ export class Peers {
     if (!this.#registered.has(ref.id)) return
     // Messages that arrive after the question may be newer than the answer.
     const proofs = new Map(this.#proofs)
-    this.#ctx.ask(ref, '$id', undefined, { timeoutMs: ASK_MS }).then(
+    patiently(ref, ASK_MS, (options) => this.#ctx.ask(ref, '$id', undefined, options)).then(
       (other) => {
         if (!this.#registered.has(ref.id) || !isIntroduction(other)) return
         const { id } = other
@@ -132,7 +167,7 @@ function isBefore(a: Proof, b: Proof): boolean {
   return a.term < b.term || (a.term === b.term && a.lastIndex < b.lastIndex)
 }
 
-/** Far longer than an answer takes, and shorter than an election. */
+/** Far longer than an answer takes on a fast link, and shorter than an election. */
 const ASK_MS = 250
 
 /**

@@ -16,7 +16,7 @@ import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import { replayArchive } from './archived-entries.ts'
 import { reopen } from './checkpoints.ts'
-import { RaftCore } from './core/raft-core.ts'
+import { type Links, RaftCore } from './core/raft-core.ts'
 import { beginning } from './core/ready.ts'
 import { EventReporter, type RaftEvent } from './events.ts'
 import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group.ts'
@@ -76,7 +76,8 @@ export interface RaftOptions {
   /**
    * How long a member waits for its leader, in ms: drawn from this range each time. If the leader's connections close, the
    * election starts 0.2 s earlier, because two heartbeats count as `least`. There is no early election if the group has an
-   * `arbiter` or the leader holds a lease. Elections allow extra time for votes from slow disks. Default 300 to 600.
+   * `arbiter` or the leader holds a lease. Elections allow extra time for votes from slow disks, and for a measured round trip
+   * above 50 ms. Default 300 to 600.
    */
   readonly electionMs?: readonly [least: number, most: number]
   /** Default 50 ms. */
@@ -103,7 +104,7 @@ export interface RaftOptions {
    */
   readonly snapshotEvery?: number
   /**
-   * The size of the largest operation. Heartbeats wait behind an operation that is being sent, so raise it only for a group of one
+   * The size of the largest operation. Later operations wait behind one that is being sent, so raise it only for a group of one
    * member, and see `inParts` of `raftClient` otherwise. Default 4 MiB.
    */
   readonly maxOperationBytes?: number
@@ -146,6 +147,7 @@ const LIMITS = {
   maxApplyingBytes: 16 * 1024,
   pipelinesWrites: true,
   syncsChanges: true,
+  probesOnce: true,
 } as const
 
 /**
@@ -199,12 +201,12 @@ export function raft(
   const member = actor(
     token,
     (ctx) => {
-      const partsOf = ({ stored, machine, stateBytes }: Loaded): MemberParts => {
+      const partsOf = ({ stored, machine, stateBytes }: Loaded, links: Links): MemberParts => {
         const random = (bound: number): number => ctx.random.below(bound)
         // A leader with an arbiter needs no majority, and checks the members by their heartbeats.
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
-        const core = new RaftCore({ ...LIMITS, ...settings, random, ...rules }, stored, ctx.clock.now())
+        const core = new RaftCore({ ...LIMITS, ...settings, random, links, ...rules }, stored, ctx.clock.now())
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
         return { ...settings, arbiter, reporter, core, storage, machine, stateBytes, clients }

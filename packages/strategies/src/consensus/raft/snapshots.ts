@@ -1,4 +1,5 @@
 import { AskError, type Context, type DataCodec, DiskFullError, type Forwarded } from '@troupe/core'
+import { patiently } from '@troupe/core/internal'
 import { Checkpoints } from './checkpoints.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
@@ -268,7 +269,7 @@ export class Snapshots {
         let last: Uint8Array | null = null
         const send = (bytes: Uint8Array, isLast: boolean): Promise<void> => {
           const piece = { from, term, snapshot: stored.snapshot, place: place++, bytes, isLast }
-          return this.#ctx.ask(peer, '$piece', piece, { timeoutMs: PIECE_MS })
+          return patiently(peer, PIECE_MS, (options) => this.#ctx.ask(peer, '$piece', piece, options))
         }
         for await (const bytes of stored.state) {
           if (this.#outgoing.get(to) !== request) return
@@ -331,9 +332,12 @@ export class Snapshots {
   #abortWhenIdle(incoming: Incoming): void {
     this.#ctx.task(async () => {
       try {
-        for (let place = -1; this.#incoming === incoming && place < incoming.place; ) {
-          place = incoming.place
+        for (let isActive = true; isActive && this.#incoming === incoming; ) {
+          const { place } = incoming
+          const sinceMs = this.#ctx.clock.now()
           await this.#ctx.sleep(2 * PIECE_MS)
+          const isLeader = incoming.from === this.#core.leader
+          isActive = incoming.place > place || (isLeader && this.#peers.carriedMs(incoming.from) > sinceMs)
         }
       } finally {
         // Also when this member ends: it loads its storage again.

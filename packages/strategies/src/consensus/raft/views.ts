@@ -1,4 +1,5 @@
 import { type Context, is, requireOptions } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import { type Configuration, committedBy, type QuorumSizes } from './core/configuration.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
@@ -62,7 +63,7 @@ interface Checked {
   readonly isCurrent: boolean
 }
 
-/** Far longer than an answer takes. */
+/** Far longer than an answer takes on a fast link. */
 const POLL_MS = 200
 /** A voter without a leader asks the arbiter again after this time. */
 const RETRY_MS = 100
@@ -245,8 +246,8 @@ export class Views {
 
   async #poll(voters: readonly string[]): Promise<readonly RaftStatus[]> {
     const refs = voters.flatMap((voter) => this.#peers.get(voter) ?? [])
-    const options = { timeoutMs: POLL_MS }
-    const answers = await Promise.all(refs.map((ref) => ref.ask('status', undefined, options).catch(() => null)))
+    const asks = refs.map((ref) => ref.ask('status', undefined, { timeoutMs: withLag(ref, POLL_MS) }))
+    const answers = await Promise.all(asks.map((answer) => answer.catch(() => null)))
     return answers.filter((answer) => answer !== null)
   }
 
@@ -254,7 +255,7 @@ export class Views {
 
   #tend(nowMs: number): void {
     const view = this.#view!
-    if (nowMs - this.#last.atMs >= this.#checkMs) {
+    if (nowMs - this.#last.atMs >= this.#checkMs + 2 * this.#lagMs) {
       this.#check(nowMs, view)
       // It may be needed to bring new members up to date. But others may have a new leader.
       if (this.#next === null && !this.#hasQuorum) return void this.#run(() => this.#confirm())
@@ -270,6 +271,13 @@ export class Views {
     const { log, term, leadership } = this.#core
     const held = committedBy(this.#configurationOf(next, null), (id) => leadership?.progress.get(id)?.match ?? 0)
     if (held >= log.committed && log.termAt(held) === term) this.#run(() => this.#propose(next))
+  }
+
+  /** The lag of the most distant member, which may be a learner. */
+  get #lagMs(): number {
+    let most = 0
+    for (const member of this.#core.leadership!.progress.keys()) most = Math.max(most, this.#peers.lagMs(member))
+    return most
   }
 
   async #propose(next: GroupView): Promise<void> {
@@ -314,14 +322,17 @@ export class Views {
   /** A round of heartbeats that began before the last check has to be answered by now. */
   #check(nowMs: number, view: GroupView): void {
     const { id, log, leadership } = this.#core
+    const before = this.#members
     this.#members = new Map()
     this.#timeStorages(nowMs)
-    const { round } = this.#last
+    const { round, atMs } = this.#last
     const needed = Math.max(this.#last.commit, this.#overdue)
     for (const [member, progress] of leadership!.progress) {
       if (member === id) continue
-      const isSilent = progress.round < Math.max(1, round)
-      this.#members.set(member, { isSilent, isCurrent: !isSilent && progress.match >= needed })
+      // A member whose link is still carrying the entries is as current as it was.
+      const isDelayed = this.#peers.carriedMs(member) > atMs && before.get(member)?.isCurrent === true
+      const isSilent = progress.round < Math.max(1, round) && !isDelayed
+      this.#members.set(member, { isSilent, isCurrent: isDelayed || (!isSilent && progress.match >= needed) })
       // A member that was silent may have missed the view.
       if (isSilent) this.#told.delete(member)
       else if (!this.#told.has(member)) this.#tell(member, view)
@@ -335,9 +346,17 @@ export class Views {
     const timed = this.#timed
     const waitedMs = nowMs - timed.sinceMs
     if (log.persisted >= timed.index) timed.ownMs = Math.min(timed.ownMs, waitedMs)
-    if (isStalled(waitedMs, timed.ownMs)) this.#overdue = timed.index
+    if (isStalled(waitedMs - this.#transitMs(timed.sinceMs), timed.ownMs)) this.#overdue = timed.index
     else if (log.committed < timed.index) return
     this.#timed = { index: log.lastIndex, sinceMs: nowMs, ownMs: Infinity }
+  }
+
+  /** How much of the time since then an entry and its acknowledgement may have spent on a link. */
+  #transitMs(sinceMs: number): number {
+    let carriedMs = sinceMs
+    for (const member of this.#core.leadership!.progress.keys())
+      carriedMs = Math.max(carriedMs, this.#peers.carriedMs(member))
+    return carriedMs - sinceMs + 2 * this.#lagMs
   }
 
   /** Whether a member may stay a voter, or become one. */

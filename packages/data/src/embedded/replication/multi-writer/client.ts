@@ -1,6 +1,7 @@
 import {
   type Actor,
   AskError,
+  type AskOptions,
   actor,
   alwaysResume,
   type Context,
@@ -10,6 +11,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
+import { patiently } from '@troupe/core/internal'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { timeLeftMs } from '../../../shards/replies.ts'
 import { type Writer, writerProtocol } from './replica.ts'
@@ -98,8 +100,9 @@ class Client {
     const writer = this.#chosen
     if (writer === null) return void this.#waiting.push(request)
     // Never resend a write that may have arrived: both would be applied, and the later one could overwrite newer values.
-    const timeoutMs = kind === 'write' ? leftMs : Math.min(leftMs, ANSWER_MS)
-    writer.ask(kind, payload as never, { timeoutMs }).then(reply.resolve, (error) => {
+    const ask = (options: AskOptions): Promise<unknown> => writer.ask(kind, payload as never, options)
+    const answer = kind === 'write' ? ask({ timeoutMs: leftMs }) : patiently(writer, Math.min(leftMs, ANSWER_MS), ask)
+    answer.then(reply.resolve, (error) => {
       if (this.#ctx.signal.aborted) return
       const isFinal = !(error instanceof AskError) || (error.reason === 'refused' && !error.retryable)
       if (isFinal || (kind === 'write' && error.outcome !== 'not-sent')) return reply.reject(relayed(error))

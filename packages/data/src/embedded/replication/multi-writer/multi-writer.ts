@@ -1,4 +1,5 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import type { Replication, RowsCopyOptions } from '../replication.ts'
@@ -87,7 +88,7 @@ class MultiWriter implements Replication {
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
     const asked = system
       .findAll(writerProtocol(group))
-      .map((ref) => ref.ask('$status', undefined, { timeoutMs: STATUS_MS }))
+      .map((ref) => ref.ask('$status', undefined, { timeoutMs: withLag(ref, STATUS_MS) }))
     const answers = await Promise.all(asked)
     const copies = answers.map(({ copy: replica }) => replica)
     return (

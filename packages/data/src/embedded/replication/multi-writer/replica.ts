@@ -1,4 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
+import { patiently } from '@troupe/core/internal'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient } from '../../../shards/group-client.ts'
@@ -191,10 +192,11 @@ function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWrite
 }
 
 /** @returns false if there was nothing to send */
-async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, timeoutMs: number): Promise<boolean> {
+async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, waitMs: number): Promise<boolean> {
   const page = rows.changesFor(peer.copy, peer.sent)
   if (page.next === peer.sent) return false
-  if (page.entries.length > 0) await peer.ref.ask('$merge', { from, ...page }, { timeoutMs })
+  if (page.entries.length > 0)
+    await patiently(peer.ref, waitMs, (options) => peer.ref.ask('$merge', { from, ...page }, options))
   peer.sent = page.next
   return true
 }

@@ -10,6 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
 import type { RowsClient } from '../../../shards/group-client.ts'
@@ -102,7 +103,9 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
         for (;;) {
           const leftMs = Math.max(1, untilMs - ctx.clock.now())
           const one = voters[next % Math.max(1, voters.length)]
-          const answer = one?.ask('$outcomes', ids, { timeoutMs: Math.min(leftMs, OUTCOME_MS) }).catch(() => null)
+          const answer = one
+            ?.ask('$outcomes', ids, { timeoutMs: Math.min(leftMs, withLag(one, OUTCOME_MS)) })
+            .catch(() => null)
           const outcomes = (await answer) ?? null
           if (outcomes !== null) return outcomes
           next++

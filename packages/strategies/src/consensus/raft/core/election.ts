@@ -42,7 +42,7 @@ export class Voter {
   /** When it begins an election, in ms; Infinity for never. */
   get deadline(): number {
     const isNeeded = this.#mayLead || this.#options.arbiter !== undefined
-    return isNeeded && !this.isResting ? this.#watch.deadline : Infinity
+    return isNeeded && !this.isResting ? this.#watch.deadline(this.#core.lagMs(this.leader)) : Infinity
   }
 
   // Rest
@@ -243,9 +243,14 @@ class LeaderWatch {
     this.waitAnew(nowMs)
   }
 
-  /** When its wait is over, in ms. */
-  get deadline(): number {
-    return this.#sinceMs + this.#waitMs
+  /**
+   * When its wait is over, in ms. A lag adds two to four times itself. An election takes two round trips, and the random part of
+   * the wait must exceed one, or candidates would split the votes again and again.
+   */
+  deadline(lagMs: number): number {
+    const [least, most] = this.#options.electionMs
+    const share = (this.#waitMs - least) / (most - least)
+    return this.#sinceMs + this.#waitMs + 2 * lagMs * (1 + share)
   }
 
   /** Begins a wait of another length. */

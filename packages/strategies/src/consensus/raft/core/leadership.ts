@@ -59,6 +59,8 @@ export class Leadership {
   #beatMs: number
   /** When it last checked that a majority is active. */
   #checkedMs: number
+  /** How long the others have to answer after that check. */
+  #checkMs: number
 
   constructor(core: RaftCore, options: RaftCoreOptions, nowMs: number) {
     const { lastIndex } = core.log
@@ -68,6 +70,7 @@ export class Leadership {
     this.#changeIndex = lastIndex
     this.#beatMs = nowMs
     this.#checkedMs = nowMs
+    this.#checkMs = this.#electionMs
     this.#progress = new ProgressTable(options.maxInflightMessages, options.maxInflightBytes)
     this.#progress.adopt(core.configuration, lastIndex + 1)
     for (const [id, progress] of this.progress) {
@@ -92,8 +95,12 @@ export class Leadership {
 
   get deadline(): number {
     if (this.#isResting) return Infinity
-    const { heartbeatMs, electionMs } = this.#options
-    return Math.min(this.#commitAtMs, this.#beatMs + heartbeatMs, this.#checkedMs + electionMs[0])
+    return Math.min(this.#commitAtMs, this.#beatMs + this.#options.heartbeatMs, this.#checkedMs + this.#checkMs)
+  }
+
+  /** The time in which all voters can answer. */
+  get #electionMs(): number {
+    return this.#options.electionMs[0] + 2 * this.#core.lagMs(null)
   }
 
   /** @returns false when it has to step down, as no majority was active for an election time */
@@ -101,8 +108,9 @@ export class Leadership {
     this.#resume(nowMs)
     if (nowMs < this.deadline) return true
     if (nowMs >= this.#commitAtMs) this.sendCommit()
-    const { electionMs, heartbeatMs, checkQuorum } = this.#options
-    if (nowMs - this.#checkedMs >= electionMs[0]) {
+    const { heartbeatMs, checkQuorum } = this.#options
+    this.#checkMs = this.#electionMs
+    if (nowMs - this.#checkedMs >= this.#checkMs) {
       this.#checkedMs = nowMs
       this.#transferee = null
       if (!this.#isMajorityActive() && checkQuorum) return false
@@ -243,13 +251,15 @@ export class Leadership {
     if (progress.isBlocked) return false
     const { log, id, term } = this.#core
     // With a full window only an empty append is sent: its answer shows whether the others were lost.
-    const mayCarry = progress.state !== 'replicate' || !progress.inflight.isFull
+    const { probesOnce = false, links, maxAppendBytes } = this.#options
+    const mayCarry = progress.state === 'replicate' ? !progress.inflight.isFull : !(probesOnce && progress.isProbed)
     if (!evenIfEmpty && (!mayCarry || progress.next > log.lastIndex)) return false
     const index = progress.next - 1
     const previousTerm = log.termAt(index)
-    const entries = mayCarry ? log.from(progress.next, this.#options.maxAppendBytes) : []
+    const entries = mayCarry ? log.from(progress.next, maxAppendBytes) : []
     if (previousTerm === null || entries === null)
       return log.hasArchive ? this.#awaitArchived(to, progress) : this.#sendSnapshot(to, progress)
+    if (links?.hasRoom(to, entries) === false) return false
     const previous: EntryId = { term: previousTerm, index }
     this.#core.send({ kind: 'append', from: id, to, term, previous, entries, commit: log.committed })
     progress.sent(entries, log.committed)
@@ -350,6 +360,12 @@ export class Leadership {
     const progress = this.progress.get(id)
     if (progress !== undefined) progress.isAbsent = true
     if (progress?.state === 'replicate') progress.becomeProbe()
+  }
+
+  /** The link to a member is busy with large messages, which its answers may wait for. */
+  delayed(id: string): void {
+    const progress = this.progress.get(id)
+    if (progress !== undefined) progress.isActive = true
   }
 
   snapshotEnded(id: string, isInstalled: boolean): void {

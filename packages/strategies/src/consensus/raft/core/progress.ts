@@ -16,6 +16,8 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   /** Whether it has to answer before it gets another append. */
   isPaused = false
+  /** Whether the entries of a probe are unanswered. */
+  isProbed = false
   /** The last entry of the snapshot in transfer; 0 except in the state `snapshot`. */
   pendingSnapshot = 0
   /** Whether it has answered since the leader last checked for a majority. */
@@ -66,8 +68,9 @@ export class Progress {
       if (this.state === 'replicate') {
         this.next += entries.length
         this.inflight.add(this.next - 1, bytesOf(entries))
-      } else this.isPaused = true
+      } else this.isProbed = true
     }
+    if (this.state === 'probe' && this.isProbed) this.isPaused = true
     if (this.state === 'replicate') this.isPaused = this.inflight.isFull
     this.#toldCommit = commit
   }
@@ -99,6 +102,7 @@ export class Progress {
       if (this.next - 1 !== index) return false
       this.next = Math.max(Math.min(index, hint + 1), this.match + 1)
       this.isPaused = false
+      this.isProbed = false
     }
     this.#toldCommit = Math.min(this.#toldCommit, this.next - 1)
     return true
@@ -107,6 +111,7 @@ export class Progress {
   #enter(state: Progress['state']): void {
     this.state = state
     this.isPaused = false
+    this.isProbed = false
     this.pendingSnapshot = 0
     this.inflight.clear()
   }

@@ -55,6 +55,21 @@ export interface RaftCoreOptions {
    * committed entries. A member that has them then fails, as its state has taken another way.
    */
   readonly arbiter?: 'safe' | 'lossy'
+  /**
+   * Whether an unanswered probe is repeated without its entries, which may still be on their way. Otherwise each heartbeat sends them
+   * again, as in etcd. Default false.
+   */
+  readonly probesOnce?: boolean
+  /** The links to the other members. Default: all are fast. */
+  readonly links?: Links
+}
+
+/** What the host knows of its links to other members. */
+export interface Links {
+  /** The part of the round trip that `electionMs` does not allow for, in ms; 0 on a fast link, and without a link. */
+  lagMs(id: string): number
+  /** Whether these entries can be sent now. If not, they are sent after a later answer of that member. */
+  hasRoom(id: string, entries: readonly Entry[]): boolean
 }
 
 /**
@@ -132,6 +147,18 @@ export class RaftCore {
 
   send(message: RaftMessage): void {
     this.#effects.send(message)
+  }
+
+  /** The lag of the link to a member, in ms; for null that of the most distant voter. */
+  lagMs(id: string | null): number {
+    const { links } = this.#options
+    if (links === undefined) return 0
+    if (id !== null) return links.lagMs(id)
+    const { voters, outgoing } = this.#configuration
+    let most = 0
+    for (const voter of voters) most = Math.max(most, links.lagMs(voter))
+    for (const voter of outgoing) most = Math.max(most, links.lagMs(voter))
+    return most
   }
 
   /** A read may be answered. */
