@@ -1,20 +1,25 @@
 // [real time]
+import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
+import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { actor, protocol } from '@troupe/core'
+import { connect as connectTls } from 'node:tls'
+import { actor, createSystem, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
 import { entities, entitiesOf, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
+import { manualRuntime } from '@troupe/testkit'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
+import { issue } from '../../../scripts/testing/certificates.ts'
 import { freePort } from '../../../scripts/testing/free-port.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { httpHandler, startNode, startServer } from './index.ts'
-import { secretOf } from './settings.ts'
+import { Settings, secretOf } from './settings.ts'
+import { followTlsFiles, nodeTlsOf } from './tls-files.ts'
 
 const Echo = protocol('echo')
 const optionsWith = (env) => ({
@@ -69,6 +74,106 @@ slowTest('with BACKUP_TO, a program that writes at its start first gets its back
     await t.throwsAsync(start({ [setting]: value }), { message: new RegExp(`"${setting}" must be`) })
   await t.throwsAsync(start({ BACKUP_TO: 'http://127.0.0.1:1/shop' }), { message: /"AWS_ACCESS_KEY_ID" must be set/ })
 })
+
+const certificates = issue({
+  node: ['subjectAltName=DNS:nodes.test'],
+  next: ['subjectAltName=DNS:nodes.test'],
+  expired: [],
+})
+
+/** Writes a certificate into a folder. @returns the settings of its files */
+function tlsSettings(folder, { cert, key }) {
+  const files = Object.entries({ CERT: cert, KEY: key, CA: certificates.ca }).map(([part, pem]) => {
+    writeFileSync(join(folder, part), pem)
+    return [`TROUPE_TLS_${part}`, join(folder, part)]
+  })
+  return { ...Object.fromEntries(files), TROUPE_TLS_NAME: 'nodes.test' }
+}
+
+/** The serial number of the certificate at a port. */
+async function serialAt(port) {
+  const socket = connectTls({
+    port,
+    host: '127.0.0.1',
+    servername: 'nodes.test',
+    ca: certificates.ca,
+    ...certificates.node,
+  })
+  await once(socket, 'secureConnect')
+  const { serialNumber } = socket.getPeerCertificate()
+  socket.destroy()
+  return serialNumber
+}
+
+const tlsTest = (title, run) =>
+  certificates === null ? test.skip(`${title} [needs openssl 3]`, run) : slowTest(title, run)
+
+tlsTest('a server and a node form a cluster over TLS, which a node without a certificate cannot join', async (t) => {
+  const [PORT, NODE_PORT, otherPort] = [await freePort(), await freePort(), await freePort()].map(String)
+  const SEEDS = `wss://127.0.0.1:${NODE_PORT},wss://127.0.0.1:${otherPort}`
+  const files = tlsSettings(emptyFolder(t), certificates.node)
+  const a = await startServer(optionsWith({ PORT, NODE_PORT, SEEDS, DATA_FOLDER: emptyFolder(t), ...files }))
+  const trust = { ca: certificates.ca, serverName: 'nodes.test' }
+  const env = { PORT: otherPort, SEEDS, DATA_FOLDER: emptyFolder(t) }
+  const b = await startNode({ env, tls: { ...certificates.next, ...trust }, log: false, stopOnSignals: false })
+  const stranger = await createSystem({ name: 'c', transport: webSocketTransport({ tls: trust }), log: false })
+  t.teardown(() => Promise.all([a, b, stranger].map((system) => system.stop())))
+
+  const [here, there] = [a, b].map((system) => keyspace(system, 'rows', { shards: 1 }))
+  await here.put('tea', 450, { timeoutMs: 60_000 })
+  t.is((await there.get('tea', { timeoutMs: 60_000 })).value, 450)
+  t.is(a.address, `wss://127.0.0.1:${NODE_PORT}`)
+  await t.throwsAsync(stranger.connect(a.address, { timeoutMs: 2_500 }), { message: /certificate required/ })
+})
+
+tlsTest('a node takes a renewed certificate from its files, and keeps its own if that one is unusable', async (t) => {
+  const [folder, port, runtime, lines] = [emptyFolder(t), await freePort(), manualRuntime(), []]
+  const settings = new Settings('startNode', tlsSettings(folder, certificates.node))
+  const tls = await nodeTlsOf(settings, undefined)
+  const transport = webSocketTransport({ port, tls: tls.options })
+  const system = await createSystem({ name: 'a', transport, runtime, log: (_level, _path, line) => lines.push(line) })
+  t.teardown(() => transport.close())
+  followTlsFiles(system, settings, tls, transport)
+
+  for (const [written, line] of [
+    [certificates.next, /are reloaded/],
+    [certificates.expired, /keeps its certificates.*expired on/],
+  ]) {
+    tlsSettings(folder, written)
+    for (let i = 0; i < 2_000 && !line.test(lines.join()); i++) await Promise.all([runtime.advance(60_000), sleep(10)])
+    t.regex(lines.join(), line)
+    t.is(await serialAt(port), new X509Certificate(certificates.next.cert).serialNumber)
+  }
+})
+
+tlsTest('a node refuses settings of TLS that cannot work', async (t) => {
+  const files = tlsSettings(emptyFolder(t), certificates.node)
+  for (const [changes, message] of [
+    [{ TROUPE_TLS_KEY: '' }, /"TROUPE_TLS_KEY" must be the path/],
+    [{ TROUPE_TLS_KEY: certificates.node.key }, /"TROUPE_TLS_KEY" must be the path[^-]*$/],
+    [{ ADVERTISE: 'ws://a:7001' }, /"ADVERTISE" must be an address that starts with wss/],
+    [tlsSettings(emptyFolder(t), certificates.expired), /expired on \d{4}-\d\d-\d\d/],
+  ])
+    await t.throwsAsync(startNode({ env: { ...files, ...changes } }), { message })
+})
+
+const hasIpv6 = Object.values(networkInterfaces())
+  .flat()
+  .some(({ address }) => address === '::1')
+const IPV6 = 'a node on IPv6 answers probes on both families, and allows the pages of its own address'
+
+if (!hasIpv6) test.skip(`${IPV6} [needs IPv6]`, () => {})
+else
+  slowTest(IPV6, async (t) => {
+    const [PORT, CONSOLE_PORT] = [await freePort(), await freePort()].map(String)
+    const env = { HOST: '[::1]', PORT, CONSOLE_PORT, CONSOLE_TOKEN: 'token', DATA_FOLDER: emptyFolder(t) }
+    const system = await startServer(optionsWith(env))
+    t.teardown(() => system.stop())
+    for (const host of ['[::1]', '127.0.0.1']) t.is((await fetch(`http://${host}:${CONSOLE_PORT}/livez`)).status, 200)
+    t.true(new Settings('startServer', env).origins(PORT).includes(`http://[::1]:${PORT}`))
+    const second = optionsWith({ ...env, CONSOLE_PORT: '0', DATA_FOLDER: emptyFolder(t) })
+    await t.throwsAsync(startServer(second), { message: new RegExp(`\\[::1\\]:${PORT}`) })
+  })
 
 slowTest('a backup setting without BACKUP_TO is reported', async (t) => {
   const lines = []

@@ -3,7 +3,7 @@ import type { Server } from 'node:net'
 import { resolve } from 'node:path'
 import { type ActorSystem, type CreateSystemOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { Engine } from '@troupe/data'
-import { webSocketTransport } from '@troupe/transport-ws'
+import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { defaultOrigins, httpHandler } from './http/handler.ts'
 import { mount } from './http/node-exchange.ts'
 import { drainOnStop, drainPortOnStop } from './http-drain.ts'
@@ -11,6 +11,7 @@ import { launch } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode } from './stored-node.ts'
+import { nodeTlsOf } from './tls-files.ts'
 
 /** Options of {@link startServer}. Those of `createSystem` replace the values from the environment. */
 export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transport' | 'admit'>> {
@@ -30,6 +31,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
   readonly drainTimeoutMs?: number | undefined
   /** Provides the credentials for a bucket in `BACKUP_TO`, such as those of a role. Default: the `AWS_` settings. */
   readonly backupCredentials?: S3CredentialProvider | undefined
+  /** Encrypts the connections between nodes, as the option of `webSocketTransport` does. Default: the `TROUPE_TLS_` settings. */
+  readonly tls?: TlsOptions | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
 }
@@ -42,7 +45,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  * const system = await startServer({ server: createServer(app), admit, expose })
  * const rooms = entities(system, room)
  * ```
- * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`,
+ * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`, `TROUPE_TLS_CERT`,
+ * `TROUPE_TLS_KEY`, `TROUPE_TLS_CA`, `TROUPE_TLS_NAME`,
  * `CONSOLE_PORT`, `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`,
  * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
  *
@@ -56,6 +60,7 @@ export async function startServer({
   env = process.env,
   drainTimeoutMs = 15_000,
   http,
+  tls: givenTls,
   backupCredentials,
   ...options
 }: ServerOptions): Promise<ActorSystem> {
@@ -79,20 +84,23 @@ export async function startServer({
   const seeds = settings.seeds('NODE_PORT')
   const endpoint = settings.nodeEndpoint('NODE_PORT')
   const isAlone = seeds.length === 0 && engine === undefined
+  const tls = isAlone ? null : await nodeTlsOf(settings, givenTls)
   if (!isAlone) {
     if (endpoint.port === port) throw settings.invalid('NODE_PORT', 'different from PORT', port)
-    settings.checkAdvertised(endpoint)
+    settings.checkAdvertised(endpoint, tls !== null)
   }
   const transport = webSocketTransport({
     ...(server !== null && { clients: { server } }),
     origins,
     ...(!isAlone && endpoint),
+    ...(tls && { tls: tls.options }),
   })
 
   return launch({
     ...planStoredNode(settings, {
       port,
       transport,
+      tls,
       endpoint,
       portSetting: 'NODE_PORT',
       seeds,

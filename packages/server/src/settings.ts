@@ -1,4 +1,4 @@
-import { isIP } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import type { S3BucketOptions } from './s3/s3-bucket.ts'
@@ -27,6 +27,14 @@ export interface BackupSettings {
   readonly keep: number
 }
 
+/** The paths of PEM files. */
+export interface TlsFiles {
+  readonly cert: string
+  readonly key: string
+  readonly ca: string | undefined
+  readonly serverName: string | undefined
+}
+
 const MIN_SECRET_BYTES = 16
 const GENERATE = '"openssl rand -hex 32" generates one'
 
@@ -46,7 +54,7 @@ export class Settings {
   }
 
   host(): string {
-    const host = this.#read('HOST') ?? '127.0.0.1'
+    const host = withoutBrackets(this.#read('HOST') ?? '127.0.0.1')
     if (isIP(host) !== 0 || !/[:/]/.test(host)) return host
     throw this.invalid('HOST', 'an IP address or a host name, such as 0.0.0.0', host)
   }
@@ -127,7 +135,8 @@ export class Settings {
   /** The origins of the pages that may connect. */
   origins(port: number): string[] {
     const listed = listOf(this.#read('ORIGIN'))
-    const addresses = listed.length > 0 ? listed : [`http://localhost:${port}`, `http://127.0.0.1:${port}`]
+    const hosts = ['localhost', '127.0.0.1', ...(this.#usesIpv6 ? ['[::1]'] : [])]
+    const addresses = listed.length > 0 ? listed : hosts.map((host) => `http://${host}:${port}`)
     return addresses.map((address) => {
       if (/^https?:\/\//i.test(address) && URL.canParse(address)) return new URL(address).origin
       throw this.invalid('ORIGIN', 'an address such as https://chat.example.org', address)
@@ -149,8 +158,10 @@ export class Settings {
     return { ...endpoint, advertise }
   }
 
-  /** Other nodes cannot dial the address of all interfaces. */
-  checkAdvertised({ host, port, advertise }: NodeEndpoint): void {
+  /** Other nodes cannot dial the address of all interfaces, or a port with TLS as one without. */
+  checkAdvertised({ host, port, advertise }: NodeEndpoint, hasTls: boolean): void {
+    if (hasTls && advertise?.startsWith('ws://'))
+      throw this.invalid('ADVERTISE', 'an address that starts with wss://, because this node has TLS', advertise)
     if (advertise === undefined && ['0.0.0.0', '::'].includes(host))
       throw this.invalid('ADVERTISE', `the address that other nodes dial, such as ws://10.0.0.1:${port}`, undefined)
   }
@@ -171,7 +182,21 @@ export class Settings {
     const token = this.#read('CONSOLE_TOKEN')
     const allowActions = this.#read('ALLOW_ACTIONS') === 'yes'
     if (token === undefined) return { host: '127.0.0.1', port, allowActions }
-    return { host: '0.0.0.0', port, token, allowActions }
+    // A socket on :: accepts IPv4 too, but cannot be opened on a machine without IPv6.
+    return { host: this.#usesIpv6 ? '::' : '0.0.0.0', port, token, allowActions }
+  }
+
+  get #usesIpv6(): boolean {
+    return isIPv6(withoutBrackets(this.#read('HOST') ?? '')) || /^wss?:\/\/\[/.test(this.#read('ADVERTISE') ?? '')
+  }
+
+  /** @returns null without any setting of TLS */
+  tlsFiles(): TlsFiles | null {
+    const [cert, key, ca, serverName] = ['CERT', 'KEY', 'CA', 'NAME'].map((part) => this.#read(`TROUPE_TLS_${part}`))
+    if (cert !== undefined && key !== undefined) return { cert, key, ca, serverName }
+    if ((cert ?? key ?? ca ?? serverName) === undefined) return null
+    const missing = cert === undefined ? 'TROUPE_TLS_CERT' : 'TROUPE_TLS_KEY'
+    throw this.invalid(missing, 'the path of a PEM file, because another TROUPE_TLS_ setting is set', undefined)
   }
 
   invalid(setting: string, expected: string, found: unknown): InvalidOptionError {
@@ -185,8 +210,16 @@ export class Settings {
 
   #checkAddress(setting: string, address: string, portSetting: string): void {
     if (!/^wss?:\/\//.test(address) || !URL.canParse(address))
-      throw this.invalid(setting, `the host and ${portSetting} of a node, such as ws://10.0.0.1:7001`, address)
+      throw this.invalid(
+        setting,
+        `the host and ${portSetting} of a node, such as ws://10.0.0.1:7001 or ws://[fd00::1]:7001`,
+        address,
+      )
   }
+}
+
+function withoutBrackets(host: string): string {
+  return host.replace(/^\[(.*)\]$/, '$1')
 }
 
 /** Splits at commas and white space. */
@@ -203,7 +236,7 @@ export function secretOf(text: string | undefined): string[] | undefined {
 export function listenError(error: Error, setting: string, { host, port }: Endpoint): Error {
   const cause = (error.cause ?? error) as NodeJS.ErrnoException
   if (cause.syscall !== 'listen' && cause.syscall !== 'getaddrinfo') return error
-  const address = `${host}:${port}`
+  const address = isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
   if (cause.code === 'EADDRINUSE')
     return new AddressInUseError(address, { cause, wayOut: `stop that process, or set ${setting} to a free port` })
   const wayOut = cause.code === 'EACCES' ? `${setting} to 1024 or above` : 'HOST to an address of this machine'

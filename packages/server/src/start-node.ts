@@ -1,11 +1,12 @@
 import { hostname } from 'node:os'
 import type { ActorSystem, CreateSystemOptions } from '@troupe/core'
 import type { Engine } from '@troupe/data'
-import { webSocketTransport } from '@troupe/transport-ws'
+import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { type LaunchPlan, launch } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode, type StoredNode } from './stored-node.ts'
+import { nodeTlsOf } from './tls-files.ts'
 
 /** Options of {@link startNode}. Those of `createSystem` replace the values from the environment. */
 export interface NodeOptions extends Partial<Omit<CreateSystemOptions, 'transport'>> {
@@ -15,13 +16,14 @@ export interface NodeOptions extends Partial<Omit<CreateSystemOptions, 'transpor
   readonly local?: boolean | undefined
   /** Provides the credentials for a bucket in `BACKUP_TO`, such as those of a role. Default: the `AWS_` settings. */
   readonly backupCredentials?: S3CredentialProvider | undefined
+  /** Encrypts the connections between nodes, as the option of `webSocketTransport` does. Default: the `TROUPE_TLS_` settings. */
+  readonly tls?: TlsOptions | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
 }
 
 type Plan = Omit<LaunchPlan, 'start'>
-
-const DEFAULT_SEEDS = ['ws://127.0.0.1:7001']
+type MemberOptions = Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'> & Pick<NodeOptions, 'tls'>
 
 /**
  * Starts a node with a store on disk and a console, and without an HTTP server. Other nodes connect to `PORT`.
@@ -30,7 +32,8 @@ const DEFAULT_SEEDS = ['ws://127.0.0.1:7001']
  * const system = await startNode()
  * const accounts = entities(system, account)
  * ```
- * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `CONSOLE_PORT`,
+ * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `TROUPE_TLS_CERT`,
+ * `TROUPE_TLS_KEY`, `TROUPE_TLS_CA`, `TROUPE_TLS_NAME`, `CONSOLE_PORT`,
  * `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
  * `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
  *
@@ -39,6 +42,7 @@ const DEFAULT_SEEDS = ['ws://127.0.0.1:7001']
 export async function startNode({
   engine,
   local = false,
+  tls,
   backupCredentials,
   env = process.env,
   ...options
@@ -46,7 +50,9 @@ export async function startNode({
   const settings = new Settings('startNode', env)
   if (typeof local !== 'boolean') throw settings.invalid('local', 'true or false', local)
   if (local && engine !== undefined) throw settings.invalid('local', 'false for a node with an engine', local)
-  const plan = local ? planLocalNode(settings, options) : planMember(settings, { engine, backupCredentials, options })
+  const plan = local
+    ? planLocalNode(settings, options)
+    : await planMember(settings, { engine, backupCredentials, tls, options })
   return launch({
     ...plan,
     start: (_, url) => {
@@ -55,25 +61,27 @@ export async function startNode({
   })
 }
 
-function planMember(settings: Settings, node: Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'>): Plan {
+async function planMember(settings: Settings, { tls: givenTls, ...node }: MemberOptions): Promise<Plan> {
   const { engine, options } = node
   const endpoint = settings.nodeEndpoint('PORT')
-  settings.checkAdvertised(endpoint)
+  const tls = await nodeTlsOf(settings, givenTls)
+  settings.checkAdvertised(endpoint, tls !== null)
   return planStoredNode(settings, {
     port: endpoint.port,
-    transport: webSocketTransport(endpoint),
+    transport: webSocketTransport({ ...endpoint, ...(tls && { tls: tls.options }) }),
+    tls,
     endpoint,
     portSetting: 'PORT',
-    seeds: engine === undefined ? seedsOf(settings, options) : [],
+    seeds: engine === undefined ? seedsOf(settings, options, tls === null ? 'ws' : 'wss') : [],
     ...node,
   })
 }
 
 /** The seeds whose majority bootstraps the cluster. */
-function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): readonly string[] {
+function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>, scheme: string): readonly string[] {
   if (Array.isArray(options.seeds)) return options.seeds
   const seeds = settings.seeds('PORT')
-  return seeds.length > 0 ? seeds : DEFAULT_SEEDS
+  return seeds.length > 0 ? seeds : [`${scheme}://127.0.0.1:7001`]
 }
 
 function planLocalNode(settings: Settings, options: Partial<CreateSystemOptions>): Plan {

@@ -1,17 +1,20 @@
 import { hostname } from 'node:os'
-import type { CreateSystemOptions, Transport } from '@troupe/core'
+import type { CreateSystemOptions } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
+import type { WebSocketTransport } from '@troupe/transport-ws'
 import { startBackups } from './backups.ts'
 import type { LaunchPlan } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Endpoint, listenError, type Settings } from './settings.ts'
+import { followTlsFiles, type NodeTls } from './tls-files.ts'
 
 /** The values in which the nodes of `startServer` and `startNode` differ. */
 export interface StoredNode {
   /** The value of `PORT`, which is part of the default name and folder. */
   readonly port: number
-  readonly transport: Transport
+  readonly transport: WebSocketTransport
+  readonly tls: NodeTls | null
   /** The endpoint for other nodes, and the setting of its port. */
   readonly endpoint: Endpoint
   readonly portSetting: string
@@ -24,7 +27,7 @@ export interface StoredNode {
 
 /** Plans the start of a node with a store, which is on disk or in an engine. */
 export function planStoredNode(settings: Settings, node: StoredNode): Omit<LaunchPlan, 'start'> {
-  const { port, transport, endpoint, portSetting, seeds, engine, options } = node
+  const { port, transport, tls, endpoint, portSetting, seeds, engine, options } = node
   if (engine !== undefined && engine?.membership === undefined)
     throw settings.invalid('engine', 'an engine, such as postgres(pool)', typeof engine)
   const secret = settings.secret()
@@ -50,6 +53,10 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
           : { engine }
       store(system, { ...place, rehearsal })
       if (backups !== null) await startBackups(system, settings, backups)
+      if (tls !== null) followTlsFiles(system, settings, tls, transport)
+      const plain = tls === null ? undefined : seeds.find((seed) => seed.startsWith('ws://'))
+      if (plain !== undefined)
+        system.log.warn(`this node has TLS, but dials the seed ${plain} without it; write wss://`)
       const unused = settings.unusedBackupSetting()
       if (unused !== undefined) system.log.warn(`${unused} is set, but this node makes no backups; also set BACKUP_TO`)
     },

@@ -1,7 +1,9 @@
-import type { Socket } from 'node:net'
+import type { ClientRequest } from 'node:http'
+import type { LookupFunction, Socket } from 'node:net'
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import { type Cancellable, DialError, type Scheduler } from '@troupe/core'
 import type { WebSocket } from 'ws'
-import { dialOptionsOf, explained, type TlsOptions } from './tls.ts'
+import { dialOptionsOf, explained, outdatedIn, type TlsOptions } from './tls.ts'
 import { wsPackage } from './ws-package.ts'
 
 export interface DialOptions {
@@ -11,6 +13,9 @@ export interface DialOptions {
   readonly handshakeTimeoutMs: number
   /** For `wss://`. Null: trusts the roots of Node, and sends no certificate. */
   readonly tls: TlsOptions | null
+  readonly lookup: LookupFunction
+  /** Logs a failure that lasts until an operator acts. `kind` groups the lines for the rate limit. */
+  readonly warn: (kind: string, line: string) => void
 }
 
 /** Code, library, function and reason of an OpenSSL error. */
@@ -24,6 +29,8 @@ export class Dial {
   readonly #scheduler: Scheduler
   #socket: WebSocket | null = null
   #timer: Cancellable | null = null
+  /** The certificate that the other side has shown, with its issuers. */
+  #shown: DetailedPeerCertificate | null = null
   #reject: (error: DialError) => void = () => {}
   readonly #onAbort = (): void => this.giveUp('the dial was aborted', this.#signal.reason)
 
@@ -43,13 +50,15 @@ export class Dial {
     return new Promise((resolve, reject) => {
       this.#reject = reject
       if (this.#signal.aborted) return this.#onAbort()
-      const { maxFrameBytes, handshakeTimeoutMs, tls } = this.#options
+      const { maxFrameBytes, handshakeTimeoutMs, tls, lookup } = this.#options
       const limits = { perMessageDeflate: false, maxPayload: maxFrameBytes, generateMask: unmasked }
       const { WebSocket } = wsPackage()
-      const socket = new WebSocket(
-        this.#address,
-        tls === null ? limits : { ...dialOptionsOf(tls, this.#address), ...limits },
-      )
+      const hooks = { lookup, finishRequest: (request: ClientRequest) => this.#send(request) }
+      const socket = new WebSocket(this.#address, {
+        ...(tls && dialOptionsOf(tls, this.#address)),
+        ...limits,
+        ...hooks,
+      })
       this.#socket = socket
       // Wait one more turn, as the answer may have arrived while this process was busy.
       const late = (): void => this.giveUp(`no answer within ${handshakeTimeoutMs} ms`)
@@ -66,6 +75,16 @@ export class Dial {
     })
   }
 
+  /** Node destroys a socket whose certificate it rejects, and its error lacks the certificate. */
+  #send(request: ClientRequest): void {
+    request.once('socket', (socket) =>
+      socket.prependOnceListener('secure', () => {
+        this.#shown = (socket as TLSSocket).getPeerCertificate(true)
+      }),
+    )
+    request.end()
+  }
+
   /** Ends the attempt, unless it is over. */
   giveUp(why: string, cause?: unknown): void {
     const socket = this.#socket
@@ -78,7 +97,11 @@ export class Dial {
     const { code = '', message, name } = error
     // If all addresses of a name fail, Node's error has a code and no message. That of OpenSSL is a line of its log.
     const words = OPENSSL_LINE.exec(message)?.[1] ?? (message || code || name)
-    const why = /^wss:/i.test(this.#address) ? explained(code, this.#options.tls, this.#address) : null
+    if (!/^wss:/i.test(this.#address)) return words
+    const outdated = outdatedIn(code, this.#options.tls, this.#shown)
+    if (outdated !== null)
+      this.#options.warn(`dates ${this.#address}`, `cannot connect to ${this.#address}: ${outdated}`)
+    const why = outdated ?? explained(code, this.#options.tls, this.#address)
     return why === null ? words : `${words}; ${why}`
   }
 

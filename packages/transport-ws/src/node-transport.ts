@@ -2,7 +2,8 @@ import type { IncomingMessage } from 'node:http'
 import { DialError, type Link, NotListeningError, type Runtime } from '@troupe/core'
 import type { WebSocket } from 'ws'
 import { Counters, type WebSocketCounters } from './counters.ts'
-import { Dial } from './dial.ts'
+import { Dial, type DialOptions } from './dial.ts'
+import { HostNames } from './host-names.ts'
 import { hostAndPort, peerOf, type Server, startServer, upgrader } from './server.ts'
 import { type HttpServer, takeUpgrades } from './shared-server.ts'
 import { renewedTls, type TlsOptions, type TlsRenewal } from './tls.ts'
@@ -32,7 +33,8 @@ export class NodeTransport implements WebSocketTransport {
   readonly #links = new Set<WebSocketLink>()
   /** Pending dials. */
   readonly #dials = new Set<Dial>()
-  #runtime: Runtime | null = null
+  /** What dials need of `listen`. */
+  #host: ({ readonly runtime: Runtime } & Pick<DialOptions, 'lookup' | 'warn'>) | null = null
   #starting: Promise<Server> | null = null
   #closing: Promise<void> | null = null
   /** Returns the path for clients to the application's server. */
@@ -63,13 +65,13 @@ export class NodeTransport implements WebSocketTransport {
   }
 
   async listen(accept: (link: Link) => void, runtime: Runtime, log?: (line: string) => void): Promise<string | null> {
-    this.#runtime = runtime
     const warnedMs = new Map<string, number>()
     const warn = (kind: string, line: string): void => {
       if (runtime.clock.now() - (warnedMs.get(kind) ?? Number.NEGATIVE_INFINITY) < WARNING_MS) return
       warnedMs.set(kind, runtime.clock.now())
       log?.(line)
     }
+    this.#host = { runtime, warn, lookup: new HostNames(runtime.scheduler).lookup }
     const { port, host, path, advertise, clients } = this.#settings
     const accepted = (socket: WebSocket, request: IncomingMessage, ownPort: number, isForClients = false): void => {
       this.#counters.accepted++
@@ -106,12 +108,12 @@ export class NodeTransport implements WebSocketTransport {
   }
 
   async dial(address: string, signal: AbortSignal): Promise<Link> {
-    const runtime = this.#runtime
-    if (runtime === null) throw new NotListeningError('webSocketTransport')
+    if (this.#host === null) throw new NotListeningError('webSocketTransport')
+    const { runtime, ...hooks } = this.#host
     if (this.#closing !== null) throw new DialError(address, 'this transport is closed')
     if (!isWebSocketUrl(address))
       throw new DialError(address, 'the address must start with ws:// or wss://', { retryable: false })
-    const dial = new Dial(address, signal, this.#settings, runtime.scheduler)
+    const dial = new Dial(address, signal, { ...this.#settings, ...hooks }, runtime.scheduler)
     this.#dials.add(dial)
     try {
       return await dial.connect((socket, wire) => this.#adopt(socket, new Wire(wire, null), address, runtime, () => {}))

@@ -66,6 +66,11 @@ export async function startServer(
   server.on('tlsClientError', (error: Error & { readonly code?: string }, { authorizationError }: TLSSocket) => {
     // Null unless the client has shown a certificate. Then the error only says that the connection has ended.
     if (authorizationError || error.code === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') counters.certificateRefused++
+    if (authorizationError)
+      options.warn(
+        'certificate',
+        `refused the certificate of a node that has dialled this one (${authorizationError}); see that node's log`,
+      )
   })
   server.on('upgrade', (request, socket, head) => {
     const wire = request.socket

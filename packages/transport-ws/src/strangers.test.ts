@@ -1,5 +1,6 @@
 // [real time]
 import { once } from 'node:events'
+import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import {
   type ActorSystem,
@@ -207,7 +208,10 @@ tlsTest('with requestClientCert a dial needs a certificate of that authority', a
   const a = await node(t, { port: 0, tls })
   const refused = [
     [{ ca: ours.ca }, /: tlsv13 alert certificate required$/],
-    [{ ...theirs, ca: ours.ca }, /may have rejected this node's certificate, for example because it has expired$/],
+    [
+      { ...theirs, ca: ours.ca },
+      /may have rejected this node's certificate, for example because it does not trust the issuer$/,
+    ],
   ] as const
   for (const [shown, message] of refused) {
     await t.throwsAsync(dialled(t, a, { tls: shown }), { instanceOf: DialError, message })
@@ -215,6 +219,29 @@ tlsTest('with requestClientCert a dial needs a certificate of that authority', a
   t.like(a.transport.counters, { accepted: 0, certificateRefused: 2 })
 
   t.is(await connectAndAdd((await node(t, { tls })).system, a), 1)
+})
+
+tlsTest('a certificate that has expired is refused with its date, at the start and at a dial', async (t) => {
+  const { ca, valid, expired } = issue({ valid: ['subjectAltName=IP:127.0.0.1'], expired: [] })!
+  const date = 'expired on 2020-01-02T00:00:00.000Z'
+  const own = { message: new RegExp(`the certificate of this node ${date}`) }
+  t.throws(() => webSocketTransport({ port: 0, tls: expired }), own)
+
+  const a = await node(t, { port: 0, tls: { ...valid, ca, requestClientCert: true } })
+  t.throws(() => a.transport.renewTls(expired), own)
+  await t.throwsAsync(dialled(t, a, { tls: { ...expired, ca } }), own)
+
+  // As a node whose certificate has expired while it ran.
+  const old = createHttpsServer(expired).listen(0, '127.0.0.1')
+  t.teardown(() => old.close())
+  await once(old, 'listening')
+  const lines: string[] = []
+  const b = await node(t, { tls: { ca } }, { log: (_level, _path, line) => void lines.push(line) })
+  const message = new RegExp(`the remote node's certificate ${date}`)
+  await t.throwsAsync(b.transport.dial(`wss://127.0.0.1:${old.address().port}`, new AbortController().signal), {
+    message,
+  })
+  t.regex(lines.join(), message)
 })
 
 tlsTest('a TLS port closes sockets that are silent or send plain text', async (t, ours) => {

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import { createSecureContext } from 'node:tls'
+import { createSecureContext, type DetailedPeerCertificate } from 'node:tls'
 import { checkOptions, InvalidOptionError, is, type OptionCheck } from '@troupe/core'
 import { defined } from '@troupe/core/internal'
 
@@ -76,6 +76,51 @@ export function checkTls(tls: TlsOptions, listens: boolean): void {
   } catch (error) {
     throw invalid(tls, `valid certificates (${error instanceof Error ? error.message : String(error)})`)
   }
+  // These are the certificates that other nodes check.
+  for (const { cert } of listens ? [tls, tls.requestClientCert ? toDial(tls) : tls] : []) {
+    const validity = validityOf(cert!)
+    if (Date.parse(validity.valid_to) < Date.now())
+      throw invalid(tls, `valid certificates (the certificate of this node ${outdated(validity)}; renew it)`)
+  }
+}
+
+type Validity = Pick<DetailedPeerCertificate, 'valid_from' | 'valid_to'>
+
+function validityOf(cert: string | Uint8Array): Validity {
+  const { validFrom, validTo } = new X509Certificate(buffer(cert) as string | Buffer)
+  return { valid_from: validFrom, valid_to: validTo }
+}
+
+/** @returns the end of a sentence about a certificate; null if it is valid now */
+function outdated({ valid_from, valid_to }: Validity): string | null {
+  const [from, to] = [new Date(valid_from), new Date(valid_to)]
+  if (to.getTime() < Date.now()) return `expired on ${to.toISOString()}`
+  return from.getTime() > Date.now() ? `is valid only from ${from.toISOString()}` : null
+}
+
+/**
+ * Names the certificate whose dates have failed a dial.
+ *
+ * @param code of the error of Node
+ * @param shown by the other side
+ */
+export function outdatedIn(code: string, tls: TlsOptions | null, shown: DetailedPeerCertificate | null): string | null {
+  const wayOut = 'renew it, or correct the clock'
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
+    // A root is its own issuer.
+    for (let one = shown; one !== null; one = one.issuerCertificate === one ? null : (one.issuerCertificate ?? null)) {
+      const what =
+        one === shown ? "the remote node's certificate" : `the certificate of its issuer "${one.subject?.CN}"`
+      if (outdated(one) !== null) return `${what} ${outdated(one)}; ${wayOut}`
+    }
+  }
+  const cert = tls === null ? undefined : toDial(tls).cert
+  // A server that rejects a certificate ends the connection, with an alert or without a reason.
+  const own =
+    cert !== undefined && shown !== null && /^(ECONNRESET|EPIPE|ERR_SSL_.*ALERT)/.test(code)
+      ? outdated(validityOf(cert))
+      : null
+  return own && `the certificate of this node ${own}; ${wayOut}`
 }
 
 /**
@@ -121,7 +166,7 @@ export function explained(code: string, tls: TlsOptions | null, address: string)
   // Despite its name, `keyUsage` has the extended usages. A certificate without them may be used for anything.
   const usages: readonly string[] | undefined = new X509Certificate(buffer(cert) as string | Buffer).keyUsage
   if (usages === undefined || usages.some((usage) => CLIENT_USAGES.includes(usage)))
-    return "the remote node may have rejected this node's certificate, for example because it has expired"
+    return "the remote node may have rejected this node's certificate, for example because it does not trust the issuer"
   return (
     'the certificate of this node is not valid for client authentication: ' +
     'add clientAuth to its extended key usage, or set another certificate as tls.client'

@@ -34,7 +34,7 @@ export async function engineFindings(
       { name: 'database', isGood: true, found: 'not checked without --database or DATABASE_URL', advice: '' },
     ]
 
-  const pool = new (require('pg').Pool)({ connectionString, connectionTimeoutMillis: 5_000 })
+  const pool = new (require('pg').Pool)({ connectionString, connectionTimeoutMillis: 15_000 })
   const system = await createSystem({ name: 'doctor', log: false })
   try {
     const engine = postgres(pool, schema === undefined ? {} : { schema })

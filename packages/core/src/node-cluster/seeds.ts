@@ -124,9 +124,9 @@ export interface DnsResolver {
   cancel?(): void
 }
 
-/** Uses the name servers of the host. Two tries of 1.5 s are less than the 5 s of a lookup. */
+/** Uses the name servers of the host. Shorter tries would miss the answer of a server that takes 5 s. */
 function hostResolver(): DnsResolver {
-  return new Resolver({ timeout: 1_500, tries: 2 })
+  return new Resolver({ timeout: 5_000, tries: 2 })
 }
 
 /** The name does not exist, or has no record of that type. */

@@ -50,7 +50,8 @@ spec:
             - { name: NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Replicas go to different zones. Kubernetes sets this label since version 1.35; without it, the value is empty.
             - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
-            - { name: HOST, value: 0.0.0.0 }
+            # The address of the pod, which may be one of IPv6.
+            - { name: HOST, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: ADVERTISE, value: 'ws://$(NAME).nodes:7001' }
             - { name: SEEDS, value: 'ws://seats-0.nodes:7001,ws://seats-1.nodes:7001,ws://seats-2.nodes:7001' }
             - { name: CONSOLE_PORT, value: '8080' }

@@ -16,7 +16,7 @@ export interface Discovery {
    * The addresses of all nodes that may be there, including the asking one, in any order. An empty list means that there are
    * none yet.
    *
-   * @param signal aborted when the answer is not needed any more: after 5 s, or when the node stops
+   * @param signal aborted when the answer is not needed any more: after 20 s, or when the node stops
    * @returns rejects when the lookup fails; then the addresses found before stay in use
    */
   lookup(signal: AbortSignal): Promise<readonly string[]>

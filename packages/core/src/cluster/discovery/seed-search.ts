@@ -51,6 +51,7 @@ export class SeedSearch {
       periodMs,
       random: system.runtime.random.stream('seeds'),
       isSearching: () => (members === null ? remoting.peers.length === 0 : !members.isUp),
+      waits: () => this.#founding.waits(system.clock.now()),
       found: (addresses, failure) => this.#found(addresses, failure),
     })
   }
@@ -100,8 +101,8 @@ export class SeedSearch {
   }
 }
 
-/** How long a lookup may take, in ms. */
-const LOOKUP_TIMEOUT_MS = 5_000
+/** How long a lookup may take, in ms. A resolver waits 5 s for each name server that is down. */
+const LOOKUP_TIMEOUT_MS = 20_000
 /** Each address is dialled. More than this is a fault of the name server, and no cluster. */
 const MAX_ADDRESSES = 4_096
 /** The period is so many times longer while no node is searched for. */
@@ -112,6 +113,8 @@ export interface SeedFinderOptions {
   readonly random: Random
   /** Whether this node still needs others. */
   isSearching(): boolean
+  /** Called in each period in which a lookup is in progress. */
+  waits?(): void
   /** @param addresses null when the lookup failed or took too long */
   found(addresses: readonly string[] | null, failure: unknown): void
 }
@@ -145,6 +148,7 @@ export class SeedFinder {
     if (this.#isStopped) return
     const lookup = new Attempt()
     this.#lookup = lookup
+    this.#wait()
     const error = (): Error => new Error(`no answer within ${LOOKUP_TIMEOUT_MS} ms`)
     lookup
       .run(() => this.#discovery.lookup(lookup.signal), { timers: this.#timers, timeoutMs: LOOKUP_TIMEOUT_MS, error })
@@ -155,6 +159,13 @@ export class SeedFinder {
       )
   }
 
+  #wait(): void {
+    this.#next = this.#timers.after(this.#options.periodMs, () => {
+      this.#options.waits?.()
+      this.#wait()
+    })
+  }
+
   /** Aborts the signal of the lookup, also after its answer, so that the discovery frees what it still holds. */
   #release(): void {
     this.#lookup?.giveUp(() => new DOMException('the lookup has ended', 'AbortError'))
@@ -163,6 +174,7 @@ export class SeedFinder {
 
   #ended(addresses: readonly string[] | null, failure: unknown): void {
     if (this.#isStopped) return
+    this.#next?.cancel()
     this.#release()
     this.#options.found(addresses, failure)
     if (this.#isStopped) return
@@ -221,6 +233,11 @@ export class Founding {
     this.#times = times
     // A node that was stalled waits again for `foundAfterMs`. Others must wait for it at least that long.
     this.#silentMs = Math.max(times.aloneAfterMs, times.foundAfterMs)
+  }
+
+  /** A lookup is in progress. A slow one is no stall of this node. */
+  waits(nowMs: number): void {
+    if (nowMs - this.#lastLookupMs <= this.#times.blindMs) this.#lastLookupMs = nowMs
   }
 
   /** @param addresses null when a lookup has failed */

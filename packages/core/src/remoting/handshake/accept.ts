@@ -28,6 +28,8 @@ import { type AcceptorProofs, clientUid, type Guard } from './proofs.ts'
 const NO_CLIENT = 'a node cannot authenticate with a client secret'
 const ONLY_CLIENTS = "this address accepts only clients; a node must dial the port of the other node's transport"
 const REVOKED = 'the session was revoked; sign in again'
+/** Refusals that the refusing node does not report. */
+const UNREPORTED: ReadonlySet<RefusalCode> = new Set(['duplicate', 'self', 'misdirected'])
 const OTHER_CALLER = 'the client is now signed in as another caller'
 
 /** An accepted link whose other side has not been introduced yet. */
@@ -193,7 +195,7 @@ export class Acceptor {
   /** @param refused null for a welcome */
   #answer(hello: Hello, by: Introduction, refused: Refusal | null, callerHash?: string): void {
     if (refused === null) return void this.#welcome(hello, by, callerHash)
-    if (refused.code !== 'duplicate') this.#emitRefused(hello.name, refused)
+    if (!UNREPORTED.has(refused.code)) this.#emitRefused(hello.name, refused)
     this.#refuse(by.connection, refused, this.#sealed(by, encodeGreeting(this.#remoting.cbor, refused)))
   }
 
@@ -290,6 +292,11 @@ export class Acceptor {
     if (commonVersion(hello, dialect.versions) === null) {
       const ours = versionRange(dialect.versions)
       return this.#refusal('protocol', `${name} speaks protocol ${ours}, ${hello.name} speaks ${versionRange(hello)}`)
+    }
+    // A misdirected dial must not replace a link, or join two clusters. It may repair the link of a peer.
+    if (address !== '' && (hello.seeks ?? address) !== address && this.#known(hello)?.connected !== false) {
+      const why = `${hello.seeks} leads to ${name}, which advertises ${address}; if this lasts, check the name server`
+      return this.#refusal('misdirected', why)
     }
     if (this.#remoting.runs.closed) return this.#refusal('stopping', `${name} is stopping`)
     if (hello.uid === uid) return this.#refusal('self', `${name} dialled itself`)

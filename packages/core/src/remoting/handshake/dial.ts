@@ -24,7 +24,7 @@ import {
 import { mayRetry, TOKEN_MS } from './retry.ts'
 
 /** Refusals that anyone may send, or that say nothing of the run of a node. */
-const UNPROVEN: ReadonlySet<string> = new Set<RefusalCode>(['secret', 'busy', 'denied', 'role'])
+const UNPROVEN: ReadonlySet<string> = new Set<RefusalCode>(['secret', 'busy', 'denied', 'role', 'misdirected'])
 
 /**
  * Dials other nodes. It introduces this node, and handles the welcome or the refusal. The other end is an `Acceptor`.
@@ -39,6 +39,8 @@ export class Dialer {
   readonly #letIn = new Map<string, { readonly uid: string; callerHash: string | undefined }>()
   /** The `session` of the welcomes of each server. */
   readonly #sessions = new WeakMap<Association, string | undefined>()
+  /** By address, the uid of the wrong process that has answered there last. It is reported once. */
+  readonly #strays = new Map<string, string>()
   /** The message of the last failed attempt; null once an attempt has succeeded. */
   lastFailure: string | null = null
 
@@ -142,6 +144,7 @@ export class Dialer {
     const hello = {
       ...introductions.hello(known?.links.epoch ?? 0, connection.sureWire, token),
       ...(this.#isClient && this.#lastVisit(address)),
+      ...(!this.#isClient && known?.peer.address === address && { seeks: address }),
     }
     return new Promise((resolve, reject) => {
       const onAnswer = (answer: Welcome | Refusal): Association | Error => {
@@ -192,6 +195,7 @@ export class Dialer {
     if (welcome.rules !== undefined) this.#remoting.checkMembership(peer, welcome.rules)
     const association = runs.open(peer, connection, terms)
     this.#sessions.set(association, welcome.session)
+    this.#strays.delete(address)
     return association
   }
 
@@ -215,13 +219,24 @@ export class Dialer {
       const isMutual =
         answer.code === 'quarantined' && !this.#isClient && this.#remoting.runs.quarantine.has(answer.uid)
       const mutual = 'the two nodes have marked each other as down; restart the one that was paused or partitioned'
-      this.#emitRefused(address, answer.code, isMutual ? mutual : answer.message)
+      if (!this.#isKnownStray(answer, address, known))
+        this.#emitRefused(address, answer.code, isMutual ? mutual : answer.message)
       if (answer.code === 'quarantined') this.#remoting.settings.judge?.refusedBy(answer.uid)
-      // Behind a balancer, another node than the last one may have refused. An address of its own leads to one node only.
-      const refusing = known?.peer.address === address ? known : this.#remoting.runs.book.byUid(answer.uid)
+      // A balancer or a stale name may lead to another process, whose refusal says nothing about the known one.
+      const isAnonymous = !answer.uid && known?.peer.address === address
+      const refusing = isAnonymous ? known : this.#remoting.runs.book.byUid(answer.uid)
       if (!UNPROVEN.has(answer.code)) refusing?.end(answer.code === 'stopping' ? 'left' : 'node-down')
     }
     return new RefusedError(address, answer.code, answer.message)
+  }
+
+  /** Records a refusal by another process than the one that was meant. @returns whether that process has refused there before */
+  #isKnownStray({ code, uid }: Refusal, address: string, known: Association | null): boolean {
+    const isStray = code === 'self' || (!this.#isClient && Boolean(uid) && known !== null && known.peer.uid !== uid)
+    if (!isStray) return false
+    if (this.#strays.get(address) === uid) return true
+    this.#strays.set(address, uid)
+    return false
   }
 
   #mismatch(theirs: VersionRange, address: string): Error {

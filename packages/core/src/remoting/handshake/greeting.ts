@@ -61,6 +61,8 @@ export interface Hello {
   readonly down?: string
   /** The `callerHash` of the last welcome from this address. If `admit` names another one, the client is refused, and omits it. */
   readonly callerHash?: string
+  /** Set by a node that dials a node that it knows: the address that this one advertises. A stale name may lead to another. */
+  readonly seeks?: string
   /** Set for a member: the settings that all members must have in common, as a text. */
   readonly rules?: string
   /** Set if the link needs no checksums: the dialler's name of its wire. */
@@ -115,6 +117,8 @@ export type RefusalCode =
   | 'duplicate'
   /** The node dialled itself. */
   | 'self'
+  /** The dialler seeks a node with another address. */
+  | 'misdirected'
   /** Both nodes claim the same address, and would replace each other again and again. */
   | 'address'
   /** The node is stopping. */
@@ -209,6 +213,7 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       key: textOrNone,
       token: (value) => value === undefined || words(value),
       down: textOrNone,
+      seeks: textOrNone,
       callerHash: textOrNone,
       rules: textOrNone,
       wire: textOrNone,

@@ -182,6 +182,8 @@ const RETRY_MS = 1_000
  * that.
  */
 const MAX_REFUSED_MS = 60_000
+/** How often a seed is dialled that has led to this node, or to the node of another seed, in ms. Its name may have been stale. */
+const RECHECK_MS = 10_000
 /** Number of failed attempts before the log has a warning. Nodes that start together miss each other once or twice. */
 const FAILURES_TO_WARN = 3
 
@@ -274,15 +276,16 @@ export class Seeds {
   }
 
   #try(seed: Seed): void {
+    if (this.#isDoubtful(seed)) this.#remoting.runs.book.forgetAlias(seed.address)
     this.#connect(seed.address).then(
       (isConnected) => {
         if (isConnected) this.#reached(seed)
-        this.#later(seed, RETRY_MS)
+        this.#later(seed, this.#isDoubtful(seed) ? RECHECK_MS : RETRY_MS)
       },
       (error) => {
         if (error instanceof RefusedError && error.reason === 'self') {
           this.#selves.add(seed.address)
-          return
+          return this.#later(seed, RECHECK_MS)
         }
         if (isRefusal(error)) {
           this.#later(seed, seed.refusedMs)
@@ -299,6 +302,14 @@ export class Seeds {
     )
   }
 
+  /** Whether a seed is only an alias of a connected node, to which another seed leads too. */
+  #isDoubtful({ address }: Seed): boolean {
+    const { runs, settings } = this.#remoting
+    const known = settings.role === 'client' ? null : runs.book.byAddress(address)
+    if (!known?.connected || known.peer.address === address) return false
+    return runs.book.addressesOf(known.peer).some((other) => other !== address && this.#seeds.has(other))
+  }
+
   /** Warns once of a seed that does not answer. Refusals do not count, because each is logged already. */
   #missed(seed: Seed, error: Error): void {
     if (this.#isOver(seed) || ++seed.failures !== FAILURES_TO_WARN) return
@@ -311,6 +322,7 @@ export class Seeds {
    * Says that a seed is connected after a warning. It is a warning too, because the default log shows nothing below.
    */
   #reached(seed: Seed): void {
+    this.#selves.delete(seed.address)
     seed.refusedMs = RETRY_MS
     if (seed.failures >= FAILURES_TO_WARN) {
       this.#remoting.node.logger('/').warn(`connected to seed ${seed.address} after ${seed.failures} failed attempts`)
@@ -341,7 +353,7 @@ function isRefusal(error: unknown): boolean {
 }
 
 /** Refusals that the next attempt may not get. */
-const PASSING: ReadonlySet<string> = new Set(['duplicate', 'busy'])
+const PASSING: ReadonlySet<string> = new Set(['duplicate', 'busy', 'misdirected'])
 
 // When to dial again, on nodes and pages.
 
@@ -362,7 +374,7 @@ export const TOKEN_MS = 30_000
 
 /** Whether another attempt to connect may succeed. */
 export function mayRetry(error: Error): boolean {
-  if (error instanceof RefusedError) return ['duplicate', 'stopping', 'busy'].includes(error.reason)
+  if (error instanceof RefusedError) return ['duplicate', 'stopping', 'busy', 'misdirected'].includes(error.reason)
   if (error instanceof DialError) return error.retryable
   return !(error instanceof SystemStoppedError)
 }

@@ -185,14 +185,20 @@ export class PeerBook {
   add(association: Association): void {
     const { uid, role } = association.peer
     this.#byUid.set(uid, association)
+    this.#aliases.delete(association.peer.address)
     if (role === 'client' && firstUidOf(uid) !== uid) this.#returned.set(firstUidOf(uid), association)
   }
 
-  /** The peer `uid` has answered at `address`, and says that its own address is `own`. */
+  /** The peer `uid` has answered at `address`, and says that its own address is `own`. The address of another peer stays that peer's. */
   answersAt(address: string, uid: string, own: string): void {
-    if (address !== own) this.#aliases.set(address, uid)
+    if (address !== own && this.byAddress(address)?.peer.address !== address) this.#aliases.set(address, uid)
     // Another peer may have answered there before.
     this.#aliases.delete(own)
+  }
+
+  /** The next dial of an address finds out anew who answers there. */
+  forgetAlias(address: string): void {
+    this.#aliases.delete(address)
   }
 
   remove(association: Association): void {
