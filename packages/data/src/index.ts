@@ -15,7 +15,12 @@ export {
   primaryBackup,
   synchronous,
 } from './embedded/replication/primary-backup.ts'
-export type { CopyOptions, Replication, RowsCopyOptions } from './embedded/replication/replication.ts'
+export type {
+  CopyOptions,
+  Replication,
+  ReplicationProgress,
+  RowsCopyOptions,
+} from './embedded/replication/replication.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
 export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'

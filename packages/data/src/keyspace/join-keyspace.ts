@@ -99,7 +99,7 @@ export function joinKeyspace<V>(
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
   const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
-  const requests = { read: new RequestMeter(), write: new RequestMeter() }
+  const requests = { read: new RequestMeter(system.clock), write: new RequestMeter(system.clock) }
   const growth = new Growth(common, system.clock)
   let refusal: Refusal | null = null
   const isHeld = (): boolean => holds.size > 0
@@ -200,7 +200,7 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
     clock,
     replicate: rows,
     pause: new WritePause(system),
-    requests: { read: new RequestMeter(), write: new RequestMeter() },
+    requests: { read: new RequestMeter(system.clock), write: new RequestMeter(system.clock) },
     refusal: () => refusal,
     isHeld: () => holds.size > 0,
     whyUnavailable: () => space.problem ?? `${engine.lease.engine.name} did not answer in time; check its load`,

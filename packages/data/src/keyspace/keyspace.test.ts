@@ -565,7 +565,7 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
   t.true(lost(of(), 'a', 'z'))
   const growing = of({ node: 'd', id: 'd', isJoining: true }, { node: 'e', id: 'e', isJoining: true })
   t.false(lost(growing, 'a', 'b'), 'two of the three that have everything')
-  t.false(lost(growing, 'a', 'd', 'e'), 'the new ones may vote already')
+  t.true(lost(growing, 'a', 'd', 'e'), 'the new ones may have no data yet')
   t.true(lost(growing, 'a', 'd'))
   t.is(statusOf(null, consensus(), here('a')).withoutMajority, 0)
 

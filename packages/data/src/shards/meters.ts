@@ -1,4 +1,4 @@
-import { type ActorSystem, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
+import { type ActorSystem, type Clock, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
 import type { DiskView, Durations, RequestCounts } from './views.ts'
 
 const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]
@@ -15,18 +15,59 @@ export class Histogram {
     this.#sumMs += ms
   }
 
+  get count(): number {
+    return this.#counts.reduce((sum, count) => sum + count)
+  }
+
   get view(): Durations {
     return { boundsMs: BOUNDS_MS, counts: [...this.#counts], sumMs: this.#sumMs }
   }
 }
 
-/** Counts the requests of one kind. */
+/** Failures belong to one outage if they are at most this far apart. It ends this long after its last failure. */
+const OUTAGE_GAP_MS = 10_000
+
+interface Outage {
+  /** The start of its first request. */
+  readonly sinceMs: number
+  /** The number of answered requests at its first failure. */
+  readonly answered: number
+  lastMs: number
+  cause: string | null
+}
+
+/** Counts the requests of one kind, and notices when they keep failing. */
 export class RequestMeter {
   readonly answered: Histogram = new Histogram()
-  readonly failures: Record<'not-sent' | 'unknown', number> = { 'not-sent': 0, unknown: 0 }
+  readonly #clock: Clock
+  readonly #failures: Record<'not-sent' | 'unknown', number> = { 'not-sent': 0, unknown: 0 }
+  #outage: Outage | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Counts a request that its caller has withdrawn. */
+  aborted(outcome: 'not-sent' | 'unknown'): void {
+    this.#failures[outcome]++
+  }
+
+  /** @param sinceMs the start of the request @param cause null if it is unknown */
+  failed(outcome: 'not-sent' | 'unknown', sinceMs: number, cause: string | null): void {
+    this.#failures[outcome]++
+    const lastMs = this.#clock.now()
+    if (this.#outage === null || sinceMs - this.#outage.lastMs > OUTAGE_GAP_MS)
+      this.#outage = { sinceMs, answered: this.answered.count, lastMs, cause }
+    this.#outage.lastMs = lastMs
+    this.#outage.cause = cause
+  }
 
   get view(): RequestCounts {
-    return { durations: this.answered.view, failures: { ...this.failures } }
+    const counts = { durations: this.answered.view, failures: { ...this.#failures } }
+    const outage = this.#outage
+    if (outage === null || this.#clock.now() - outage.lastMs > OUTAGE_GAP_MS) return counts
+    const { sinceMs, lastMs, answered, cause } = outage
+    return { ...counts, failing: { forMs: lastMs - sinceMs, isTotal: answered === this.answered.count, cause } }
   }
 }
 

@@ -7,8 +7,8 @@ export interface KeyspaceStatus {
   /** The number of shards. */
   readonly shards: number
   /**
-   * The number of replicas that the shards and the shard map lack, because nodes are lost, unreachable, stalled, starting, catching
-   * up or copying. A cluster with fewer nodes than `copies` needs one replica on each node.
+   * The number of replicas that the shards and the shard map lack, because nodes are lost, unreachable, stalled, starting, lagging
+   * or copying. A replica counts once it has the data. A cluster with fewer nodes than `copies` needs one replica on each node.
    *
    * If a lost or stopped node cannot be replaced, its replicas stay missing until you add a node, or `drain` or `remove` the lost
    * node.
@@ -39,6 +39,8 @@ export interface KeyspaceStatus {
   readonly withoutMajority: number
   /** The number of shards that would lose their quorum with one more node. */
   readonly atRisk: number
+  /** The number of shards whose data is complete on at most one online node. The loss of that node may lose acknowledged writes. */
+  readonly unreplicated: number
   /** The zones that the nodes have named, in alphabetical order. */
   readonly zones: readonly ZoneStatus[]
   readonly nodes: readonly NodeStatus[]
@@ -68,6 +70,8 @@ export interface NodeStatus {
   readonly holdsCopies: boolean
   /** The number of shard replicas. */
   readonly copies: number
+  /** The number of those that have lacked writes of their leader for 5 s. They count as `missing`. */
+  readonly lagging: number
   readonly isDraining: boolean
   /**
    * The reason why its replicas fail, or why it has none, such as a full disk. Null if it is healthy.

@@ -34,6 +34,8 @@ export interface KeyspaceView {
   readonly loads?: readonly ShardLoadView[]
   /** Shards that one more lost node would stop. */
   readonly atRisk?: number
+  /** Shards whose data is complete on at most one online node. */
+  readonly unreplicated?: number
   /** Shards that answer no requests, as most of their replicas are gone. */
   readonly withoutMajority?: number
   /** The shards that the loss of each zone would stop. */
@@ -57,6 +59,8 @@ export interface KeyspaceNode {
   readonly lastName?: string | null
   readonly zone?: string | null
   readonly copies: number
+  /** Its replicas that lag behind their leaders. */
+  readonly lagging?: number
   /** Whether it is online and can hold replicas. */
   readonly holdsCopies?: boolean
   readonly isDraining?: boolean
@@ -107,6 +111,15 @@ export interface RequestCounts {
   readonly durations: Durations
   /** Those without an answer, by their outcome. */
   readonly failures: Readonly<Record<'not-sent' | 'unknown', number>>
+  /** Present until 10 s after the last of a series of failures. */
+  readonly failing?: {
+    /** The time from the start of the first failed request to the last failure. */
+    readonly forMs: number
+    /** Whether no request was answered meanwhile. */
+    readonly isTotal: boolean
+    /** That of the last failure; null if an entity got the request, and did not answer in time. */
+    readonly cause: string | null
+  }
 }
 
 /** A histogram. `counts[i]` durations were in `(boundsMs[i - 1], boundsMs[i]]`; the last count is of longer ones. */

@@ -134,6 +134,7 @@ export class Store {
       moves: all.flatMap(({ moves }) => moves),
       withoutMajority: sum(({ withoutMajority }) => withoutMajority),
       atRisk: sum(({ atRisk }) => atRisk),
+      unreplicated: sum(({ unreplicated }) => unreplicated),
       zones: zonesIn(all),
       nodes: nodesIn(keyspaces).map(summaryOf),
       keyspaces: Object.fromEntries(keyspaces),
@@ -294,6 +295,7 @@ function summaryOf(node: StoreNode): NodeStatus {
   return {
     ...(all.find(({ uid }) => uid !== null) ?? all[0]!),
     copies: all.reduce((sum, { copies }) => sum + copies, 0),
+    lagging: all.reduce((sum, { lagging }) => sum + lagging, 0),
     isDraining: all.every(({ isDraining }) => isDraining),
     problem: problems[0] ?? null,
   }

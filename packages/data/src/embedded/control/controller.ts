@@ -199,7 +199,8 @@ export class Controller {
     const strategy = number === 0 ? CONTROL : this.#options.replicate
     const name = groupName(this.#options.name, map, number)
     // A group that cannot change now must not block the others.
-    const isSettled = await strategy.settle(this.#system, name, wanted).catch((error) => {
+    const joining = copies.filter(({ isJoining, isLeaving }) => isJoining && !isLeaving).map(({ id }) => id)
+    const isSettled = await strategy.settle(this.#system, name, wanted, joining).catch((error) => {
       this.#moves.failed(number, error)
       return false
     })

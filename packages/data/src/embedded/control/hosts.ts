@@ -16,6 +16,9 @@ export interface MapVersion {
  */
 export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
 
+/** A replica that has lacked writes of its leader for 5 s. */
+export type LaggingReplica = readonly [group: number, id: string]
+
 /** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in bd99a459. */
 export interface HostFacts {
   /** The id of the node in shard maps. */
@@ -48,6 +51,8 @@ export interface HostFacts {
   readonly isStopping?: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
+  /** The replicas on other nodes that lag behind its leaders. Absent in 0.1.0. */
+  readonly lagging?: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
   readonly isStalled?: boolean
   /** The revisions of its replicas. */

@@ -1,7 +1,7 @@
 import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus, SlowMove, ZoneStatus } from '../../shards/status.ts'
 import type { Replication } from '../replication/replication.ts'
-import { type HostFacts, successorsOf } from './hosts.ts'
+import { type HostFacts, type LaggingReplica, successorsOf } from './hosts.ts'
 import { controlReplicas } from './placement.ts'
 import { Topology } from './topology.ts'
 
@@ -14,6 +14,7 @@ export interface LiveNode {
   readonly isStalled?: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
+  readonly lagging?: readonly LaggingReplica[]
   readonly problem?: string | null
   readonly moves?: readonly SlowMove[]
 }
@@ -34,12 +35,18 @@ export function statusOf(
     const host = present.get(node)
     return host !== undefined && !host.isDisconnected && !host.isStalled
   }
-  const isCurrent = ({ number }: Group, node: string): boolean => {
+  // The report of a leader that is offline is outdated.
+  const lagging = new Set(
+    [...present].flatMap(([node, host]) => (isPresent(node) ? (host.lagging ?? []) : []).map(([, id]) => id)),
+  )
+  /** Whether the replica of a group on a node is online, and has the data. */
+  const isCurrent = ({ number, copies }: Group, node: string): boolean => {
     const host = present.get(node)
-    return isPresent(node) && !host?.isStarting && !host?.behind?.includes(number)
+    const hasData = copies.some((replica) => replica.node === node && !replica.isJoining && !lagging.has(replica.id))
+    return hasData && isPresent(node) && !host?.isStarting && !host?.behind?.includes(number)
   }
-  const isGood = (group: Group, { node, isJoining, isLeaving }: Replica): boolean =>
-    !isJoining && !isLeaving && isCurrent(group, node)
+  const isGood = (group: Group, { node, isLeaving }: Replica): boolean => !isLeaving && isCurrent(group, node)
+  const isUnreplicated = (group: Group): boolean => group.copies.filter(({ node }) => isCurrent(group, node)).length < 2
   const isAtRisk = (group: Group): boolean =>
     !hasTooFew(group, neededCopies, isPresent) &&
     group.copies.some(({ node: lost }) =>
@@ -58,6 +65,7 @@ export function statusOf(
       lastName: present.get(id)?.name ?? names.get(id) ?? null,
       zone: topology.zoneOf(id),
       copies: copies.filter(({ node }) => node === id).length,
+      lagging: copies.filter((replica) => replica.node === id && isPresent(id) && lagging.has(replica.id)).length,
       holdsCopies: isPresent(id) && present.get(id)?.holdsCopies === true,
       isDraining: map?.draining.includes(id) === true,
       problem: present.get(id)?.problem ?? null,
@@ -99,6 +107,7 @@ export function statusOf(
     moves: [...present].flatMap(([node, { moves = [] }]) => (isPresent(node) ? moves : [])),
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
     atRisk: map?.shards.filter(isAtRisk).length ?? 0,
+    unreplicated: map?.shards.filter(isUnreplicated).length ?? 0,
     zones: [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort().map(zoneStatusOf),
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
@@ -110,14 +119,18 @@ function neverPlaced({ founders, copies }: Group, wanted: number): number {
   return hasFounders ? Math.max(0, wanted - copies.length) : 0
 }
 
-/** While replicas move, either the old or the new ones may form the quorum. @param needed undefined for a majority */
+/**
+ * While replicas move, either the old or the new ones may form the quorum. A joining replica may have no data, so it never helps.
+ *
+ * @param needed undefined for a majority
+ */
 export function hasTooFew(
   { copies }: Group,
   needed: number | undefined,
   isPresent: (node: string) => boolean,
 ): boolean {
   const isLost = (voters: readonly Replica[]): boolean => {
-    const present = voters.filter(({ node }) => isPresent(node)).length
+    const present = voters.filter(({ node, isJoining }) => !isJoining && isPresent(node)).length
     return needed === undefined ? 2 * present <= voters.length : present < Math.max(1, Math.min(needed, voters.length))
   }
   return isLost(copies.filter(({ isJoining }) => !isJoining)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))

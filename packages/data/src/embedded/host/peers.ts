@@ -96,8 +96,8 @@ export class Peers {
   isCurrent({ id }: Ref<HostMessages>, known: MapVersion | null): boolean {
     const host = this.#known.get(id)
     if (host === undefined) return false
-    const { version, isStarting, behind = [], problem, moves = [] } = host
-    const isSteady = !isStarting && behind.length + moves.length === 0 && problem === null
+    const { version, isStarting, behind = [], lagging = [], problem, moves = [] } = host
+    const isSteady = !isStarting && behind.length + lagging.length + moves.length === 0 && problem === null
     return isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
   }
 
@@ -122,6 +122,11 @@ export class Peers {
 
   async digest(node: string, shard: number, round: string): Promise<Digest | null> {
     return (await this.known.find((host) => host.node === node)?.ref.ask('$digest', { shard, round })) ?? null
+  }
+
+  /** Whether each connected host has answered at least once. On a slow link that takes a while. */
+  get hasMetAll(): boolean {
+    return this.#refs.every(({ id }) => this.#known.has(id) || !this.#connected.has(id))
   }
 
   /** Whether a host is about to decide on its folder, which changes its facts. */

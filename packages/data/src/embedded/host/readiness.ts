@@ -16,11 +16,14 @@ const INTRODUCTION_MS = 3_000
 export class Readiness {
   readonly #system: ActorSystem
   readonly #hasDisk: boolean
+  readonly #neededCopies: number | undefined
   #hasCaughtUp = false
   /** The time since which this node has been up in its cluster; null until then. */
   #upMs: number | null = null
 
-  constructor(system: ActorSystem, hasDisk: boolean) {
+  /** @param neededCopies see `Replication` */
+  constructor(system: ActorSystem, hasDisk: boolean, neededCopies: number | undefined) {
+    this.#neededCopies = neededCopies
     this.#system = system
     this.#hasDisk = hasDisk
   }
@@ -29,12 +32,16 @@ export class Readiness {
     return this.#hasCaughtUp
   }
 
-  /** @param hosts this node first @returns the reason why the node is not ready; null if it is */
-  waiting(map: ShardMap, hosts: readonly HostView[]): string | null {
+  /**
+   * @param hosts this node first
+   * @param hasMetAll whether they include all connected hosts
+   * @returns the reason why the node is not ready; null if it is
+   */
+  waiting(map: ShardMap, hosts: readonly HostView[], hasMetAll: boolean): string | null {
     if (this.#hasCaughtUp) return null
     const { members, uid, clock } = this.#system
     if (members.every((member) => member.uid !== uid || member.state !== 'joining')) this.#upMs ??= clock.now()
-    const hasWaited = clock.now() - (this.#upMs ?? Number.POSITIVE_INFINITY) >= INTRODUCTION_MS
+    const hasWaited = hasMetAll && clock.now() - (this.#upMs ?? Number.POSITIVE_INFINITY) >= INTRODUCTION_MS
     const isPresent = (node: string): boolean =>
       hosts.some(
         (host) => host.node === node && host.isConnected && host.isStalled !== true && host.standing !== 'refused',
@@ -47,7 +54,8 @@ export class Readiness {
     const lacking = groupsOf(map).filter((group) => this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf))
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     this.#hasCaughtUp = lacking.length === 0 && knowsAll
-    const lacksQuorum = (group: Group): boolean => hasWaited && hasTooFew(group, undefined, isPresent)
+    const lacksQuorum = (group: Group): boolean =>
+      hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)
     // New replicas, and the leaders of some strategies, depend on the control group.
     const count = lacksQuorum(map.control) ? 0 : lacking.filter((group) => !lacksQuorum(group)).length
     if (count > 0)

@@ -23,7 +23,7 @@ export class HostReport {
     this.#system = system
     this.#options = options
     this.#parts = parts
-    this.#readiness = new Readiness(system, options.disk !== null)
+    this.#readiness = new Readiness(system, options.disk !== null, options.replicate.neededCopies)
     this.#capacity = system.extension(capacity)
     this.#capacity.add(() => parts.replicas.footprint)
     this.#diskSpace = options.diskMeter === null ? null : diskSpaceOf(system, options.diskMeter)
@@ -49,6 +49,7 @@ export class HostReport {
       isStarting: replicas.isStarting || !isAdmitted,
       isStopping: shutdown !== null,
       behind: replicas.behind,
+      lagging: replicas.lagging,
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,
       problem: this.#problem,
@@ -122,7 +123,7 @@ export class HostReport {
   #waiting(): string | null {
     const { replicas, map } = this.#parts
     if (!this.#isAdmitted || !map.hasShards || replicas.isStarting) return null
-    return this.#readiness.waiting(map.latest!, this.hosts)
+    return this.#readiness.waiting(map.latest!, this.hosts, this.#parts.peers.hasMetAll)
   }
 
   get #isAdmitted(): boolean {

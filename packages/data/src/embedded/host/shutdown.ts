@@ -4,6 +4,9 @@ import type { MapEditor } from '../control/control-group.ts'
 import { type HostView, successorsOf, withoutSuccessors } from '../control/hosts.ts'
 import type { Peers } from './peers.ts'
 
+/** See `Replicas.stepDown`. */
+type StepDown = (map: ShardMap, staying: readonly string[]) => boolean
+
 /**
  * The graceful stop of a node. Its replicas first move to other nodes: all in-memory replicas, and those on disk without which a
  * group would have no quorum until this node is back.
@@ -15,16 +18,18 @@ export class Shutdown {
   readonly #peers: Peers
   readonly #editor: MapEditor
   readonly #hasDisk: boolean
+  readonly #stepDown: StepDown
   /** The nodes that answered the latest poll; null until the first poll has finished. */
   #answered: ReadonlySet<string> | null = null
   #isAsking = false
 
   /** @param reply resolved when the node can stop */
-  constructor(reply: Deferred<void>, peers: Peers, editor: MapEditor, hasDisk: boolean) {
+  constructor(reply: Deferred<void>, peers: Peers, editor: MapEditor, hasDisk: boolean, stepDown: StepDown) {
     this.#reply = reply
     this.#peers = peers
     this.#editor = editor
     this.#hasDisk = hasDisk
+    this.#stepDown = stepDown
   }
 
   /**
@@ -62,7 +67,7 @@ export class Shutdown {
     const successors = successorsOf(map, [own!, ...peers.filter(({ isConnected }) => isConnected)])
     const othersFor = ({ copies }: Group): readonly string[] => withoutSuccessors(others, copies, successors)
     const isNeeded = (group: Group): boolean => isMissed(group, node, othersFor(group))
-    if (!groupsOf(map).some(isNeeded)) return true
+    if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others)
     const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
     if (withLeaving(map, node, mayLeave) !== map)
       this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, mayLeave))

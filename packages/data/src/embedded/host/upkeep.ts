@@ -92,6 +92,8 @@ export class Upkeep {
     feeds.poll()
     if (!replicas.isStarting) void replicas.checkBehind(system)
     if (map.latest === null || identity.standing !== 'admitted') return
+    const present = report.hosts.filter(({ isConnected, isReachable }) => isConnected && isReachable)
+    void replicas.checkLag(system, map.latest, new Set(present.map(({ node }) => node)))
     if (options.diskMeter?.isStalled === true)
       this.#resign(map.latest).catch((error) => ctx.log.debug('retrying a leadership transfer', error))
     const loads = async (): Promise<readonly LedShard[]> => [
@@ -139,9 +141,11 @@ export class Upkeep {
 
   /** Makes the ticks move this node's replicas away. Answers when this node can stop. */
   leave(): Deferred<void> {
-    const { ctx, peers, editor, options } = this.#node
+    const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<void>()
-    this.#node.shutdown = new Shutdown(reply, peers, editor, options.disk !== null)
+    this.#node.shutdown = new Shutdown(reply, peers, editor, options.disk !== null, (map, staying) =>
+      replicas.stepDown(system, map, staying),
+    )
     this.#stepShutdown()
     return reply
   }

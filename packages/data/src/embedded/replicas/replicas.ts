@@ -1,5 +1,6 @@
 import type { ActorSystem, ChildFailed, Context, Disk, Ref } from '@troupe/core'
-import { HistoryLostError, type ViewStore } from '@troupe/strategies/consensus'
+import { logRetry } from '@troupe/core/internal'
+import { HistoryLostError, memoryRaftStorage, type RaftStorage, type ViewStore } from '@troupe/strategies/consensus'
 import { assert, type Named } from '../../rows/errors.ts'
 import { FileRows } from '../../rows/files/file-rows.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
@@ -13,9 +14,11 @@ import type { ClusterClock } from '../../time/cluster-clock.ts'
 import type { DiskNeed } from '../capacity/disk-space.ts'
 import { type Footprint, footprintOf, sumOf } from '../capacity/footprint.ts'
 import { CONTROL } from '../control/control-group.ts'
+import type { LaggingReplica } from '../control/hosts.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { Folder } from '../folder/folder.ts'
 import type { Replication, RowsCopyOptions } from '../replication/replication.ts'
+import { LagWatch } from './lag-watch.ts'
 import { LoadMeter } from './load-meter.ts'
 import { fileOf, filesOf, ReplicaFiles, replicaIn } from './replica-files.ts'
 import type { Revisions } from './revisions.ts'
@@ -51,6 +54,10 @@ interface Running extends EndedReplica {
   leader: string | null
   /** Null unless the replica leads its shard. */
   meter: LoadMeter | null
+  /** Null unless the replica leads other replicas. */
+  lag: LagWatch | null
+  /** Tells the replica that the map counts it. */
+  readonly joined: () => void
   /** `ending`: it was told to stop. `broken`: it stopped itself, for example because its storage is corrupt. */
   state: 'running' | 'ending' | 'broken'
 }
@@ -90,6 +97,8 @@ export class Replicas {
   readonly #running = new Map<number, Running>()
   /** The files of removed replicas, from the start of their handover until they are deleted. */
   readonly #handing = new Set<string>()
+  /** The logs of replicas without a disk, by file. Each outlasts its replica until the end of the handover. */
+  readonly #memoryLogs = new Map<string, RaftStorage>()
   #handOvers = 0
   /** Whether rows or leaders have changed since the last call of `hasWork`. */
   #hasChanged = false
@@ -109,6 +118,7 @@ export class Replicas {
   ) {
     this.#changed = (shard) => {
       this.#hasChanged = true
+      this.#running.get(shard)?.lag?.changed()
       changed(shard)
     }
     this.#ctx = ctx
@@ -129,8 +139,9 @@ export class Replicas {
     return { replicaBytes, logBytes: this.files?.lastFileBytes ?? 0 }
   }
 
+  /** The number of replicas that run, or still hand over their writes. */
   get size(): number {
-    return this.#running.size
+    return this.#running.size + this.#handing.size
   }
 
   /** The number of local replicas that a map no longer has, and that may still have to hand over their writes. */
@@ -166,6 +177,9 @@ export class Replicas {
       if (replica === undefined || map === null) continue
       wanted.add(fileOf(map, group.number, replica.id))
       if (!this.#running.has(group.number)) this.#start(map, group, replica)
+      const running = this.#running.get(group.number)!
+      if (running.id === replica.id && replica.isJoining !== true) running.joined()
+      if (group.number === 0) running.lag?.changed()
     }
     for (const running of this.#running.values()) {
       if (running.state === 'ending' || wanted.has(running.file)) continue
@@ -179,8 +193,12 @@ export class Replicas {
   #start(map: ShardMap, { number, founders }: Group, { id }: Replica): void {
     const file = fileOf(map, number, id)
     if (number !== 0) this.#options.revisions.started(number)
+    let joined!: () => void
     const common = {
       ...this.#common(map, number, id),
+      joined: new Promise<void>((resolve) => {
+        joined = resolve
+      }),
       founders: founders.includes(id) ? founders : [],
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)
@@ -210,6 +228,8 @@ export class Replicas {
       machine: null,
       leader: null,
       meter: null,
+      lag: null,
+      joined,
       state: 'running',
     })
     if (this.#folder?.isOutdated(id) !== true) return
@@ -237,7 +257,7 @@ export class Replicas {
       group: groupName(name, map, number),
       id,
       founders: [],
-      storage: this.files?.storage(file) ?? null,
+      storage: this.files?.storage(file) ?? this.#memoryLog(file),
       views: this.#viewsOf(number),
       machine: () => {
         const changed = (): void => {
@@ -255,6 +275,12 @@ export class Replicas {
         return machine
       },
     }
+  }
+
+  #memoryLog(file: string): RaftStorage | null {
+    if (this.#options.replicate.handOver === undefined) return null
+    if (!this.#memoryLogs.has(file)) this.#memoryLogs.set(file, memoryRaftStorage())
+    return this.#memoryLogs.get(file)!
   }
 
   #revisionOf(id: string, revision: number): number {
@@ -279,6 +305,7 @@ export class Replicas {
     try {
       await this.files?.drop(file)
       this.#options.rows?.drop(`${this.#options.name}/${file}`)
+      this.#memoryLogs.delete(file)
       this.#handing.delete(file)
     } catch (error) {
       this.#ctx.log.warn(
@@ -309,7 +336,7 @@ export class Replicas {
   /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */
   #handOver(map: ShardMap, file: string): boolean {
     const { replicate } = this.#options
-    if (this.files === null || replicate.handOver === undefined) return false
+    if (replicate.handOver === undefined) return false
     if (this.#handing.has(file)) return true
     const { number, id } = replicaIn(file)
     if (!map.shards.some((shard) => shard.number === number)) return false
@@ -359,6 +386,53 @@ export class Replicas {
     this.#isChecking = false
   }
 
+  /** The replicas that lack the writes of a leader on this node. */
+  get lagging(): readonly LaggingReplica[] {
+    return [...this.#running.values()]
+      .filter(isLeader)
+      .flatMap(({ number, lag }) => lag?.lagging.map((id) => [number, id] as const) ?? [])
+  }
+
+  /** Compares the replicas of the groups that this node leads with their leaders. @param present the nodes that are online */
+  async checkLag(system: ActorSystem, map: ShardMap, present: ReadonlySet<string>): Promise<void> {
+    const check = async ({ number, copies }: Group): Promise<void> => {
+      const running = this.#running.get(number)
+      if (running === undefined) return
+      const followers = copies.filter(({ id, isJoining }) => id !== running.id && !isJoining)
+      const strategy = number === 0 ? CONTROL : this.#options.replicate
+      const isWatched = isLeader(running) && followers.length > 0 && strategy.progress !== undefined
+      const lag = isWatched ? (running.lag ?? new LagWatch()) : null
+      running.lag = lag
+      lag?.update(followers, present)
+      if (lag === null || lag.isLevel) return
+      const progress = await strategy.progress!(system, groupName(this.#options.name, map, number))
+      if (progress !== null) lag.observe(progress, system.clock.now())
+    }
+    // A leader that does not answer keeps its last result.
+    await Promise.allSettled(groupsOf(map).map(check))
+  }
+
+  /**
+   * Before a stop, moves the leadership of the shards whose latest writes may be only on this node. Call it repeatedly.
+   *
+   * @param staying the nodes that can take over
+   * @returns whether no such shard is left
+   */
+  stepDown(system: ActorSystem, map: ShardMap, staying: readonly string[]): boolean {
+    const { name, replicate } = this.#options
+    if (replicate.stepDown === undefined) return true
+    let isDone = true
+    for (const { number, copies } of map.shards) {
+      const heirs = copies.filter(({ node, isJoining }) => staying.includes(node) && !isJoining).map(({ id }) => id)
+      if (!this.leads(number) || heirs.length === 0) continue
+      isDone = false
+      replicate
+        .stepDown(system, groupName(name, map, number), heirs)
+        .catch((error) => logRetry(this.#ctx, error, { what: `cannot transfer the leadership of shard ${number}` }))
+    }
+    return isDone
+  }
+
   /** Transfers leadership to replicas on other nodes. A group does that automatically only when it has a write. */
   async resign(system: ActorSystem, map: ShardMap, nodes: readonly string[]): Promise<void> {
     const transfers = groupsOf(map).map(async ({ number, copies }) => {
@@ -391,8 +465,8 @@ export class Replicas {
     const hasChanged = this.#hasChanged
     this.#hasChanged = false
     if (hasChanged || this.#handing.size > 0) return true
-    for (const { state, isBehind, meter } of this.#running.values()) {
-      if (state !== 'running' || isBehind || meter?.isRead === true) return true
+    for (const { state, isBehind, meter, lag } of this.#running.values()) {
+      if (state !== 'running' || isBehind || meter?.isRead === true || lag?.isLevel === false) return true
       if (meter?.nextExpiryMs != null && meter.nextExpiryMs - this.#options.clock.wall() < withinMs) return true
     }
     return false

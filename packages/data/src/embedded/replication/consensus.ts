@@ -1,5 +1,5 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { nodeOf, withLag } from '@troupe/core/internal'
 import {
   type ConfigurationChange,
   type MemberChange,
@@ -12,13 +12,10 @@ import {
 } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import { type GroupClient, goesInParts } from '../../shards/group-client.ts'
-import { sleep } from '../../time/sleep.ts'
-import type { CopyOptions, Replication } from './replication.ts'
+import { hasReached } from './catch-up.ts'
+import type { CopyOptions, Replication, ReplicationProgress } from './replication.ts'
 
-/** The number of committed entries that a replica may lack when it becomes a voter. It gets them within one round trip. */
-const MAX_LAG = 1_000
 const STATUS_MS = 1_000
-const CATCH_UP_TRIES = 20
 
 type AnyMember = RaftGroup<unknown, unknown, unknown, unknown>
 
@@ -85,7 +82,12 @@ export class Consensus implements Replication {
     return raftClient(raftGroup<O, R, Q, A>(group), { inParts: goesInParts })
   }
 
-  async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
+  async settle(
+    system: ActorSystem,
+    group: string,
+    wanted: readonly string[],
+    joining: readonly string[] = [],
+  ): Promise<boolean> {
     const { members, answers } = await statuses(system, group)
     const known = answers.filter((answer) => answer !== null)
     const term = Math.max(0, ...known.map((answer) => answer.term))
@@ -98,8 +100,13 @@ export class Consensus implements Replication {
       voters.length === wanted.length &&
       wanted.every((one) => voters.includes(one))
     // The other replicas are deleted next, so a quorum must be able to elect a leader without their votes.
-    if (isFinal(leader)) return known.filter(isFinal).length > wanted.length / 2
-    const step = nextStep(leader, wanted, known)
+    if (isFinal(leader)) {
+      // A replica that has applied the last change of the members has every write before it.
+      const finished = known.filter(isFinal).map(({ id }) => id)
+      return finished.length > wanted.length / 2 && joining.every((id) => finished.includes(id))
+    }
+    const current = known.filter((member) => isCurrent(system, group, leader, member)).map(({ id }) => id)
+    const step = nextStep(leader, wanted, known, current)
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)
     else if (step !== null) await ref.ask('change', step)
@@ -112,15 +119,19 @@ export class Consensus implements Replication {
 
   async lead(system: ActorSystem, group: string, replica: string): Promise<void> {
     const { members, answers } = await statuses(system, group)
-    const leader = answers.findIndex((answer) => answer?.role === 'leader')
-    const next = answers.find((answer) => answer?.id === replica)
+    const at = answers.findIndex((answer) => answer?.role === 'leader')
+    const leader = answers[at]
+    const next = members[answers.findIndex((answer) => answer?.id === replica)]
     // The group accepts no writes until the next leader has caught up.
-    if (next && (answers[leader]?.commit ?? Infinity) - next.applied < MAX_LAG)
-      await members[leader]!.ask('transfer', replica)
+    if (leader && next && (await isCurrentNow(system, group, leader, next))) await members[at]!.ask('transfer', replica)
+  }
+
+  progress(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
+    return progressOfLeader(system, group)
   }
 }
 
-/** Whether the leader of a Raft group counts a member among its voters, and that member has applied all committed entries. */
+/** Whether the leader of a Raft group counts a member among its voters, and that member has the data. */
 export async function isCurrentVoter(system: ActorSystem, group: string, id: string): Promise<boolean> {
   const { members, answers } = await statuses(system, group)
   const term = Math.max(0, ...answers.map((answer) => answer?.term ?? 0))
@@ -128,15 +139,34 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   const member = members[answers.findIndex((answer) => answer?.id === id)]
   if (!leader || member === undefined) return false
   const { voters, outgoing } = leader.configuration
-  if (!voters.includes(id) || outgoing.length > 0) return false
-  // A member applies only entries that it has stored. A busy member catches up with the first answer shortly afterwards.
-  for (let tries = 0; tries < CATCH_UP_TRIES; tries++) {
-    const { log, applied } = await member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) })
-    if (log.last.term !== term || log.last.index < leader.commit) return false
-    if (applied >= leader.commit) return true
-    await sleep(system, STATUS_MS / CATCH_UP_TRIES)
-  }
-  return false
+  return voters.includes(id) && outgoing.length === 0 && isCurrentNow(system, group, leader, member)
+}
+
+/** Asks the member after its leader has answered. A busy member has usually caught up with that answer by then. */
+async function isCurrentNow(
+  system: ActorSystem,
+  group: string,
+  leader: RaftStatus,
+  member: Ref<AnyMember>,
+): Promise<boolean> {
+  return isCurrent(system, group, leader, await member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) }))
+}
+
+/** A new leader may not know yet what is committed, but a member with an entry of its term has stored all earlier entries. */
+function isCurrent(system: ActorSystem, group: string, leader: RaftStatus, { id, log, applied }: RaftStatus): boolean {
+  // A member applies only entries that it has stored.
+  return log.last.term === leader.term && hasReached(system, `${group}/${id}`, leader.commit, applied)
+}
+
+/** The member of a Raft group on this node. */
+export function localMember(system: ActorSystem, group: string): Ref<AnyMember> | undefined {
+  return system.findAll(raftGroup(group)).find((member) => nodeOf(member) === system.uid)
+}
+
+/** The progress of a Raft group, if its member on this node leads. */
+export async function progressOfLeader(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
+  const status = await localMember(system, group)?.ask('status')
+  return status?.stored === undefined ? null : { position: status.commit, reached: status.stored }
 }
 
 /** The members of a group and their statuses; null for a member that does not answer. */
@@ -155,24 +185,25 @@ async function statuses(
  * The next membership change, or the name of the member that should take over leadership; null to wait.
  *
  * @param known the statuses of the members that have answered
+ * @param current the ids of those that have the data
  */
 function nextStep(
-  { id, commit, configuration: { voters, learners } }: RaftStatus,
+  { id, configuration: { voters, learners } }: RaftStatus,
   wanted: readonly string[],
   known: readonly RaftStatus[],
+  current: readonly string[],
 ): ConfigurationChange | string | null {
   const hasAnswered = (one: string): boolean => known.some((answer) => answer.id === one)
-  const isCurrent = (one: string): boolean =>
-    known.some((answer) => answer.id === one && commit - answer.applied < MAX_LAG)
+  const hasData = (one: string): boolean => current.includes(one)
   const absent = wanted.filter((one) => !voters.includes(one) && !learners.includes(one))
   const asLearners = absent.map((one): MemberChange => ({ to: 'learner', id: one }))
   if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
-  if (!added.every(isCurrent)) return null
+  if (!added.every(hasData)) return null
   // The wanted voters need a quorum. The leader checks that too, but it still counts a replica that has just stopped.
   if (wanted.filter(hasAnswered).length <= wanted.length / 2) return null
   // Remove the leader last, or the others would have to wait for an election.
-  const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && isCurrent(one))
+  const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && hasData(one))
   if (heir !== undefined) return heir
   const removed = [...voters, ...learners].filter((one) => !wanted.includes(one))
   const steps = [

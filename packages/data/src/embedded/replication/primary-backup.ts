@@ -4,8 +4,8 @@ import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strate
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import { goesInParts, type RowsClient } from '../../shards/group-client.ts'
-import { isCurrentVoter } from './consensus.ts'
-import type { Replication, RowsCopyOptions } from './replication.ts'
+import { isCurrentVoter, localMember, progressOfLeader } from './consensus.ts'
+import type { Replication, ReplicationProgress, RowsCopyOptions } from './replication.ts'
 
 const SETTLE_MS = 1_000
 
@@ -85,6 +85,7 @@ class ArbitratedReplication implements Replication {
   readonly guarantee: Guarantee
   readonly copies: number
   readonly neededCopies: number
+  readonly stepDown?: typeof stepDown
   readonly #acks: ArbiterOptions['acks']
   readonly #reads: 'read' | 'followerRead' | 'staleRead'
 
@@ -101,6 +102,7 @@ class ArbitratedReplication implements Replication {
     this.guarantee = guarantee
     this.#acks = acks
     this.#reads = reads
+    if (acks === 0) this.stepDown = stepDown
   }
 
   copy(options: RowsCopyOptions): Actor<RowsClient> {
@@ -127,6 +129,10 @@ class ArbitratedReplication implements Replication {
     return isCurrentVoter(system, group, replica)
   }
 
+  progress(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
+    return progressOfLeader(system, group)
+  }
+
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
     // Members forward the request to the leader. Members that have left the group know no leader, and never answer.
     const members = system.findAll(raftGroup(group))
@@ -135,4 +141,11 @@ class ArbitratedReplication implements Replication {
       Promise.any(members.map((member) => member.ask('settle', wanted, { timeoutMs: withLag(member, SETTLE_MS) })))
     )
   }
+}
+
+/** A transfer holds new writes until the heir has all earlier ones. */
+async function stepDown(system: ActorSystem, group: string, heirs: readonly string[]): Promise<void> {
+  const { reached = {} } = (await progressOfLeader(system, group)) ?? {}
+  const [heir] = heirs.toSorted((a, b) => (reached[b] ?? 0) - (reached[a] ?? 0))
+  if (heir !== undefined) await localMember(system, group)?.ask('transfer', heir)
 }

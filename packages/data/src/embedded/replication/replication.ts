@@ -20,6 +20,16 @@ export interface CopyOptions<O, R, Q, A> {
   readonly views: ViewStore
   /** Called on this node when the group gets a new leader, or has none. */
   readonly onLeader?: (leader: string | null) => void
+  /** Resolves once the replica has the data of its group, and so counts. Absent: it has them. */
+  readonly joined?: Promise<void>
+}
+
+/** How far the writes of a leading replica have come. The positions count in any unit that grows with each write. */
+export interface ReplicationProgress {
+  /** The position of its last acknowledged write. */
+  readonly position: number
+  /** The position up to which each other replica has them, by id. An unreachable replica may be absent. */
+  readonly reached: Readonly<Record<string, number>>
 }
 
 /** Options of a replica of a shard. */
@@ -55,13 +65,21 @@ export interface Replication {
   /**
    * Reconfigures a group by one step towards the wanted replicas. New replicas get the state before old ones are removed.
    *
-   * @returns whether the group now has exactly these replicas, and all are up to date
+   * @param joining those of the wanted replicas that do not count yet
+   * @returns whether the group now has exactly these replicas, and the joining ones have the data
    */
-  settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean>
+  settle(system: ActorSystem, group: string, wanted: readonly string[], joining?: readonly string[]): Promise<boolean>
   /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
   hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
   /** Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere. */
   lead?(system: ActorSystem, group: string, replica: string): Promise<void>
+  /** The progress of the replica on this node; null unless it leads. Absent: no replica ever counts as lagging. */
+  progress?(system: ActorSystem, group: string): Promise<ReplicationProgress | null>
+  /**
+   * Asks the leader on this node, which is about to stop, to give its writes and its leadership to one of the `heirs`. Absent if its
+   * stop loses no acknowledged write.
+   */
+  stepDown?(system: ActorSystem, group: string, heirs: readonly string[]): Promise<void>
 }
 
 export function termsOf(partition: Partition, replicate: Replication): Terms {

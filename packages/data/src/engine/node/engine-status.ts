@@ -30,6 +30,7 @@ export function engineStatus(lease: Lease, { id, shardCount, shards, problem, is
       zone: null,
       holdsCopies: live.has(uid) && offers.includes(id),
       copies: shards.filter(({ owner }) => owner === uid).length,
+      lagging: 0,
       isDraining: drained.includes(id),
       problem: uid === system.uid ? (problem ?? clock.problem) : isPresent ? node.problem : null,
     }
@@ -43,6 +44,7 @@ export function engineStatus(lease: Lease, { id, shardCount, shards, problem, is
     moves: [],
     withoutMajority: hasLapsed || breakers.problem !== null ? shardCount : 0,
     atRisk: 0,
+    unreplicated: 0,
     zones: [],
     nodes: nodes
       .map(statusOf)

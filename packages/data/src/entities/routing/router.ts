@@ -66,7 +66,7 @@ export class Router {
   /** Names this node in requests. It outlasts a rejoin, so that an entity recognizes a request that it has already handled. */
   readonly client: string
   readonly tells: Tells = new Tells()
-  readonly asks: RequestMeter = new RequestMeter()
+  readonly asks: RequestMeter
   /** The regions of other nodes. */
   regions: readonly Ref<Region>[] = []
   /** The region of this node. */
@@ -90,6 +90,7 @@ export class Router {
 
   constructor(system: ActorSystem, carrier: Carrier, type: string) {
     this.system = system
+    this.asks = new RequestMeter(system.clock)
     this.#carrier = carrier
     this.#failures = new FailureReports(system, carrier, type)
     this.type = type
@@ -223,8 +224,16 @@ export class Router {
       this.#remove(pending)
       const outcome = pending.outcome ?? (ask.sent ? 'unknown' : 'not-sent')
       if (outcome === 'answered' || outcome === 'failed') this.asks.answered.add(clock.now() - sinceMs)
-      else this.asks.failures[outcome]++
+      else if (this.#refusal === null && clock.now() + 1 < sinceMs + ask.timeoutMs) this.asks.aborted(outcome)
+      else this.asks.failed(outcome, sinceMs, this.#causeOfTimeout(pending))
     })
+  }
+
+  /** @returns null if the request has reached its entity, as far as this node knows */
+  #causeOfTimeout({ shard }: Pending): string | null {
+    const { claim, stalledMs } = this.#routeTo(shard)
+    const isStalled = claim === null || stalledMs > EXPLAIN_MS
+    return this.#refusal?.message ?? this.problem() ?? (isStalled ? `${NO_NODE}; ${this.stallReason}` : null)
   }
 
   /** @returns false if the request had already ended */

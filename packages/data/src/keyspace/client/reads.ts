@@ -1,4 +1,5 @@
 import { type Context, DataCodec, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
+import { textsOf } from '@troupe/core/internal'
 import { isTimeout } from '../../rows/errors.ts'
 import type { GetRequest, KeyspacePage, PageRequest, Row, Versioned } from '../../rows/keyspace-messages.ts'
 import { checkKey } from '../../rows/limits.ts'
@@ -155,8 +156,9 @@ export class Reads {
       throw this.#routing.map?.shards.length ? this.#routing.noAnswer('a shard') : this.#routing.notInitialized
     }
     attempt().catch((error) => {
-      meter.failures[outcomeOf(error)]++
-      reply.reject(relayed(isTimeout(error) ? this.#routing.noAnswer('a shard', error) : error))
+      const failure = isTimeout(error) ? this.#routing.noAnswer('a shard', error) : error
+      meter.failed(outcomeOf(error), sinceMs, textsOf(failure).message)
+      reply.reject(relayed(failure))
     })
     return reply
   }

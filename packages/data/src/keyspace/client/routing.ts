@@ -1,4 +1,5 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
+import { textsOf } from '@troupe/core/internal'
 import type { Growth } from '../../embedded/host/growth.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'
 import { HELD } from '../../local/local-data.ts'
@@ -157,7 +158,8 @@ export class Routing {
 
   /** Resends a request when the new owner is known. Its caller may have given up by then. */
   later<R extends Request>(request: R, queue: R[]): void {
-    if (request.untilMs <= this.#ctx.clock.now()) return void this.#meterOf(request).failures.unknown++
+    if (request.untilMs <= this.#ctx.clock.now())
+      return void this.#meterOf(request).failed('unknown', request.sinceMs, 'no shard has accepted the key in time')
     queue.push(request)
     this.tryLater()
   }
@@ -183,7 +185,7 @@ export class Routing {
 
   reject(requests: readonly Request[], error: unknown): void {
     for (const request of requests) {
-      this.#meterOf(request).failures[outcomeOf(error)]++
+      this.#meterOf(request).failed(outcomeOf(error), request.sinceMs, textsOf(error).message)
       request.reply.reject(relayed(error))
     }
   }

@@ -17,6 +17,8 @@ export interface RaftStatus {
   readonly log: { readonly entries: number; readonly bytes: number; readonly last: EntryId }
   /** The latest snapshot: its last entry, and the size of the encoded state. */
   readonly snapshot: { readonly index: number; readonly bytes: number }
+  /** The last entry that each member is known to have stored, by id. Only a leader has it. */
+  readonly stored?: Readonly<Record<string, number>>
 }
 
 /** The state of a group, from the answers of its members. */
@@ -38,7 +40,7 @@ export interface MemberReport {
 }
 
 export function statusOf(core: RaftCore, stateBytes: number): RaftStatus {
-  const { id, role, term, leader, log, configuration, snapshot } = core
+  const { id, role, term, leader, log, configuration, snapshot, leadership } = core
   const entries = log.from(log.firstIndex, Infinity) ?? []
   return {
     id,
@@ -50,6 +52,9 @@ export function statusOf(core: RaftCore, stateBytes: number): RaftStatus {
     configuration,
     log: { entries: entries.length, bytes: bytesOf(entries), last: { term: log.last.term, index: log.last.index } },
     snapshot: { index: snapshot.index, bytes: stateBytes },
+    ...(leadership !== null && {
+      stored: Object.fromEntries(Array.from(leadership.progress, ([member, { match }]) => [member, match])),
+    }),
   }
 }
 

@@ -14,12 +14,13 @@ import {
 import { patiently } from '@troupe/core/internal'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { timeLeftMs } from '../../../shards/replies.ts'
-import { type Writer, writerProtocol } from './replica.ts'
+import { completeWriterProtocol, type Writer, writerProtocol } from './replica.ts'
 
 type Kind = 'write' | 'read' | 'staleRead'
 
 interface Inner extends RowsClient {
   $writers: (refs: readonly Ref<Writer>[]) => void
+  $complete: (refs: readonly Ref<Writer>[]) => void
   $again: () => void
 }
 
@@ -35,19 +36,30 @@ interface Request {
 const ANSWER_MS = 1_000
 const RETRY_MS = 50
 
-/** An actor that uses one replica at a time, and prefers the local one. */
+/** An actor that uses one replica at a time, and prefers the local one. It uses a joining replica only if it reaches no other. */
 export function writerClient(group: string): Actor<RowsClient> {
   const token: Protocol<Inner> = protocol<Inner>('keyspace-writer-client')
   return actor(
     token,
     (ctx) => {
       const client = new Client(ctx)
+      let all: readonly Ref<Writer>[] = []
+      let complete: readonly Ref<Writer>[] = []
+      const update = (): void => client.update(complete.length > 0 ? complete : all)
+      ctx.subscribe(completeWriterProtocol(group), '$complete', { reachable: true })
       ctx.subscribe(writerProtocol(group), '$writers', { reachable: true })
       return {
         write: (operation) => client.add('write', operation),
         read: (query) => client.add('read', query),
         staleRead: (query) => client.add('staleRead', query),
-        $writers: (refs) => client.update(refs),
+        $writers: (refs) => {
+          all = refs
+          update()
+        },
+        $complete: (refs) => {
+          complete = refs
+          update()
+        },
         $again: () => client.again(),
       }
     },

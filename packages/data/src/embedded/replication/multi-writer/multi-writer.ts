@@ -1,15 +1,14 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { nodeOf, withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowsClient } from '../../../shards/group-client.ts'
-import type { Replication, RowsCopyOptions } from '../replication.ts'
+import { hasReached } from '../catch-up.ts'
+import type { Replication, ReplicationProgress, RowsCopyOptions } from '../replication.ts'
 import { writerClient } from './client.ts'
 import { type MergeConflict, OwnRevisions } from './machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './merge.ts'
-import { handOver, writer, writerProtocol } from './replica.ts'
+import { handOver, type Writer, type WriterStatus, writer, writerProtocol } from './replica.ts'
 
-/** The number of changes that a replica may lack when others are removed. The removed replicas send it the rest. */
-const MAX_LAG = 1_000
 const STATUS_MS = 1_000
 
 export interface MultiWriterOptions<V> {
@@ -30,7 +29,7 @@ export interface MultiWriterOptions<V> {
  * write may have been applied.
  *
  * Requests other than writes are retried on another replica. If a node is absent for longer than `replaceAfterMs`, its replicas
- * are replaced. When the node returns with its disk, its old replicas first send their writes to the other replicas.
+ * are replaced. When the node returns with its data, its old replicas first send their writes to the other replicas.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -81,21 +80,49 @@ class MultiWriter implements Replication {
     return writerClient(group)
   }
 
-  writers(system: ActorSystem, group: string): readonly Ref<RowsClient>[] {
+  writers(system: ActorSystem, group: string): readonly Ref<Writer>[] {
     return system.findAll(writerProtocol(group))
   }
 
+  /** A removed replica sends the rest of its changes to the others. */
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
-    const asked = system
-      .findAll(writerProtocol(group))
-      .map((ref) => ref.ask('$status', undefined, { timeoutMs: withLag(ref, STATUS_MS) }))
-    const answers = await Promise.all(asked)
-    const copies = answers.map(({ copy: replica }) => replica)
-    return (
-      wanted.every((one) => copies.includes(one)) &&
-      answers.every(({ copy: replica, lags }) =>
-        wanted.every((one) => one === replica || (lags[one] ?? MAX_LAG) < MAX_LAG),
-      )
-    )
+    const statuses = await Promise.all(this.writers(system, group).map(statusOf))
+    const areCurrent = wanted.map((replica) => hasChangesOf(statuses, replica, system, group))
+    return areCurrent.every(Boolean) && wanted.every((one) => statuses.some(({ copy }) => copy === one))
   }
+
+  async hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    const isReachable = (ref: Ref<Writer>): boolean =>
+      system.members.every(({ uid, reachable }) => reachable || uid !== nodeOf(ref))
+    const writers = this.writers(system, group).filter(isReachable)
+    return hasChangesOf(await Promise.all(writers.map(statusOf)), replica, system, group)
+  }
+
+  async progress(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
+    const local = this.writers(system, group).find((ref) => nodeOf(ref) === system.uid)
+    return local === undefined ? null : progressOf(await statusOf(local))
+  }
+}
+
+function statusOf(writer: Ref<Writer>): Promise<WriterStatus> {
+  return writer.ask('$status', undefined, { timeoutMs: withLag(writer, STATUS_MS) })
+}
+
+function progressOf({ place = 0, lags }: WriterStatus): ReplicationProgress {
+  const reached = Object.entries(lags).map(([replica, lag]) => [replica, place - lag])
+  return { position: place, reached: Object.fromEntries(reached) }
+}
+
+/** Whether a replica has the changes of all these sources. Each of them is observed, so that their rounds run together. */
+function hasChangesOf(sources: readonly WriterStatus[], replica: string, system: ActorSystem, group: string): boolean {
+  const hasChanges = (source: WriterStatus): boolean => {
+    if (source.copy === replica) return true
+    const { position, reached } = progressOf(source)
+    const own = reached[replica]
+    if (own === undefined) return false
+    // A source without a `place` allows no rounds.
+    if (source.place === undefined) return own >= position
+    return hasReached(system, `${group}/${replica}/${source.copy}`, position, own)
+  }
+  return sources.map(hasChanges).every(Boolean)
 }

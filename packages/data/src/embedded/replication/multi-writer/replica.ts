@@ -23,6 +23,8 @@ export interface Meeting {
 
 export interface WriterStatus {
   readonly copy: string
+  /** The position of its last change. Absent in 0.1.0. */
+  readonly place?: number
   /** The number of this replica's changes that each reachable replica lacks, by name. */
   readonly lags: Readonly<Record<string, number>>
 }
@@ -30,6 +32,7 @@ export interface WriterStatus {
 interface Inner extends Writer {
   $load: () => void
   $loaded: () => void
+  $joined: () => void
   $ended: () => void
   $introduce: (ref: Ref<Writer>) => void
   $writers: (refs: readonly Ref<Writer>[]) => void
@@ -61,13 +64,18 @@ export function writerProtocol(group: string): Protocol<Writer> {
   return protocol<Writer>(`keyspace-writer/${group}`)
 }
 
+/** The replicas that have the data of their group. Those of 0.1.0 are not among them. */
+export function completeWriterProtocol(group: string): Protocol<Writer> {
+  return protocol<Writer>(`keyspace-complete-writer/${group}`)
+}
+
 /** A replica that accepts writes independently, and exchanges them with the others. */
 export function writer(
   options: RowsCopyOptions,
   rule: MergeRule,
   report: ((conflict: MergeConflict) => void) | null,
 ): Actor<Writer> {
-  const { group, id, machine, onLeader } = options
+  const { group, id, machine, onLeader, joined = Promise.resolve() } = options
   const token: Protocol<Inner> = { id: writerProtocol(group).id }
   return actor(
     token,
@@ -97,6 +105,10 @@ export function writer(
         $loaded: () => {
           ctx.register(token)
           ctx.subscribe<Writer>(writerProtocol(group), '$writers')
+          void joined.then(() => ctx.signal.aborted || ctx.self.tell('$joined'))
+        },
+        $joined: () => {
+          ctx.register(completeWriterProtocol(group) as Protocol<Inner>)
           // Each replica deletes its own expired rows.
           onLeader?.(id)
         },
@@ -268,11 +280,12 @@ class Exchange {
     const { place } = this.#rows()
     return {
       copy: this.#replica,
+      place,
       lags: Object.fromEntries([...this.#peers.values()].map(({ copy: replica, sent }) => [replica, place - sent])),
     }
   }
 
-  /** Sends the last changes before this replica stops. Without a disk they would be lost. */
+  /** Sends the last changes before this replica stops, because its node may be about to end. */
   async flush(): Promise<void> {
     await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(() => {})))
   }

@@ -16,7 +16,7 @@ import type { BatchResult, RowOperation, RowResult } from '../../../rows/operati
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { replyWith, timeLeftMs } from '../../../shards/replies.ts'
 import { Consensus } from '../consensus.ts'
-import type { Replication, RowsCopyOptions } from '../replication.ts'
+import type { Replication, ReplicationProgress, RowsCopyOptions } from '../replication.ts'
 import type { Proposed, VotingOptions } from './machine.ts'
 import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './replica.ts'
 
@@ -72,8 +72,12 @@ class Voting implements Replication {
     return proposer(this.#consensus, group)
   }
 
-  settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
-    return this.#consensus.settle(system, group, wanted)
+  settle(system: ActorSystem, group: string, wanted: readonly string[], joining?: readonly string[]): Promise<boolean> {
+    return this.#consensus.settle(system, group, wanted, joining)
+  }
+
+  progress(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
+    return this.#consensus.progress(system, group)
   }
 
   hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
