@@ -392,6 +392,9 @@ importers:
         specifier: ^15.1.3
         version: 15.1.3
     devDependencies:
+      '@troupe/testkit':
+        specifier: workspace:^
+        version: link:../testkit
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory

@@ -88,7 +88,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/postgres)?|server(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres)?|server(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
         specifier,
       ),
     wayOut:

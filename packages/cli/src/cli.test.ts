@@ -163,7 +163,7 @@ test('status marks a drained node and says how to regain a quorum, and drain war
   t.regex(out, /^a +connected, drained /m)
   t.regex(
     out,
-    /^keyspace seats has 1 shard without a quorum: start the offline .*check the network.*"troupe recover" or "troupe restore"$/m,
+    /^keyspace seats has 1 shard without a quorum\n {2}\[critical\] start the offline .*check the network.*"troupe recover" or "troupe restore"$/m,
   )
   t.deepEqual(await called(['drain', '--url', url]), {
     status: 0,

@@ -4,7 +4,7 @@ import { html } from './html.js'
 import { requestSection, showSoon } from './request.js'
 
 /** @import { ActorSnapshot } from '@troupe/core' */
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { ActorRow, NodeReport } from '../src/report.ts' */
 /** @typedef {ActorRow & { readonly node: NodeReport }} Row */
 

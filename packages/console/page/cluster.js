@@ -1,9 +1,10 @@
 import { count, duration, percent, shortName, size, time } from './format.js'
 import { html, svg } from './html.js'
-import { healthOf, keyspacesOf, silentNodes, together } from './keyspaces.js'
+import { hasFault, keyspacesOf, summaryOf, together } from './keyspaces.js'
 import { figure, remember, trend } from './trends.js'
+import { verdictSection } from './verdict.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { EventRow, MemberView, NodeReport } from '../src/report.ts' */
 
 /**
@@ -71,6 +72,7 @@ function slowest(nodes) {
 export function clusterPage(view) {
   const spots = place(view)
   return html`
+    ${verdictSection(view)}
     <section class="figures" aria-label="Figures">${figures(view, spots)}</section>
     <div class="pair">
       <section class="map" aria-label="Map of the cluster">${map(spots)}<p class="dim">Each ring shows the CPU usage of a node.</p></section>
@@ -101,9 +103,9 @@ function figures(view, spots) {
   const { nodes } = view
   if (nodes.length === 0) return html`<p class="dim">No node answers.</p>`
   const up = spots.filter(({ state, isSilent }) => state === 'up' && !isSilent).length
-  const silent = silentNodes(view)
-  const keyspaces = [...keyspacesOf(view).values()]
-  const health = keyspaces.length === 0 ? undefined : healthOf(together(keyspaces), silent)
+  const named = keyspacesOf(view)
+  const keyspaces = [...named.values()]
+  const health = keyspaces.length === 0 ? undefined : summaryOf(together(keyspaces))
   return [
     figure('Nodes', `${up} of ${spots.length}`, 'up', up < spots.length),
     health === undefined
@@ -112,7 +114,7 @@ function figures(view, spots) {
           keyspaces[0]?.engine === undefined ? 'Replicas' : 'Data',
           health.copies,
           health.risk,
-          health.severity > 0,
+          hasFault(view, [...named.keys()]),
         ),
     trend('Messages/s', '', count, 10),
     trend('CPU', `on ${shortName(busiest(nodes).name, 14)}`, percent, 0.1),

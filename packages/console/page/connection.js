@@ -1,6 +1,6 @@
 // All addresses are relative: a proxy may serve the console below a prefix.
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 
 /** The console sends a snapshot each second, or after 5 s if a keyspace hangs. A longer silence is a lost connection. */
 const SILENT_MS = 6_500

@@ -203,6 +203,20 @@ test.serial('the dashboard shows where the replicas of a keyspace are', async (t
   t.is(await page.locator('table.signals tbody tr').count(), 3)
 })
 
+test.serial('the first page shows the faults of the verdict, with their text as text', async (t) => {
+  const { url, a } = await stage(t)
+  const page = await open(t, url, 390)
+  const health = page.getByRole('region', { name: 'Health' })
+  await health.getByText('Healthy').waitFor(PATIENCE)
+  const refuse = () => Promise.reject(new Error('the key <b>of the bucket</b> has expired'))
+  const calls = ['listObjects', 'getObjectResponse', 'getMultipartUploadId', 'uploadPart', 'completeMultipartUpload']
+  const to = Object.fromEntries([...calls, 'abortMultipartUpload', 'deleteObject'].map((name) => [name, refuse]))
+  await store(a).scheduleBackups({ to, cron: '* * * * * *' })
+  await health.getByText('the key <b>of the bucket</b> has expired').waitFor(PATIENCE)
+  t.is(await health.locator('li.warning').count(), 1)
+  t.true(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth))
+})
+
 test.serial('the first page says what the loss of one more node would do', async (t) => {
   const { url, systems } = await stage(t)
   const page = await open(t, url, 1_280)

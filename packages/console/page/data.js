@@ -1,9 +1,9 @@
 import { count, duration, shortName, size } from './format.js'
 import { html } from './html.js'
-import { healthOf, isSilent, keyspacesOf, silentNodes } from './keyspaces.js'
+import { hasFault, isSilent, keyspacesOf, silentNodes, summaryOf } from './keyspaces.js'
 import { storageSignals } from './signals.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { NodeReport } from '../src/report.ts' */
 /** @import { KeyspaceView } from '@troupe/data/internal' */
 
@@ -36,15 +36,15 @@ export function dataPage(view) {
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
   return [...keyspaces].map(
     ([name, status]) => html`<section>
-      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), silent)}
+      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name])), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
       ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )
 }
 
-/** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent */
-function keyspace(name, status, loads, silent) {
-  const { severity, copies: amount, risk } = healthOf(status, silent)
+/** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent @param {boolean} isFaulty */
+function keyspace(name, status, loads, silent, isFaulty) {
+  const { copies: amount, risk } = summaryOf(status)
   const { isReady, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [], moves = [] } = status
   const nodes = unsorted.toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
   /** @param {readonly ReplicaView[]} copies @param {NodeReport} [leader] */
@@ -62,7 +62,7 @@ function keyspace(name, status, loads, silent) {
   return html`
     <h2>${name}</h2>
     <p>
-      <span class="state ${severity === 0 ? 'up' : 'unreachable'}">${isReady ? `Replicas: ${amount}` : 'Not initialized'}, ${risk}</span><br>
+      <span class="state ${isFaulty ? 'unreachable' : 'up'}">${isReady ? `Replicas: ${amount}` : 'Not initialized'}, ${risk}</span><br>
       <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${moving === 0 ? 'not rebalancing' : `rebalancing ${moving} ${moving === 1 ? 'replica' : 'replicas'}`}</span>
       ${transfers.map(({ source, target }) => html`<span class="dim">, moving keys from shard ${source} to ${target}</span>`)}
     </p>
@@ -98,10 +98,10 @@ function keyspace(name, status, loads, silent) {
 /**
  * An engine has no replicas. Nodes run the shards of an entity type, and all of them use a keyspace directly.
  *
- * @param {string} name @param {KeyspaceView} status @param {boolean} hasOwners @param {ReadonlySet<string>} silent
+ * @param {string} name @param {KeyspaceView} status @param {boolean} hasOwners @param {boolean} isFaulty
  */
-function inEngine(name, status, hasOwners, silent) {
-  const { severity, risk } = healthOf(status, silent)
+function inEngine(name, status, hasOwners, isFaulty) {
+  const { risk } = summaryOf(status)
   const { moving, nodes = [], shards } = status
   const rows = nodes
     .toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
@@ -112,7 +112,7 @@ function inEngine(name, status, hasOwners, silent) {
   return html`
     <h2>${name}</h2>
     <p>
-      <span class="state ${severity === 0 ? 'up' : 'unreachable'}">${risk}</span><br>
+      <span class="state ${isFaulty ? 'unreachable' : 'up'}">${risk}</span><br>
       <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}${hasOwners ? `, ${moving} rebalancing` : ''}</span>
     </p>
     ${nodes.map(({ name, problem }) => (problem ? html`<p class="error">${name}: ${problem}</p>` : null))}

@@ -6,7 +6,7 @@ import { requestSection, showSoon } from './request.js'
 import { entitySignals } from './signals.js'
 
 /** @import { EntityRow, EntityView, SavedKeys } from '../src/entities.ts' */
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { NodeReport } from '../src/report.ts' */
 
 /** The list and the state are fetched again after this time, in ms. */

@@ -1,17 +1,22 @@
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { KeyspaceNode, KeyspaceView } from '@troupe/data/internal' */
 
-/** The keyspaces by name, as the console's own node sees them, or else another node that is ready. @param {ClusterView} view */
-export function keyspacesOf({ nodes, self }) {
-  const ownFirst = nodes.toSorted((a, b) => Number(b.uid === self) - Number(a.uid === self))
+/** The keyspaces by name, as the verdict has seen them. @param {ClusterView} view */
+export function keyspacesOf({ nodes, reporters = [] }) {
   /** @type {Map<string, KeyspaceView>} */
   const keyspaces = new Map()
-  for (const { kind, name, status } of ownFirst.flatMap(({ parts }) => parts))
-    if (kind === 'keyspace' && !keyspaces.get(name)?.isReady) {
-      // A node is ready while a rolling update adds a keyspace, which has no shards yet.
-      keyspaces.set(name, { ...status, isReady: status.isReady && status.shards.length > 0 })
-    }
+  for (const [keyspace, reporter] of reporters)
+    for (const { kind, name, status } of nodes.find(({ uid }) => uid === reporter)?.parts ?? [])
+      if (kind === 'keyspace' && name === keyspace) {
+        // A node is ready while a rolling update adds a keyspace, which has no shards yet.
+        keyspaces.set(name, { ...status, isReady: status.isReady && status.shards.length > 0 })
+      }
   return keyspaces
+}
+
+/** Whether the verdict has a fault of one of these keyspaces. @param {ClusterView} view @param {readonly string[]} names */
+export function hasFault({ verdict = [] }, names) {
+  return verdict.some(({ severity, subject }) => severity !== 'notice' && names.includes(subject))
 }
 
 /** The uids and names of the members that are unreachable, and may come back. @param {ClusterView} view */
@@ -50,29 +55,20 @@ export function together(keyspaces) {
   }
 }
 
-/**
- * The number of missing replicas, and the effect of one more failed node.
- *
- * @param {KeyspaceView} status
- * @param {ReadonlySet<string>} silent
- */
-export function healthOf({ isReady, missing, withoutMajority = 0, atRisk = 0, nodes = [], engine }, silent) {
+/** Describes the missing replicas, and the effect of one more failed node. @param {KeyspaceView} status */
+export function summaryOf({ isReady, missing, withoutMajority = 0, atRisk = 0, engine }) {
   if (engine !== undefined) {
     const copies = 'in the database'
-    if (!isReady) return { severity: 3, copies, risk: `no node can use ${engine}` }
-    if (withoutMajority > 0) return { severity: 3, copies, risk: `${shards(withoutMajority)} without a node` }
-    return { severity: 0, copies, risk: `stored in ${engine}` }
+    if (!isReady) return { copies, risk: `no node can use ${engine}` }
+    return { copies, risk: withoutMajority > 0 ? `${shards(withoutMajority)} without a node` : `stored in ${engine}` }
   }
-  if (!isReady) return { severity: 1, copies: 'none yet', risk: 'waiting for more nodes' }
-  const holders = nodes.filter((node) => isSilent(node, silent) && node.copies > 0)
-  // `missing` includes the replicas of unreachable nodes, unless the node that reports it has not noticed the loss yet.
-  const lost = missing > 0 ? missing : holders.reduce((sum, { copies }) => sum + copies, 0)
-  const copies = lost === 0 ? 'complete' : `${lost} missing`
-  if (withoutMajority > 0) return { severity: 3, copies, risk: `${shards(withoutMajority)} without a quorum` }
-  if (holders.length > 0)
-    return { severity: 2, copies, risk: `no answer from ${[...new Set(holders.map(({ name }) => name))].join(', ')}` }
-  if (atRisk > 0) return { severity: lost === 0 ? 0 : 2, copies, risk: `one more failed node stops ${shards(atRisk)}` }
-  return { severity: lost === 0 ? 0 : 1, copies, risk: 'tolerates one more failed node' }
+  if (!isReady) return { copies: 'none yet', risk: 'waiting for more nodes' }
+  const copies = missing === 0 ? 'complete' : `${missing} missing`
+  if (withoutMajority > 0) return { copies, risk: `${shards(withoutMajority)} without a quorum` }
+  return {
+    copies,
+    risk: atRisk > 0 ? `one more failed node stops ${shards(atRisk)}` : 'tolerates one more failed node',
+  }
 }
 
 /** @param {number} count */

@@ -7,9 +7,10 @@ import { html, render } from './html.js'
 import { groupsOf, problemsPage } from './problems.js'
 import { queuesPage } from './queues.js'
 import { followFrom } from './request.js'
+import { faultCount } from './verdict.js'
 import { workflowsPage } from './workflows.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 
 /** A page with a fourth field has a tab only while a node has a part of that kind. */
 const PAGES = /** @type {const} */ ([
@@ -69,8 +70,9 @@ function summary({ nodes }) {
 
 /** @param {string} name */
 function badge(name) {
-  const problems = name === 'problems' && view !== null ? groupsOf(view).length : 0
-  return problems === 0 ? null : html` <span class="badge">${problems}</span>`
+  if (view === null || (name !== 'cluster' && name !== 'problems')) return null
+  const count = name === 'cluster' ? faultCount(view) : groupsOf(view).length
+  return count === 0 ? null : html` <span class="badge">${count}</span>`
 }
 
 /** @param {ClusterView} latest */

@@ -2,7 +2,7 @@
 import { query } from './connection.js'
 import { html } from './html.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 
 /** An answer is fetched again after this time, in ms. */
 const STALE_MS = 2_000

@@ -2,7 +2,7 @@ import { query } from './connection.js'
 import { count, shortName, time } from './format.js'
 import { html } from './html.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { NodeReport, Problem } from '../src/report.ts' */
 
 /** Failures of one kind, wherever they happened. @typedef {(Problem & { readonly node: NodeReport })[]} Group */

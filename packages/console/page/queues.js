@@ -5,7 +5,7 @@ import { fetched, typeTabs } from './parts.js'
 import { table } from './signals.js'
 
 /** @import { JobInfo, QueueTotals } from '@troupe/workflows/internal' */
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 
 const SHOWN_CAUSES = 10
 const SHOWN_JOBS = 50

@@ -1,7 +1,7 @@
 import { html } from './html.js'
 import { sequence } from './sequence.js'
 
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 /** @import { FollowedRequest } from '../src/follow.ts' */
 
 /** The request that is followed. The nodes record it only while `source` is open. */

@@ -6,7 +6,7 @@ import { showSoon } from './request.js'
 import { table } from './signals.js'
 
 /** @import { RunRow, RunView } from '@troupe/workflows/internal' */
-/** @import { ClusterView } from '../src/live.ts' */
+/** @import { ClusterView } from '../src/cluster-view.ts' */
 
 const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled']
 const SHOWN_RUNS = 50

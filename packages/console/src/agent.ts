@@ -18,14 +18,17 @@ import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
 import { type ActorLoad, LoadMeter } from './load-meter.ts'
-import { type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
+import { countBlockedRuns, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
-import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'
+import type { ActorRow, NodeHealth, NodeReport, ProcessFigures } from './report.ts'
 import { within } from './time-limit.ts'
 
 /** The messages of consoles to a node. */
 export interface ConsoleAgent {
-  report: () => Promise<NodeReport>
+  /** A node of 0.1.0 ignores the payload, and answers with its whole report. */
+  report: (scope: 'health' | undefined) => Promise<NodeHealth | NodeReport>
+  /** See `countBlockedRuns`. A node of 0.1.0 does not know the message. */
+  blockedRuns: (workflow: string) => Promise<number | null>
   actors: (options: InspectOptions) => Inspection
   actor: (path: string) => ActorSnapshot | null
   entities: (query: EntityQuery) => Promise<readonly KeyedActor[]>
@@ -72,7 +75,10 @@ export class NodeAgent {
     system.events.subscribe((event) => this.history.add(event))
     system.onStop('connections-closed', 'console agent', () => this.#endMeasurement())
     // Consoles may ask for anything, and must not end it.
-    system.register(ConsoleAgent, system.spawn(agentActor(this), { name: 'troupe-console', supervise: alwaysResume }))
+    system.register(
+      ConsoleAgent,
+      system.spawn(agentActor(system, this), { name: 'troupe-console', supervise: alwaysResume }),
+    )
   }
 
   /** Whether the system is about to stop. */
@@ -81,13 +87,10 @@ export class NodeAgent {
   }
 
   /** @param partMs how long each keyspace may take for its status */
-  async report(partMs: number): Promise<NodeReport> {
+  async health(partMs: number): Promise<NodeHealth> {
     const system = this.#system
     const known = partsOf(system)
     const parts = await Promise.all(known.map((part) => this.#read(part, partMs)))
-    const stats = system.stats()
-    this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
-    const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
     const nodes = system.peers.filter(({ role }) => role !== 'client')
     const onDemand = internalsOf(system).hasMemberTable
       ? system.members.filter(({ uid, state, reachable }) => uid !== system.uid && state !== 'down' && reachable)
@@ -96,22 +99,35 @@ export class NodeAgent {
       uid: system.uid,
       name: system.name,
       address: system.address,
+      isStopping: this.isStopping,
+      members: system.members.map(({ uid, name, state, reachable }) => ({ uid, name, state, isReachable: reachable })),
+      peers: [...new Set([...nodes, ...onDemand].map(({ uid }) => uid))],
+      detours: nodes.flatMap(({ uid, via }) => (via === undefined ? [] : { uid, via })),
+      parts: parts.flat(),
+      silentParts: known.filter((_, i) => parts[i]!.length === 0).map(({ kind, name }) => `${kind} ${name}`),
+    }
+  }
+
+  /** @param partMs see `health` */
+  async report(partMs: number): Promise<NodeReport> {
+    const system = this.#system
+    const health = await this.health(partMs)
+    const stats = system.stats()
+    this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
+    const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
+    return {
+      ...health,
       atMs: system.clock.wall(),
       version: VERSION,
       runtime: RUNTIME,
       uptimeMs: system.clock.now() - internalsOf(system).startedMs,
-      isStopping: this.isStopping,
       process,
       messagesPerSecond: (1_000 * messages) / tookMs,
       stats,
-      members: system.members.map(({ uid, name, state, reachable }) => ({ uid, name, state, isReachable: reachable })),
-      peers: [...new Set([...nodes, ...onDemand].map(({ uid }) => uid))],
-      clients: system.peers.length - nodes.length,
+      clients: system.peers.filter(({ role }) => role === 'client').length,
       actors: this.#rows(loads, tookMs),
       events: this.history.latest(EVENTS),
       problems: this.history.problems,
-      parts: parts.flat(),
-      silentParts: known.filter((_, i) => parts[i]!.length === 0).map(({ kind, name }) => `${kind} ${name}`),
     }
   }
 
@@ -224,11 +240,12 @@ class Measurement {
   }
 }
 
-function agentActor(agent: NodeAgent): Actor<ConsoleAgent> {
+function agentActor(system: ActorSystem, agent: NodeAgent): Actor<ConsoleAgent> {
   return actor(
     ConsoleAgent,
     () => ({
-      report: () => agent.report(PART_MS),
+      report: (scope) => (scope === 'health' ? agent.health(PART_MS) : agent.report(PART_MS)),
+      blockedRuns: (workflow) => countBlockedRuns(system, workflow, PART_MS),
       actors: (options) => agent.actors(options),
       actor: (path) => agent.actor(path),
       entities: (query) => agent.entities(query),
@@ -236,6 +253,6 @@ function agentActor(agent: NodeAgent): Actor<ConsoleAgent> {
       unfollow: (request) => agent.recorder.end(request),
     }),
     // A report that waits for a keyspace must not delay other queries.
-    { interleave: ['report', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
+    { interleave: ['report', 'blockedRuns', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
   )
 }

@@ -21,13 +21,12 @@ import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/embed-console.mjs'
 import { anyOf } from '../../../scripts/testing/any-of.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { healthOf, silentNodes, together } from '../page/keyspaces.js'
 import { nodeAgent } from './agent.ts'
 import type { EntityRow, EntityView } from './entities.ts'
 import { files } from './files.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
 import { History } from './history.ts'
-import { appearInConsole, type CheckResult, type ClusterView, type ConsoleOptions, serveConsole } from './index.ts'
+import { appearInConsole, type CheckResult, type ClusterView, type ConsoleOptions, faultsOf, serveConsole } from './index.ts'
 
 const ASK = { timeoutMs: 60_000 } as const
 
@@ -455,13 +454,17 @@ test('/statusz has the message and the stack of a failure, and the version and u
   t.regex(node.problems[0].stack, /^Error: x+\n +at .*connectToBank.*\nCaused by RangeError: no route\n +at /s)
 })
 
-test('the dashboard counts each missing replica once, also if nodes have the same name', (t) => {
-  const members = ['1', '2', '3'].map((uid) => ({ uid, name: 'node', state: 'up', isReachable: uid !== '3' }))
-  const nodes = members.map(({ uid, name }) => ({ id: uid, uid, name, copies: 4 }))
-  const silent = silentNodes({ self: '1', nodes: [{ uid: '1', members }] })
-  const shown = (...counts: number[]): string =>
-    healthOf(together(counts.map((missing) => ({ isReady: true, missing, nodes }))), silent).copies
-  t.deepEqual([shown(5), shown(5, 5), shown(2), shown(0)], ['5 missing', '10 missing', '2 missing', '4 missing'])
+test('/statusz, /metrics and faultsOf show the same faults', async (t) => {
+  const { system, get, view } = await served(t)
+  const status = { ageMs: 0, hasBackup: false, problem: 'fail: the key has expired', waiting: null }
+  t.regex(await (await get('/metrics')).text(), /^troupe_faults\{severity="warning"\} 0$/m)
+  system.extension(statusParts).add({ kind: 'backups', name: 'night"ly', read: () => status })
+  const faults = await faultsOf(system)
+  t.like(faults, [{ kind: 'backups-failing', cause: 'backups night"ly on a fail: the key has expired' }])
+  t.deepEqual((await view()).verdict, faults)
+  const metrics = await (await get('/metrics')).text()
+  t.true(metrics.includes('troupe_fault{severity="warning",kind="backups-failing",subject="night\\"ly"} 1\n'))
+  t.regex(metrics, /^troupe_faults\{severity="warning"\} 1$/m)
 })
 
 test('the build embeds the same files that a checkout reads', async (t) => {

@@ -15,13 +15,14 @@ import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
 import { type Asset, assetAt, POLICY } from './assets.ts'
+import { clusterView, faultsOf } from './cluster-view.ts'
 import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, listEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
 import { cookieOf, Guard } from './guard.ts'
-import { clusterView, Live } from './live.ts'
+import { Live } from './live.ts'
 import { explain } from './manual.ts'
-import { metricsOf } from './metrics.ts'
+import { faultMetrics, metricsOf } from './metrics.ts'
 import { partsOf } from './parts.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
@@ -64,7 +65,7 @@ export interface Console {
  * answers until the system has stopped.
  *
  * Besides `/livez`, `/readyz`, `/metrics` and `/cluster/members`, the console has these routes:
- * - `/statusz`: the dashboard's data. The `silent` field lists the nodes that did not answer within 2 s.
+ * - `/statusz`: the dashboard's data. The `verdict` field lists the faults, and `silent` the nodes that did not answer within 2 s.
  * - `/cluster/events`: this node's events, as server-sent events with a heartbeat every 10 s. `Last-Event-ID` resumes the stream,
  *   even after a restart.
  * - `/actors?below=PATH`, `/actor?path=PATH`: a paginated list of actors, or one actor with its state. `&node=UID` queries
@@ -190,7 +191,7 @@ class Routes {
     this.#checks = checks
     this.#guard = guard
     this.#actions = actions
-    this.#live = new Live(system, agent)
+    this.#live = new Live(system)
     system.events.subscribe((event) => {
       if (event.type === 'link-refused') this.#refusals.set(event.code, (this.#refusals.get(event.code) ?? 0) + 1)
     })
@@ -244,11 +245,15 @@ class Routes {
     switch (pathname) {
       case '/metrics': {
         this.#metrics ??= metricsOf(this.#system, this.#refusals)
-        const parts = await Promise.all([this.#metrics.metrics(), dataMetrics(this.#system)])
+        const parts = await Promise.all([
+          this.#metrics.metrics(),
+          dataMetrics(this.#system),
+          faultsOf(this.#system).then(faultMetrics),
+        ])
         return text(response, 200, parts.join(''), this.#metrics.contentType)
       }
       case '/statusz':
-        return json(response, 200, await clusterView(this.#system, this.#agent))
+        return json(response, 200, await clusterView(this.#system))
       case '/cluster/members':
         return json(response, 200, this.#system.members)
       case '/cluster/events':

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import type { EntitiesView, KeyspaceView, OutboxView, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
-import { type PartRow, partsOf, readPart } from './parts.ts'
+import { countBlockedRuns, type PartRow, partsOf, readPart } from './parts.ts'
 import { within } from './time-limit.ts'
 
 /** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
@@ -48,6 +48,11 @@ const DEFINITIONS: readonly Definition[] = [
   ofKeyspace('shards', 'Shards of the keyspace', ({ shards }) => shards.length),
   ofKeyspace('shards_at_risk', 'Shards that lose their quorum if one more node fails', ({ atRisk }) => atRisk),
   ofKeyspace('shards_without_majority', 'Shards without a quorum', ({ withoutMajority }) => withoutMajority),
+  ofKeyspace(
+    'shards_unreplicated',
+    'Shards that are complete on at most one online node',
+    ({ unreplicated }) => unreplicated,
+  ),
   ofKeyspace('replica_lag', 'Replication lag on this node, in revisions', ({ lag }) => lag),
   ofKeyspace('disk_free_bytes', 'Free space on the disk of the keyspace', ({ disk }) => disk?.room?.freeBytes),
   ofKeyspace('disk_size_bytes', 'Size of the disk of the keyspace', ({ disk }) => disk?.room?.totalBytes),
@@ -172,11 +177,9 @@ async function readParts(system: ActorSystem): Promise<readonly Part[]> {
     const status = kind === 'queue' ? await inspect?.({}, STATUS_MS).catch(() => null) : null
     return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]
   })
-  const runs = partsOf(system).map(async ({ kind, name, inspect }): Promise<Part[]> => {
-    if (kind !== 'workflows' || inspect === undefined) return []
-    const counted = inspect({ show: 'counts', status: 'blocked' }, STATUS_MS) as Promise<{ readonly blocked: number }>
-    const counts = await within(system, STATUS_MS, counted, () => null).catch(() => null)
-    return counts === null ? [] : [{ kind: 'runs', name, blocked: counts.blocked }]
+  const runs = partsOf(system).map(async ({ kind, name }): Promise<Part[]> => {
+    const blocked = kind === 'workflows' ? await countBlockedRuns(system, name, STATUS_MS) : null
+    return blocked === null ? [] : [{ kind: 'runs', name, blocked }]
   })
   return (await Promise.all([...parts, ...jobs, ...runs])).flat()
 }

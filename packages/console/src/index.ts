@@ -1,7 +1,8 @@
 export type { KeyspaceNode, KeyspaceView } from '@troupe/data/internal'
 export type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/workflows/internal'
+export { type ClusterView, faultsOf } from './cluster-view.ts'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
-export type { ClusterView } from './live.ts'
+export type { Fault, FaultKind, Severity } from './health/fault.ts'
 export { type Explanation, explain } from './manual.ts'
 export type { PartRow } from './parts.ts'
 export type { CheckResult, ReadinessCheck } from './readiness.ts'
@@ -9,6 +10,7 @@ export type {
   ActorRow,
   EventRow,
   MemberView,
+  NodeHealth,
   NodeReport,
   Problem,
   ProcessFigures,

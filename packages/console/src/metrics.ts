@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
+import { type Fault, SEVERITIES } from './health/fault.ts'
 
 /** Mailboxes that are counted by kind of actor, the fullest first. */
 const MAX_MAILBOXES = 1_000
@@ -99,4 +100,28 @@ export function metricsOf(system: ActorSystem, refusals: ReadonlyMap<string, num
     },
   })
   return registry
+}
+
+/** The verdict of health, in the text format of Prometheus. Causes are no labels, because their numbers change with each scrape. */
+export async function faultMetrics(faults: readonly Fault[]): Promise<string> {
+  const registry = new Registry()
+  const registers = [registry]
+  const counts = new Gauge({
+    name: 'troupe_faults',
+    help: 'Faults of the cluster',
+    labelNames: ['severity'],
+    registers,
+  })
+  const details = new Gauge({
+    name: 'troupe_fault',
+    help: 'Faults of the cluster, by kind and subject; "troupe status" gives their causes and remedies',
+    labelNames: ['severity', 'kind', 'subject'],
+    registers,
+  })
+  for (const severity of SEVERITIES) counts.set({ severity }, 0)
+  for (const { severity, kind, subject } of faults) {
+    counts.inc({ severity })
+    details.inc({ severity, kind, subject })
+  }
+  return `\n${await registry.metrics()}`
 }

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts } from '@troupe/core/internal'
 import type { BackupsView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
 import type { QueueView, WorkflowsView } from '@troupe/workflows/internal'
+import { within } from './time-limit.ts'
 
 /** The view of each kind of part. */
 interface Views {
@@ -33,4 +34,20 @@ export function partsOf(system: ActorSystem): readonly KnownPart[] {
 export async function readPart(part: KnownPart): Promise<PartRow> {
   // The compiler does not see that the kind and the status belong together.
   return { kind: part.kind, name: part.name, status: await part.read() } as PartRow
+}
+
+/** The blocked runs of a workflow of this node, in the whole cluster. @returns null if a shard does not answer in time */
+export async function countBlockedRuns(
+  system: ActorSystem,
+  workflow: string,
+  timeoutMs: number,
+): Promise<number | null> {
+  const part = partsOf(system).find(({ kind, name }) => kind === 'workflows' && name === workflow)
+  if (part?.inspect === undefined) return 0
+  const counts = part.inspect({ show: 'counts', status: 'blocked' }, timeoutMs) as Promise<{
+    readonly blocked?: number
+  }>
+  const blocked = counts.then(({ blocked = 0 }) => blocked)
+  // The faults of its keyspace name the cause.
+  return within(system, timeoutMs, blocked, () => null).catch(() => null)
 }

@@ -1,26 +1,36 @@
 import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
 import type { PartRow } from './parts.ts'
 
-/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. A node of bd99a459 leaves out the optional fields. */
-export interface NodeReport {
+/** The part of a node's report from which faults follow. It costs no measurement. Older nodes leave out the optional fields. */
+export interface NodeHealth {
   readonly uid: string
   readonly name: string
   readonly address: string
+  /** Whether it is about to stop. */
+  readonly isStopping: boolean
+  /** The members of the cluster as it sees them. */
+  readonly members: readonly MemberView[]
+  /** The nodes that it is connected with or can dial on demand, by uid. */
+  readonly peers: readonly string[]
+  /** Those of the peers that it reaches only through a third node, with the name of that node. */
+  readonly detours?: readonly { readonly uid: string; readonly via: string }[]
+  /** Keyspaces and other parts that describe themselves. */
+  readonly parts: readonly PartRow[]
+  /** The parts that gave no status, as `keyspace NAME`. */
+  readonly silentParts?: readonly string[]
+}
+
+/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. A node of bd99a459 leaves out the optional fields. */
+export interface NodeReport extends NodeHealth {
   readonly atMs: number
   /** The version of Troupe. */
   readonly version?: string
   /** As `Node 22.18.0`. */
   readonly runtime?: string
   readonly uptimeMs?: number
-  /** Whether it is about to stop. */
-  readonly isStopping: boolean
   readonly process: ProcessFigures
   readonly messagesPerSecond: number
   readonly stats: SystemStats
-  /** The members of the cluster as it sees them. */
-  readonly members: readonly MemberView[]
-  /** The nodes that it is connected with or can dial on demand, by uid. */
-  readonly peers: readonly string[]
   /** Number of connected browser tabs and other clients. */
   readonly clients: number
   /** The busiest actors, those with most messages, and those that were restarted most often. */
@@ -29,10 +39,6 @@ export interface NodeReport {
   readonly events: readonly EventRow[]
   /** Failures and lost messages of one kind each, the latest first. */
   readonly problems: readonly Problem[]
-  /** Keyspaces and other parts that describe themselves. */
-  readonly parts: readonly PartRow[]
-  /** The parts that gave no status, as `keyspace NAME`. */
-  readonly silentParts?: readonly string[]
 }
 
 /** Figures of the operating system and of Node about the process. */

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, KeyspaceView } from '@troupe/console'
+import { counted, keyspacesOf } from '@troupe/console/internal'
 import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
 import { pathOf } from './actors.ts'
-import { keyspaces, shardsOf } from './status.ts'
 
 export interface ActionOptions extends NodeOptions {
   readonly json?: boolean
@@ -127,10 +127,10 @@ export async function drain(name: string | undefined, options: ActionOptions, te
   const view = await client.cluster()
   const { uid, name: node } =
     name === undefined ? view.nodes.find((each) => each.uid === view.self)! : nodeNamed(view, name)
-  for (const [keyspace, { atRisk = 0 }] of keyspaces(view))
+  for (const [keyspace, { atRisk = 0 }] of keyspacesOf(view))
     if (atRisk > 0)
       terminal.err(
-        `Warning: ${shardsOf(atRisk)} of keyspace ${plain(keyspace)} may have no quorum while ${plain(node)} is stopped.`,
+        `Warning: ${counted(atRisk, 'shard')} of keyspace ${plain(keyspace)} may have no quorum while ${plain(node)} is stopped.`,
       )
   await client.post('/stop', { node: uid })
   for (let poll = 0; poll < MAX_POLLS; poll++) {
@@ -153,7 +153,7 @@ export async function moveReplicas(
 ): Promise<number> {
   const client = new ConsoleClient(options, terminal)
   const isDraining = path === '/drain'
-  const all = [...keyspaces(await client.cluster())]
+  const all = [...keyspacesOf(await client.cluster())]
   const before = isDraining ? all : []
   // With an engine a node runs shards, and has no replicas.
   const held = all.some(([, { engine }]) => engine !== undefined) ? 'shards' : 'replicas'

@@ -1,0 +1,90 @@
+import { type ActorSystem, AskError, type Ref } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
+import { ConsoleAgent, nodeAgent } from './agent.ts'
+import type { Fault } from './health/fault.ts'
+import { reportersOf, type Survey } from './health/survey.ts'
+import { verdictOf } from './health/verdict.ts'
+import type { BlockedRuns } from './health/work-faults.ts'
+import { countBlockedRuns, partsOf } from './parts.ts'
+import type { NodeHealth, NodeReport } from './report.ts'
+
+/** How long a node may take for its report, in ms. */
+const REPORT = { timeoutMs: 2_000 } as const
+/** How long this node waits for the status of its own keyspaces, and for the count of blocked runs, in ms. */
+const OWN_PARTS_MS = 4_000
+
+/** The cluster, as its nodes describe themselves. */
+export interface ClusterView extends Survey<NodeReport> {
+  /** Version of this format. */
+  readonly version: 1
+  /** The faults of the cluster, the most severe first. Absent in 0.1.0. */
+  readonly verdict?: readonly Fault[]
+  /** For each keyspace, the uid of the node on whose report the verdict rests. Absent in 0.1.0. */
+  readonly reporters?: readonly (readonly [keyspace: string, node: string])[]
+}
+
+/**
+ * The faults of a cluster, the most severe first: the list that `troupe status`, the metrics and the dashboard show. The cluster is
+ * healthy if there are only notices. It asks all nodes that have a console or `appearInConsole`, and takes at most 6 s.
+ */
+export async function faultsOf(system: ActorSystem): Promise<readonly Fault[]> {
+  const own = ownBlockedRuns(system)
+  const survey = await surveyOf(system, system.extension(nodeAgent).health(OWN_PARTS_MS), (agent) =>
+    agent.ask('report', 'health', REPORT),
+  )
+  return verdictOf(survey, await blockedRunsOf(system, survey, own))
+}
+
+/** Asks all nodes with a console or `appearInConsole` for a report. @param own the blocked runs, if they are counted already */
+export async function clusterView(
+  system: ActorSystem,
+  own: Promise<BlockedRuns> = ownBlockedRuns(system),
+): Promise<ClusterView> {
+  const survey = await surveyOf(
+    system,
+    system.extension(nodeAgent).report(OWN_PARTS_MS),
+    (agent) => agent.ask('report', undefined, REPORT) as Promise<NodeReport>,
+  )
+  const verdict = verdictOf(survey, await blockedRunsOf(system, survey, own))
+  return { version: 1, ...survey, verdict, reporters: [...reportersOf(survey)].map(([name, { uid }]) => [name, uid]) }
+}
+
+/** @param own needs no message, so this node answers even when its actors are stopping */
+async function surveyOf<Report extends NodeHealth>(
+  system: ActorSystem,
+  own: Promise<Report>,
+  ask: (agent: Ref<ConsoleAgent>) => Promise<Report>,
+): Promise<Survey<Report>> {
+  const others = system.findAll(ConsoleAgent).filter((ref) => nodeOf(ref) !== system.uid)
+  const reports = await Promise.allSettled([own, ...others.map(ask)])
+  if (reports[0].status === 'rejected')
+    system.log.warn('console: could not collect the status report of this node', reports[0].reason)
+  const nodes = reports.flatMap((report) => (report.status === 'fulfilled' ? [report.value as Report] : []))
+  nodes.sort((a, b) => (a.name < b.name || (a.name === b.name && a.uid < b.uid) ? -1 : 1))
+  const names = new Map([...system.peers, ...system.members].map(({ uid, name }) => [uid, name]))
+  const silent = others
+    .filter((_, i) => reports[i + 1]!.status === 'rejected')
+    .map((ref) => ({ uid: nodeOf(ref), name: names.get(nodeOf(ref)) ?? nodeOf(ref) }))
+  return { self: system.uid, nodes, silent }
+}
+
+/** The blocked runs of the workflows that this node has opened. */
+export async function ownBlockedRuns(system: ActorSystem): Promise<BlockedRuns> {
+  const workflows = partsOf(system).filter(({ kind }) => kind === 'workflows')
+  const counts = workflows.map(async ({ name }) => [name, await countBlockedRuns(system, name, OWN_PARTS_MS)] as const)
+  return new Map(await Promise.all(counts))
+}
+
+/** Adds the workflows that only other nodes have opened. */
+async function blockedRunsOf(system: ActorSystem, { nodes }: Survey, own: Promise<BlockedRuns>): Promise<BlockedRuns> {
+  const known = await own
+  const agents = new Map<string, Ref<ConsoleAgent>>()
+  for (const agent of system.findAll(ConsoleAgent))
+    for (const { kind, name } of nodes.find(({ uid }) => uid === nodeOf(agent))?.parts ?? [])
+      if (kind === 'workflows' && !known.has(name) && !agents.has(name)) agents.set(name, agent)
+  const counts = Array.from(agents, async ([name, agent]) => {
+    const unknown = (error: unknown): 0 | null => (error instanceof AskError && error.reason === 'unhandled' ? 0 : null)
+    return [name, await agent.ask('blockedRuns', name, REPORT).catch(unknown)] as const
+  })
+  return new Map([...known, ...(await Promise.all(counts))])
+}

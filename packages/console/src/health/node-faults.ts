@@ -1,0 +1,91 @@
+import type { NodeHealth } from '../report.ts'
+import { explained, type Fault } from './fault.ts'
+import { isRehearsing, keyspacesOf, keyspacesOn, NO_LEASE, nodesOf, type Survey, type SurveyedNode } from './survey.ts'
+
+/** The faults of nodes, and of the links between them. */
+export function nodeFaults(survey: Survey): readonly Fault[] {
+  return [...unreachableNodes(survey), ...brokenLinks(survey), ...unreadyNodes(survey), ...mixedRehearsal(survey)]
+}
+
+function unreachableNodes(survey: Survey): readonly Fault[] {
+  return nodesOf(survey)
+    .filter(({ state }) => state === 'unreachable')
+    .map(({ name }) => ({
+      severity: 'warning',
+      kind: 'node-unreachable',
+      subject: name,
+      cause: `${name} is unreachable`,
+      remedy: 'check its process and its network',
+    }))
+}
+
+/** A link is broken if it leads through a third node, or if only one of its ends has lost the other, which other nodes still reach. */
+function brokenLinks(survey: Survey): readonly Fault[] {
+  const faults = new Map<string, Fault>()
+  const isUpFor = ({ members }: NodeHealth, uid: string): boolean =>
+    members.some((member) => member.uid === uid && member.state === 'up')
+  const isAlive = (uid: string): boolean =>
+    survey.nodes.some(
+      (node) => node.uid === uid || node.members.some((one) => one.uid === uid && isConfirmed(node, uid)),
+    )
+  const isConfirmed = ({ peers, members }: NodeHealth, uid: string): boolean =>
+    peers.includes(uid) && members.some((member) => member.uid === uid && member.isReachable)
+  for (const node of survey.nodes.filter((one) => isUpFor(one, one.uid) && !one.isStopping))
+    for (const { uid, name } of node.members.filter((one) => one.uid !== node.uid && isUpFor(node, one.uid))) {
+      const via = node.detours?.find((detour) => detour.uid === uid)?.via
+      if (via === undefined && (node.peers.includes(uid) || !isAlive(uid))) continue
+      // Two nodes that only dial never connect.
+      if (node.address === '' && survey.nodes.some((other) => other.uid === uid && other.address === '')) continue
+      const ends = [node.name, name].sort()
+      const effect = via === undefined ? '' : `, and its messages go through ${via}`
+      faults.set([node.uid, uid].sort().join(), {
+        severity: 'warning',
+        kind: 'link-broken',
+        subject: ends.join(', '),
+        cause: `the link between ${ends.join(' and ')} is broken${effect}`,
+        remedy: 'check the firewall, the routes and the names between these two',
+      })
+    }
+  return [...faults.values()]
+}
+
+/** The nodes that fail a built-in check of `/readyz`, unless another fault says why. */
+function unreadyNodes(survey: Survey): readonly Fault[] {
+  const known = keyspacesOf(survey)
+  const reasonsOf = ({ state, report }: SurveyedNode<NodeHealth>): readonly string[] => {
+    if (report?.isStopping) return ['the node is shutting down']
+    if (state === NO_LEASE) return ['it cannot renew its lease in the database; check its connection to the database']
+    if (!['up', 'connected', 'unreachable'].includes(state)) return [`its state is "${state}"`]
+    if (report === undefined) return []
+    if (report.silentParts?.length) return [`no status from ${report.silentParts.join(', ')}`]
+    const restores = report.parts.flatMap(({ kind, status }) => (kind === 'backups' ? (status.waiting ?? []) : []))
+    const keyspaces = keyspacesOn(report)
+      .filter(([keyspace, { isReady, problem }]) => !isReady && !problem && known.get(keyspace)?.isReady)
+      .map(([keyspace, { waiting }]) => `keyspace ${keyspace}: ${waiting ?? 'the keyspace is starting'}`)
+    return [...restores, ...keyspaces]
+  }
+  return nodesOf(survey).flatMap((node) =>
+    reasonsOf(node).map((reason) => ({
+      severity: 'warning',
+      kind: 'node-not-ready',
+      subject: node.name,
+      ...explained(
+        `${node.name} is not ready: ${reason}`,
+        'stop no other node meanwhile, and see its log if this lasts',
+      ),
+    })),
+  )
+}
+
+function mixedRehearsal({ nodes }: Survey): readonly Fault[] {
+  if (!nodes.some(isRehearsing)) return []
+  return nodes
+    .filter((node) => !isRehearsing(node) && node.parts.some(({ kind }) => kind === 'entities'))
+    .map(({ name }) => ({
+      severity: 'warning',
+      kind: 'mixed-rehearsal',
+      subject: name,
+      cause: `${name} runs real jobs, although other nodes rehearse`,
+      remedy: 'set REHEARSAL on all or none',
+    }))
+}

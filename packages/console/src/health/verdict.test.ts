@@ -1,0 +1,127 @@
+import { protocol } from '@troupe/core'
+import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
+import { World } from '@troupe/testkit'
+import { workflow, workflows } from '@troupe/workflows'
+import test from 'ava'
+import { faultsOf } from '../cluster-view.ts'
+import { appearInConsole } from '../console.ts'
+import { explained } from './fault.ts'
+import { isHealthy } from './verdict.ts'
+
+/** @param open opens the data of a node, and returns its handles */
+async function start(names, open) {
+  const world = new World({ seed: 1 })
+  const on = {}
+  for (const name of names)
+    world.add(name, async (node) => {
+      const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100 }
+      const system = await node.createSystem({ seeds: node.others, membership })
+      appearInConsole(system)
+      store(system, { disk: node.disk })
+      on[name] = open(system, name)
+    })
+  await world.start()
+  await world.advance(8_000)
+  const faults = (name) => world.during(faultsOf(world.nodes.get(name).system))
+  /** Repeats a request each second, whatever becomes of it. */
+  const keepAsking = async (seconds, request) => {
+    for (let i = 0; i < seconds; i++) {
+      request().catch(() => {})
+      await world.advance(1_000)
+    }
+  }
+  return { world, on, faults, keepAsking }
+}
+
+const rows = (system) => keyspace(system, 'rows', { shards: 1 })
+const kindsOf = (faults) => faults.map(({ severity, kind }) => `${severity} ${kind}`)
+
+test('a whole cluster has no fault, and a lost node is named until it is back', async (t) => {
+  const { world, faults } = await start([...'abc'], rows)
+  t.deepEqual(await faults('a'), [])
+  world.crash('c')
+  await world.advance(30_000)
+  t.like(await faults('a'), [{ kind: 'replicas-missing', cause: 'keyspace rows is missing 2 replicas: c is offline' }])
+  await world.during(world.boot('c'))
+  await world.advance(10_000)
+  t.deepEqual(await faults('a'), [])
+})
+
+test('a lone node is healthy, with the notice that it has the only replica', async (t) => {
+  const { faults } = await start(['a'], rows)
+  t.deepEqual(kindsOf(await faults('a')), ['notice single-replica'])
+  t.true(isHealthy(await faults('a')))
+})
+
+test('the verdict says when acknowledged writes are on one node only, and names the node that lags', async (t) => {
+  const open = (system) => keyspace(system, 'rows', { shards: 1, replicate: multiWriter({ copies: 2 }) })
+  const { world, on, faults } = await start([...'abc'], open)
+  const { nodes } = await world.during(on.a.status())
+  const [observer, backup] = nodes.filter(({ copies }) => copies > 0).map(({ name }) => name)
+  world.network.setModel({ bytesPerSecond: 50_000, capacityBytes: 4_096 }, observer, backup)
+  for (let i = 0; i < 60; i++) await world.during(on[observer].put(`k${i}`, new Uint8Array(20_000)))
+  await world.advance(12_000)
+  const found = await faults(observer)
+  t.true(kindsOf(found).includes('warning single-replica'))
+  t.regex(found.find(({ kind }) => kind === 'replicas-missing').cause, new RegExp(`: ${backup} lags`))
+  await world.advance(60_000)
+  t.deepEqual(await faults(observer), [])
+})
+
+test('a broken link is a warning that names both of its ends, on every node', async (t) => {
+  const { world, faults } = await start([...'abc'], rows)
+  world.network.cut('a', 'c')
+  await world.advance(15_000)
+  for (const name of 'abc')
+    t.like(await faults(name), [{ cause: 'the link between a and c is broken, and its messages go through b' }])
+  world.network.heal()
+  await world.advance(60_000)
+  t.deepEqual(await faults('a'), [])
+})
+
+test('requests that keep failing are a critical fault, until they succeed again', async (t) => {
+  const { world, on, faults, keepAsking } = await start([...'abc'], rows)
+  for (const name of 'bc') world.crash(name)
+  await keepAsking(15, () => on.a.put('k', 1))
+  const failing = (await faults('a')).find(({ kind }) => kind === 'requests-failing')
+  t.like(failing, { severity: 'critical', subject: 'a' })
+  t.regex(failing.cause, /^all requests on a to keyspace rows have failed for 1\d s: .+/)
+  for (const name of 'bc') await world.during(world.boot(name))
+  await keepAsking(30, () => on.a.put('k', 1))
+  t.deepEqual(await faults('a'), [])
+})
+
+test('asks that a program lets time out are a notice, and aborted ones are nothing', async (t) => {
+  const bell = entity(protocol('bell'), (ctx) => ({ wait: () => ctx.reply(), ping: () => 'pong' }))
+  const { world, on, faults, keepAsking } = await start([...'abc'], (system) => entities(system, bell, { shards: 1 }))
+  await keepAsking(15, () => {
+    const controller = new AbortController()
+    world.at(world.nowMs + 500, () => controller.abort())
+    return on.a.get('door').ask('wait', undefined, { signal: controller.signal })
+  })
+  t.deepEqual(await faults('b'), [])
+  await keepAsking(15, () => Promise.all([on.a.get('door').ask('wait'), on.a.get('gate').ask('ping')]))
+  t.deepEqual(kindsOf(await faults('b')), ['notice requests-failing'])
+})
+
+test('blocked runs are a fault, also on a node that has not opened their workflow', async (t) => {
+  const buggy = workflow(protocol('order'), () => undefined.total, { blockOnBugs: true })
+  const open = (system, name) => (name === 'c' ? null : workflows(system, buggy, { shards: 1 }))
+  const { world, on, faults } = await start([...'abc'], open)
+  await world.advance(60_000)
+  for (const id of ['1', '2']) await world.during(on.a.start(id))
+  await world.advance(2_000)
+  for (const name of 'ac')
+    t.is((await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause, 'workflow order has 2 blocked runs')
+})
+
+test('the way out of a problem becomes the remedy', (t) => {
+  t.deepEqual(explained('the disk is slow; check its load', 'see the log'), {
+    cause: 'the disk is slow',
+    remedy: 'check its load',
+  })
+  t.deepEqual(explained('cannot load; retrying', 'see the log'), {
+    cause: 'cannot load; retrying',
+    remedy: 'see the log',
+  })
+})

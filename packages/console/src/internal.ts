@@ -1,0 +1,5 @@
+// For the other packages of Troupe: these may change with any version.
+
+export { counted } from './health/fault.ts'
+export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode } from './health/survey.ts'
+export { isHealthy, verdictOf } from './health/verdict.ts'
