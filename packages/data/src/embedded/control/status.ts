@@ -65,7 +65,7 @@ export function statusOf(
       lastName: present.get(id)?.name ?? names.get(id) ?? null,
       zone: topology.zoneOf(id),
       copies: copies.filter(({ node }) => node === id).length,
-      lagging: copies.filter((replica) => replica.node === id && isPresent(id) && lagging.has(replica.id)).length,
+      lagging: copies.filter((replica) => replica.node === id && lagging.has(replica.id)).length,
       holdsCopies: isPresent(id) && present.get(id)?.holdsCopies === true,
       isDraining: map?.draining.includes(id) === true,
       problem: present.get(id)?.problem ?? null,
