@@ -35,8 +35,11 @@ export interface Region {
   $roster: (report: PackedReport) => PackedSizes
   /** Returns when the step is saved, or rejects with {@link MovedError}. */
   $restore: (step: RestoreStep) => void
-  /** Returns true once the shard's indexes are filled, and false if this node lacks the claim or one of the indexes. */
-  $indexed: (query: IndexedQuery) => boolean
+  /**
+   * Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes.
+   * Nodes of 0.1.0 return true instead of the spans.
+   */
+  $indexed: (query: IndexedQuery) => readonly Span[] | boolean
 }
 
 export interface IndexedQuery extends Addressed {

@@ -183,3 +183,28 @@ test('a new index fills itself on an engine, also for a node that runs no entiti
   t.is([...first.items, ...second.items].map(({ key }) => key).join(''), '76543210')
   t.is(second.cursor, null)
 })
+
+slowTest('indexed waits for the rows of a restore, although the shards were claimed before it', async (t) => {
+  const { cluster: old } = await shop(4)
+  const chunks = []
+  const collect = async () => {
+    for await (const chunk of store(old.system).backup()) chunks.push(chunk)
+  }
+  await old.during(collect())
+  for (const nodes of [['a'], ['a', 'b', 'c']]) {
+    const order = (ctx) => ctx.state({ total: 0 }) && {}
+    const cluster = await EntityCluster.start({ order }, { actor: { index: BY_TOTAL }, shards: 2, nodes })
+    const orders = cluster.entitiesOf(undefined, 'a')
+    // A slow download: the shards are claimed again while they are locked.
+    async function* read() {
+      await cluster.world.sleep(2_000)
+      yield* chunks
+    }
+    const count = async () => {
+      await store(cluster.systems.get('a')).restore(read)
+      await orders.indexed()
+      return orders.count({ where: { total: {} } })
+    }
+    t.is(await cluster.during(count()), 4)
+  }
+})

@@ -22,7 +22,8 @@ import type { Row } from '../shard/listings.ts'
 
 /** A pass reads and activates this many entities at a time, so that requests get their turns in between. */
 const BATCH = 200
-const RETRY_MS = 1_000
+/** The time until a pass continues after a failure, or checks a full store again. */
+const PAUSE_MS = 1_000
 
 /** The entities of the shard that are in memory. */
 interface Runners {
@@ -58,14 +59,8 @@ export class IndexFill {
     const { type, number } = this.#shard
     if (this.#shard.spans.length === 0) return
     if ((await this.#load(alarmRow(AT_CLAIM, this.marker))) !== null) return
-    for (;;) {
-      try {
-        return await this.#pass()
-      } catch (error) {
-        type.retries(`fill the indexes of shard ${number}`, error)
-        await this.#pause()
-      }
-    }
+    const isOver = (): boolean => this.#shard.isOver
+    await type.retry(`fill the indexes of shard ${number}`, () => this.#pass(), { delayMs: PAUSE_MS, isOver })
   }
 
   async #pass(): Promise<void> {
@@ -163,7 +158,7 @@ export class IndexFill {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#shard.after(RETRY_MS, resolve))
+    return new Promise((resolve) => this.#shard.after(PAUSE_MS, resolve))
   }
 }
 

@@ -288,7 +288,7 @@ export class RegionNode {
     const { index: own = {} } = this.type.definition
     const hasAll = indexes.every(([name, sorted]) => Object.hasOwn(own, name) && isSorted(own[name]!) === sorted)
     if (entities?.shard.fence !== fence || !hasAll) origin.settle(false)
-    else void entities.indexes?.fill().then(() => origin.settle(!entities.shard.isOver))
+    else void entities.indexes?.fill().then(() => origin.settle(!entities.shard.isOver && entities.shard.spans))
   }
 
   #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {

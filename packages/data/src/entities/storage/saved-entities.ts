@@ -4,7 +4,7 @@ import { ALL_POSITIONS, type MergedPage, pageOfAll } from '../../keyspace/client
 import type { KeyRange } from '../../keyspace/keyspace.ts'
 import { isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
 import { withoutPrefix } from '../../rows/limits.ts'
-import type { Listing, StoredRow } from '../../rows/operations.ts'
+import type { Listing, Span, StoredRow } from '../../rows/operations.ts'
 import { rangeAt } from '../../shards/shard-map.ts'
 import { pause } from '../../time/sleep.ts'
 import { pendingOf } from '../context/alarms.ts'
@@ -147,22 +147,23 @@ export class SavedEntities {
     return Math.min(count, limit)
   }
 
-  /** Waits until the owner of each shard has filled the indexes of this program. */
+  /** Waits until an owner has filled the indexes of this program at each position. During a restore or a transfer, some have no owner. */
   async indexed(options: AskOptions): Promise<void> {
     checkOptions('indexed', options, WAITING)
     const { definition, router, name } = this.#type
     const indexes = Object.entries(definition.index ?? {}).map(([name, index]) => [name, isSorted(index)] as const)
     if (indexes.length === 0) return
-    const isFilled = async (shard: number): Promise<boolean> => {
+    const filledIn = async (shard: number): Promise<readonly Span[] | boolean> => {
       const claim = router.claimOf(shard)
       return claim !== null && (await claim.region.ask('$indexed', { shard, fence: claim.fence, indexes }))
     }
     const read = async (): Promise<true | null> => {
       const { layout } = router
       const shards = new Set(layout.ranges.map(({ shard }) => shard))
-      const answers = await Promise.allSettled([...shards].map(isFilled))
-      const areFilled = answers.every((answer) => answer.status === 'fulfilled' && answer.value)
-      if (areFilled && shards.size > 0) return true
+      const answers = await Promise.allSettled([...shards].map(filledIn))
+      const filled = answers.map((answer) => answer.status === 'fulfilled' && answer.value)
+      const spans = filled.flatMap((answer) => (answer === true ? { from: '', to: null } : answer || []))
+      if (!filled.includes(false) && leaveNoGap(spans)) return true
       router.askForClaims()
       return null
     }
@@ -306,4 +307,15 @@ export class SavedEntities {
     if (signal !== undefined) attempt.follow(signal)
     return attempt.run(repeat, { timers: system, timeoutMs, error })
   }
+}
+
+/** Whether each position is in at least one span. */
+function leaveNoGap(spans: readonly Span[]): boolean {
+  let end = ''
+  for (const { from, to } of spans.toSorted((a, b) => (a.from < b.from ? -1 : 1))) {
+    if (from > end) return false
+    if (to === null) return true
+    if (to > end) end = to
+  }
+  return false
 }
