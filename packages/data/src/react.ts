@@ -207,6 +207,7 @@ function observe(system: ClientSystem): void {
   system.events.subscribe((event) => {
     if (event.type === 'peer-up') troubles.set(system, 'offline')
     if (event.type === 'link-refused' && event.code === 'denied') troubles.set(system, 'denied')
-    if (event.type === 'link-refused' && event.code === 'quarantined') troubles.set(system, 'ended')
+    if (event.type === 'link-refused' && event.code === 'quarantined' && system.peers.length === 0)
+      troubles.set(system, 'ended')
   })
 }

@@ -1,9 +1,14 @@
+import type { Runtime } from '@troupe/core'
+import { isInGrace } from '@troupe/core/internal'
 import { ProbeError, type Stepper } from './probe.ts'
+
+/** A stop with `stopTimeoutMs: Infinity` must still fail its test. */
+const MAX_GRACE_MS = 60_000
 
 /**
  * Returns the result of `work`. Advances time in steps of 1 ms until it has settled.
  *
- * @param withinMs maximum time to advance. Default 10,000
+ * @param withinMs maximum time to advance. Default 10,000. The time in which a stop waits for entity jobs and steps does not count
  * @throws {ProbeError} when it has not settled by then; otherwise the error of `work`
  */
 export async function within<T>(time: Stepper, work: Promise<T>, withinMs = 10_000): Promise<T> {
@@ -13,7 +18,11 @@ export async function within<T>(time: Stepper, work: Promise<T>, withinMs = 10_0
   }
   work.then(settle, settle)
   await time.advance(0)
-  for (let waitedMs = 0; !settled && waitedMs < withinMs; waitedMs++) await time.advance(1)
+  const { clock } = time as Partial<Runtime>
+  for (let [waitedMs, graceMs] = [0, 0]; !settled && waitedMs < withinMs + graceMs; waitedMs++) {
+    if (clock !== undefined && isInGrace(clock) && graceMs < MAX_GRACE_MS) graceMs++
+    await time.advance(1)
+  }
   if (!settled) throw new ProbeError(`the promise did not settle within ${withinMs} ms`)
   return work
 }

@@ -1,6 +1,10 @@
 // The section "Graceful stop" of docs/operations.md, and the leases of docs/queues.md, on virtual time.
+import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { manualRuntime, within } from '@troupe/testkit'
+import test from 'ava'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
+import { workflow, workflows } from './index.ts'
 import { Site } from './testing/site.ts'
 
 const THREE = ['a', 'b', 'c']
@@ -108,4 +112,26 @@ slowTest('a rehearsal accepts each kind of work and runs none, until the node st
   await restart()
   await site.until(() => site.finished.length === 10, 120_000)
   t.is(new Set(site.finished).size, 10)
+})
+
+test('within does not count the time for which a stop waits for a step', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const ended = []
+  const waiting = workflow(protocol('waiting'), (ctx, ms) =>
+    ctx.step('wait', async ({ signal }) => {
+      await new Promise((resolve) =>
+        ms === null ? signal.addEventListener('abort', resolve) : system.after(ms, resolve),
+      )
+      ended.push([ms, signal.aborted])
+    }),
+  )
+  const runs = workflows(system, waiting, { shards: 1 })
+  await within(runtime, Promise.all([runs.start('short', 3_000), runs.start('endless', null)]))
+  await runtime.advance(100)
+  await within(runtime, system.stop(), 1_000)
+  t.deepEqual(ended, [
+    [3_000, false],
+    [null, true],
+  ])
 })

@@ -131,7 +131,10 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     addWatcher: (watcher) =>
       cell.state === STOPPED ? watcher.terminated('not-found') : void cell.watchers.add(watcher),
     removeWatcher: (watcher) => void cell.watchers.delete(watcher),
-    exported: () => void (cell.state === STOPPED || page.known.set(uid, cell)),
+    exported() {
+      if (cell.state !== STOPPED) page.known.set(uid, cell)
+      page.lent?.add(cell)
+    },
     end: (towards, how) => end(cell, towards, how),
     fail: (error, how) => fail(cell, error, how),
     get ref() {

@@ -19,6 +19,8 @@ export interface Page extends Turns {
   readonly registry: Registry
   /** Actors that other nodes have a ref of, by uid. Other nodes reach only these. */
   readonly known: Map<number, Cell>
+  /** `Server.lent` of the server for which a payload was encoded last. */
+  lent?: WeakSet<Cell>
   /** The actor whose handler is running. */
   running: Cell | null
   /** Reports failed asks that nobody awaits. */

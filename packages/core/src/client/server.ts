@@ -2,6 +2,7 @@ import type { AnyRef } from '../actor/ref.ts'
 import type { TerminationReason, Watcher } from '../actor/watcher.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
 import type { Link } from '../transport/transport.ts'
+import type { Cell } from './cell.ts'
 import { answering, failWith, inbox } from './inbox.ts'
 import { mailOf, type Outgoing, outbox } from './outbox.ts'
 import type { Page } from './page.ts'
@@ -39,6 +40,8 @@ export interface Server {
   /** From the last welcome. */
   session?: string | undefined
   callerHash?: string | undefined
+  /** The actors of this page whose refs were sent in this session. */
+  lent: WeakSet<Cell>
   /** This session has ended. Whatever it still sends is ignored. */
   isDown: boolean
   readonly isConnected: boolean
@@ -101,16 +104,19 @@ export function serverOf(
     dialled: peer.address,
     epoch: 0,
     messageBytes: Infinity,
+    lent: new WeakSet(),
     isDown: false,
     get isConnected() {
       return link !== null
     },
     tell(to, ref, queued) {
+      page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, queued.origin === null ? TELL : ASK, server.messageBytes)
       if (server.isDown) item.lost?.('node-down')
       else if (!push(item)) item.lost?.('outbound-full')
     },
     offer(to, ref, queued, offer) {
+      page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, OFFER, server.messageBytes)
       const line: OfferLine = lines.get(to) ?? new Map()
       lines.set(to, line)
@@ -255,7 +261,10 @@ export function serverOf(
         if (path !== null && message === 'warn') return void page.warnOnce('unhandled', '/', String(payload))
         if (path !== null) return void page.registry.heard(server.peer.uid, message, payload)
         const over = link
-        const encode = (answer: unknown): Uint8Array => encodePayload(answer, 'reply', server.messageBytes)
+        const encode = (answer: unknown): Uint8Array => {
+          page.lent = server.lent
+          return encodePayload(answer, 'reply', server.messageBytes)
+        }
         const answer = (envelope: Outgoing['envelope'], payload: Uint8Array = NOTHING): unknown =>
           link === over && push({ to: 0, payload, envelope })
         const origin = kind === ASK ? answering(page, message, fourth, fifth, encode, answer) : null

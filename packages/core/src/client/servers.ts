@@ -20,6 +20,8 @@ import { type Server, SUPERSEDED, serverOf } from './server.ts'
 /** How often a seed is checked, and the longest wait between two attempts of `connect`, in ms. */
 const SEED_MS = 1_000
 const MAX_REFUSED_MS = 30_000
+/** The time after the start of a new session in which a page can send the refs of its actors again, in ms. */
+const RENEWAL_MS = 1_000
 
 export interface ServersSettings {
   readonly name: string
@@ -133,7 +135,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
       if (reason !== 'duplicate') {
         // The next attempt of a page that has become another caller succeeds, so it does not wait.
         const isOther = reason === 'quarantined' && last?.callerHash
-        if (isOther) last.callerHash = undefined
+        if (isOther) Object.assign(last, { callerHash: undefined, lent: new WeakSet() })
         backoff.ended(address, isOther ? Infinity : 0)
         // Only a page that is loaded anew gets what has changed since this one was let in.
         const code = last?.epoch && reason !== 'denied' && !mayRetry(error) ? 'quarantined' : reason
@@ -149,8 +151,14 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     const before = at(peer.address)
     let server = servers.get(uid) ?? begin(peer)
     if (server.epoch && (isNew || session !== server.session)) {
-      server.end('node-down')
+      const old = server
+      old.end('node-down')
       server = begin(peer)
+      page.after(RENEWAL_MS, () => {
+        // Such an actor would wait forever for messages. The followers of entities have ended with the old session.
+        if ([...page.known.values()].some((cell) => old.lent.has(cell) && !server.lent.has(cell)))
+          page.report({ type: 'link-refused', peer: dialled, code: 'quarantined', message: `${name} lost its refs` })
+      })
     }
     for (const address of [dialled, peer.address]) uids.set(address, uid)
     // Behind a balancer, the hello may have named another server. Otherwise this one runs a release without new sessions.

@@ -6,12 +6,12 @@ export function sleep(system: Pick<ActorSystem, 'after'>, ms: number): Promise<v
   return new Promise((resolve) => void system.after(ms, resolve))
 }
 
-/** The pause between two checks of a condition. Unlike `sleep`, it also ends under the fake timers of a test. */
-export function pause(system: ActorSystem, ms: number): Promise<void> {
+/** The pause between two checks of a condition. Unlike `sleep`, it also ends under the fake timers of a test. @returns false if those have stood still */
+export function pause(system: ActorSystem, ms: number): Promise<boolean> {
   return new Promise((resolve) => {
-    system.after(ms, resolve)
+    system.after(ms, () => resolve(true))
     internalsOf(system).runtime.scheduler.afterRealTime?.(ms, () => {
-      if (!system.stopped) resolve()
+      if (!system.stopped) resolve(false)
     })
   })
 }

@@ -489,18 +489,17 @@ slowTest('different options replace the stored ones everywhere, and both process
 })
 
 for (const role of ['client', 'node'])
-  test(`a ${role} that is no member warns of its private queue, and adds jobs only for its own worker`, async (t) => {
+  test(`a ${role} that is no member warns of its private queue, and keeps its jobs for a later worker of its own`, async (t) => {
     const runtime = manualRuntime()
     const log = []
     const transport = { listen: async () => '', dial: never, close: async () => {} }
     const more = { runtime, transport, role, seeds: ['server'], log: (_, __, line) => void log.push(line) }
     const jobs = queue(await createSystem({ name: 'script', ...more }), 'jobs')
     t.regex(log.join('\n'), /"queue-jobs" is private to this process/)
-    await t.throwsAsync(jobs.add(1), { message: /"system" must be a member of the cluster/ })
-    await t.throwsAsync(jobs.schedule('x', 1, { cron: '* * * * *' }), { instanceOf: InvalidOptionError })
-    const added = jobs.add(2)
+    await within(runtime, jobs.schedule('x', 1, { cron: '0 3 1 1 *' }))
+    await within(runtime, jobs.add(2))
+    t.is(log.filter((line) => /are lost when this process ends, unless it calls work/.test(line)).length, 1)
     t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
-    t.true((await added).isNew)
   })
 
 slowTest(

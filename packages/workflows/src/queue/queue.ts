@@ -207,7 +207,7 @@ export class Queue<T> {
   #lastId = 0
   /** For each running purge, the keys of the jobs that this process has added since its call. */
   readonly #spared = new Set<Set<string>>()
-  /** Whether no worker could ever get a job: the queue is in the private memory of this process, which has started none. */
+  /** Whether the queue is in the private memory of this process, which has neither started a worker nor warned of that. */
   #isUnreachable: boolean
 
   /** @internal */
@@ -250,7 +250,7 @@ export class Queue<T> {
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
     let job = this.#jobOf('add', payload, options)
-    if (this.#isUnreachable) await this.#requireWorker('add')
+    if (this.#isUnreachable) this.#warnOfNoWorker()
     this.#local.options.use()
     let added = await this.#send(job)
     // A job without an id or a group fits in any partition.
@@ -281,14 +281,17 @@ export class Queue<T> {
     return batch.added.then((added) => added[index]!)
   }
 
-  /** @throws {InvalidOptionError} unless the current synchronous run of code starts a worker */
-  async #requireWorker(call: string): Promise<void> {
-    await undefined
-    if (!this.#isUnreachable) return
-    const expected =
-      `a member of the cluster, because no other process sees this queue "${this.name}" (create a node with "membership", ` +
-      'send the job to an actor of a server, or call work() first to run the jobs here)'
-    throw new InvalidOptionError(call, 'system', expected, this.#local.system.name)
+  /** The process may still start a worker, so this is no error. */
+  #warnOfNoWorker(): void {
+    this.#isUnreachable = false
+    // The current synchronous run of code may start it.
+    void Promise.resolve().then(() => {
+      if (this.#local.workers.size > 0) return
+      this.#local.system.log.warn(
+        `the jobs of queue "${this.name}" are lost when this process ends, unless it calls work(), because no other process sees ` +
+          'them; create a node with "membership", or send the jobs to an actor of a server',
+      )
+    })
   }
 
   #jobOf(call: string, value: T, options: AddOptions): NewJob {
@@ -365,7 +368,7 @@ export class Queue<T> {
   ): Promise<void> {
     const times = timesOf(options, { ...PLACE, ...RETRIES })
     const job = this.#jobOf('schedule', payload, { ...options, id })
-    if (this.#isUnreachable) await this.#requireWorker('schedule')
+    if (this.#isUnreachable) this.#warnOfNoWorker()
     const expected = await this.#scheduleOf(id).ask('schedule', { ...times, job }, { timeoutMs: this.#timeoutMs })
     if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, times.cron)
   }

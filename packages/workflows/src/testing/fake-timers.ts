@@ -18,6 +18,8 @@ interface Counter {
   start: () => void
   work: () => void
   remind: () => void
+  subscribe: () => void
+  listen: () => void
 }
 const Counter = protocol<Counter>('counter')
 const counter = entity(
@@ -30,6 +32,8 @@ const counter = entity(
       pass: (key) => ctx.tell(ctx.entity(Counter, key), 'add'),
       start: () => ctx.job('work'),
       work: job(async () => () => ++state.n),
+      subscribe: () => ctx.job('listen'),
+      listen: job((_, { signal }) => new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))),
       remind: () => ctx.alarm('add', { afterMs: 1_000 }),
     }
   },
@@ -53,6 +57,8 @@ async function use(folder: string | null): Promise<void> {
   console.log('count', await counters.count())
   console.log('ask', await counters.get('a').ask('add'))
   await counters.get('a').ask('remind')
+  // The stop has to abort this job.
+  await counters.get('a').ask('subscribe')
   await counters.get('a').ask('pass', 'b')
   await counters.get('b').ask('start')
   for await (const n of counters.get('b').follow('get')) if (n === 2) break

@@ -68,7 +68,8 @@ for (const kind of ['page', 'client']) {
       await ask('keep', own.ref)
       for (const [number, ref] of kept.entries()) ref.tell('note', number)
       await world.time.advance(10)
-      t.deepEqual([own.noted, refusals(), client.system.uid], [[2], [], uid])
+      const told = kind === 'page' ? ['quarantined', 'quarantined'] : []
+      t.deepEqual([own.noted, refusals(), client.system.uid], [[2], told, uid])
     })
 
   test(`${kind}: a return to one server leaves the session with another one alone`, async (t) => {
@@ -171,6 +172,34 @@ for (const kind of ['page', 'client']) {
       },
     )
 }
+
+const LENDERS = {
+  'sends its ref again': ({ client, desk, ref }) =>
+    client.system.events.subscribe(({ type }) => {
+      if (type === 'peer-up') void client.system.find(Desk).then((fresh) => fresh.tell('keep', ref))
+    }) && desk.tell('keep', ref),
+  'has stopped that actor': ({ client, desk, ref }) => desk.tell('keep', ref) && client.system.stop(ref),
+  'has given its ref only to another server': async ({ world, serve, client, desk, ref }) => {
+    await world.connect(client, await serve('other'))
+    await world.time.advance(100)
+    client.system
+      .findAll(Desk)
+      .find(({ id }) => id !== desk.id)
+      .tell('keep', ref)
+  },
+}
+
+for (const [what, lend] of Object.entries(LENDERS))
+  test(`a page that returns after its grace is not told to reload if it ${what}`, async (t) => {
+    const scene = await setUp(t, 'page')
+    const { world, client, kept, offline, refusals } = scene
+    const lent = lend({ ...scene, desk: client.system.findAll(Desk)[0], ref: recorder(client).ref })
+    await (what.includes('another') ? lent : world.time.advance(10))
+    await world.time.advance(100)
+    t.is(kept.length, 1)
+    await offline(5_000)
+    t.deepEqual([eventsOf(client, 'peer-down').length, refusals()], [1, []])
+  })
 
 test('a client of an earlier release is refused once it is down or revoked, so that its page reloads', async (t) => {
   const { world, server } = await setUp(t, 'page')

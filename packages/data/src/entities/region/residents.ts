@@ -1,4 +1,4 @@
-import { internalsOf, type KeyedActor, type SuspectView } from '@troupe/core/internal'
+import { asGrace, internalsOf, type KeyedActor, type SuspectView } from '@troupe/core/internal'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
@@ -27,6 +27,8 @@ export interface EntityCounts {
 /** A node that stops waits this long for the last writes of its jobs. */
 export const SAVE_MS = 2_000
 const POLL_MS = 20
+/** A stop gives up its wait after this real time, if a test has fake timers and does not advance them. */
+const MAX_STILL_MS = 1_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
 /** Entities that cannot be evicted this long after their last message are reported. */
@@ -129,7 +131,8 @@ export class Residents {
   async stopJobs(timeoutMs: number): Promise<void> {
     this.#type.startsJobs = false
     const working = [...this.#runners()].map(({ activation }) => activation).filter(({ jobs }) => jobs !== null)
-    await this.#until(timeoutMs, () => working.every(({ jobs }) => jobs?.isRunning !== true))
+    const haveEnded = (): boolean => working.every(({ jobs }) => jobs?.isRunning !== true)
+    await asGrace(internalsOf(this.#type.system).runtime.clock, () => this.#until(timeoutMs, haveEnded))
     for (const { jobs } of working) jobs?.interrupt(timeoutMs)
     // A job that was due meanwhile has saved that it is not running.
     const saving = [...this.#runners()].filter(({ activation }) => activation.jobs !== null)
@@ -139,7 +142,8 @@ export class Residents {
   async #until(timeoutMs: number, isDone: () => boolean): Promise<void> {
     const { system } = this.#type
     const untilMs = system.clock.now() + timeoutMs
-    while (!isDone() && system.clock.now() < untilMs) await pause(system, POLL_MS)
+    for (let stillMs = 0; !isDone() && system.clock.now() < untilMs && stillMs < MAX_STILL_MS; )
+      stillMs = (await pause(system, POLL_MS)) ? 0 : stillMs + POLL_MS
   }
 
   // Reports
