@@ -164,6 +164,13 @@ export class DiskFailedError extends TroupeError {
   }
 }
 
+/** Whether the process lacked descriptors, memory or a permission. Such an error says nothing about the contents of a file. */
+export function isShortage(error: unknown): boolean {
+  if (typeof error !== 'object' || error === null) return false
+  const { code, cause } = error as { readonly code?: unknown; readonly cause?: unknown }
+  return ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN', 'EACCES', 'EPERM'].includes(String(code)) || isShortage(cause)
+}
+
 /** There is no file with that name. */
 export class FileNotFoundError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.FileNotFoundError')

@@ -131,6 +131,18 @@ export class KeyspaceFolderError extends TroupeError {
   }
 }
 
+/** A file of the folder is there, but corrupt or truncated. The other nodes may be able to replace the folder. */
+export class CorruptFolderError extends KeyspaceFolderError {
+  static override readonly brand: symbol = Symbol.for('troupe.CorruptFolderError')
+  /** The message without its advice. */
+  readonly what: string
+
+  constructor(what: string, cause?: unknown) {
+    super('incomplete', what, cause)
+    this.what = what
+  }
+}
+
 const ADVICE = {
   incomplete:
     'restore the files and restart this node. If the files are lost, start the node under the same name with an empty ' +

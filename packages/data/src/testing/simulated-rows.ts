@@ -1,8 +1,9 @@
 import { type ActorSystem, DiskFullError, type Random } from '@troupe/core'
 import { BTree } from '../rows/b-tree.ts'
+import { CorruptFileError } from '../rows/corrupt-file.ts'
 import { FileRows } from '../rows/files/file-rows.ts'
 import { DEFAULT_BUDGET_BYTES, MemoryBudget } from '../rows/files/memory-budget.ts'
-import type { FileEntry, FileView, RowFile, RowFolder } from '../rows/files/row-file.ts'
+import type { Change, FileEntry, FileView, RowFile, RowFolder } from '../rows/files/row-file.ts'
 import { compareKeys } from '../rows/row.ts'
 
 type Entries = BTree<string, Uint8Array>
@@ -13,6 +14,8 @@ interface Contents {
   entries: Entries
   /** Null unless the file is sealed. */
   note: Uint8Array | null
+  /** The keys whose bytes on the drive are corrupt. */
+  corrupt: ReadonlySet<string>
 }
 
 /** Few, so that a crash often interrupts a write. */
@@ -22,6 +25,8 @@ const STEP_CHANGES = 3
 export class SimulatedRows {
   /** While true, writes fail. */
   isFull = false
+  /** While true, syncs fail, and the changes since the last sync are lost. */
+  failsSyncs = false
   /** While true, a process that starts cannot load the engine. */
   lacksEngine = false
   /** How many files were reopened, and how many were not trusted. */
@@ -37,7 +42,12 @@ export class SimulatedRows {
       problem: async () => problem,
       create: async (replica) => {
         await pause()
-        const contents: Contents = { replica, entries: new BTree(undefined, compareKeys), note: null }
+        const contents: Contents = {
+          replica,
+          entries: new BTree(undefined, compareKeys),
+          note: null,
+          corrupt: new Set(),
+        }
         this.files.push(contents)
         return new SimulatedFile(this, contents, pause)
       },
@@ -65,20 +75,16 @@ export class SimulatedRows {
   replaceBy(others: readonly Contents[], random: Random): void {
     if (others.length === 0) return
     this.files = this.files.map(({ replica }) => {
-      const { entries, note } = others[random.below(others.length)]!
-      return { replica, entries: entries.clone(), note }
+      const { entries, note, corrupt } = others[random.below(others.length)]!
+      return { replica, entries: entries.clone(), note, corrupt }
     })
   }
 
-  /** Changes one bit of one value in each file, without a trace in its seal. */
+  /** Corrupts one entry in each file, without a trace in its seal. Like a real file, it then fails each call that touches the entry. */
   rot(random: Random): void {
-    for (const { entries } of this.files) {
-      const all = entries.toArray()
-      if (all.length === 0) continue
-      const [key, bytes] = all[random.below(all.length)]!
-      const rotten = bytes.slice()
-      rotten[random.below(rotten.length)]! ^= 1 << random.below(8)
-      entries.set(key, rotten)
+    for (const file of this.files) {
+      const keys = file.entries.keysArray()
+      if (keys.length > 0) file.corrupt = new Set([...file.corrupt, keys[random.below(keys.length)]!])
     }
   }
 }
@@ -90,6 +96,8 @@ class SimulatedFile implements RowFile {
   readonly #drive: SimulatedRows
   readonly #contents: Contents
   readonly #pause: () => Promise<void>
+  /** The entries at the last sync. */
+  #synced: Entries
   #isClosed = false
 
   constructor(drive: SimulatedRows, contents: Contents, pause: () => Promise<void>) {
@@ -97,6 +105,7 @@ class SimulatedFile implements RowFile {
     this.#drive = drive
     this.#contents = contents
     this.#pause = pause
+    this.#synced = contents.entries.clone()
   }
 
   get #entries(): Entries {
@@ -104,29 +113,38 @@ class SimulatedFile implements RowFile {
     return this.#contents.entries
   }
 
+  #check(key: string): string {
+    if (this.#contents.corrupt.has(key)) throw new CorruptFileError('a page has a wrong checksum')
+    return key
+  }
+
+  *#checked(entries: Iterable<FileEntry>): Generator<FileEntry> {
+    for (const [key, bytes] of entries) yield [this.#check(key), bytes]
+  }
+
   get(key: string): Uint8Array | undefined {
-    return this.#entries.get(key)
+    return this.#entries.get(this.#check(key))
   }
 
   has(key: string): boolean {
-    return this.#entries.has(key)
+    return this.#entries.has(this.#check(key))
   }
 
   entries(start: string): Iterable<FileEntry> {
-    return this.#entries.entries(start)
+    return this.#checked(this.#entries.entries(start))
   }
 
   reversed(end: string): Iterable<FileEntry> {
-    return this.#entries.entriesReversed(end, undefined, true)
+    return this.#checked(this.#entries.entriesReversed(end, undefined, true))
   }
 
   keyAfter(start: string, count: number): string | undefined {
-    return [...this.#entries.keys(start)][count]
+    return [...this.entries(start)][count]?.[0]
   }
 
   view(): FileView {
     const entries = this.#entries.clone()
-    return { entries: (start) => entries.entries(start), release: () => {} }
+    return { entries: (start) => this.#checked(entries.entries(start)), release: () => {} }
   }
 
   async unseal(): Promise<void> {
@@ -134,16 +152,26 @@ class SimulatedFile implements RowFile {
     this.#contents.note = null
   }
 
-  async write(changes: Iterable<readonly [string, Uint8Array | null]>): Promise<void> {
+  async write(changes: Iterable<Change>): Promise<void> {
     if (this.#contents.note !== null) throw new Error(`${this.name} is changed while it is sealed`)
     let count = 0
     for (const [key, bytes] of changes) {
       if (this.#drive.isFull) throw new DiskFullError(this.name, 'change')
+      this.#check(key)
       if (bytes === null) this.#entries.delete(key)
       else this.#entries.set(key, bytes.slice())
       this.sizeBytes += 64 * 1024
       if (++count % STEP_CHANGES === 0) await this.#pause()
     }
+  }
+
+  async sync(): Promise<void> {
+    await this.#pause()
+    if (this.#drive.failsSyncs) {
+      this.#contents.entries = this.#synced.clone()
+      throw new CorruptFileError('a sync has failed')
+    }
+    this.#synced = this.#entries.clone()
   }
 
   async seal(note: Uint8Array): Promise<void> {

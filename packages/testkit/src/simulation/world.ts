@@ -158,6 +158,11 @@ export class World {
     return this.#machine(name).disk.files()
   }
 
+  /** Flips one random bit of a file of a machine, up or down. @returns false if the file is missing or empty */
+  rot(name: string, file: string): boolean {
+    return this.#machine(name).disk.rot(file)
+  }
+
   /** Crashes a machine, and replaces all its files. @throws {InvalidOptionError} for a wrong name of a file */
   setFiles(name: string, files: Files): void {
     this.crash(name)

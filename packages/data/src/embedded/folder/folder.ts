@@ -1,5 +1,5 @@
 import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
-import { KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
+import { CorruptFolderError, KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
 import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
@@ -81,7 +81,8 @@ export class Folder {
    */
   open(node: string): Promise<NodeRecord> {
     return this.#serial.run(async () => {
-      const stored = await this.#file.open()
+      const found = await this.#file.open()
+      const stored = found?.isDiscarding === true ? await this.#removeData(found) : found
       const files = await this.#disk.list()
       this.#found = this.#logsIn(files)
       const data = stored?.map == null ? this.#dataIn(files) : undefined
@@ -103,6 +104,38 @@ export class Folder {
     })
   }
 
+  /** Gives this node a new id, and makes the next `open` delete all data of the keyspace. A crash cannot leave a part of it in use. */
+  discard(node: string): Promise<void> {
+    return this.#serial.run(async () => {
+      this.#record = null
+      await this.#file.write({ node, map: null, logs: NO_LOGS, isDiscarding: true })
+    })
+  }
+
+  async #removeData({ node }: NodeRecord): Promise<NodeRecord> {
+    const isData = (file: string): boolean =>
+      file === this.#marker ||
+      (file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\w+$/.test(file))
+    for (const file of (await this.#disk.list()).filter(isData)) await this.#disk.remove(file)
+    await this.#disk.sync()
+    const record = { node, map: null, logs: NO_LOGS }
+    await this.#file.write(record)
+    return record
+  }
+
+  /** Writes the record again if its file is corrupt or missing. @returns whether it was */
+  scrub(): Promise<boolean> {
+    return this.#serial.run(async () => {
+      if (this.#record === null) return false
+      const stored = await this.#file.read().catch((error: unknown) => {
+        if (error instanceof CorruptFolderError) return null
+        throw error
+      })
+      if (stored === null) await this.#file.write(this.#record)
+      return stored === null
+    })
+  }
+
   async #checkSize({ last, lastBytes = 0 }: LogRange, files: readonly string[]): Promise<void> {
     const name = `${this.#logPrefix}${last}`
     if (lastBytes === 0 || !files.includes(name)) return
@@ -110,7 +143,9 @@ export class Folder {
     const { sizeBytes } = file
     await file.close()
     if (sizeBytes < lastBytes)
-      throw this.#incomplete(`contains a truncated file ${name} (${sizeBytes} bytes, expected at least ${lastBytes})`)
+      throw new CorruptFolderError(
+        `the data folder of ${this.#title} contains a truncated file ${name} (${sizeBytes} bytes, expected at least ${lastBytes})`,
+      )
   }
 
   /** Tracks the durable size of a log file. */
@@ -216,6 +251,11 @@ export class Folder {
     if (file !== undefined) return file
     const map = (await this.#file.read())?.map ?? null
     return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
+  }
+
+  /** The record, even if `open` has rejected the folder; null if it cannot be read. */
+  peek(): Promise<NodeRecord | null> {
+    return this.#serial.run(() => this.#file.read()).catch(() => null)
   }
 
   /** Reads the record without opening the folder. */

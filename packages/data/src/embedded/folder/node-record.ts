@@ -1,5 +1,5 @@
 import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from '@troupe/core'
-import { KeyspaceFolderError } from '../../rows/errors.ts'
+import { CorruptFolderError } from '../../rows/errors.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 
 /** The facts that a node needs at a restart, before it has reached any other node. */
@@ -12,6 +12,8 @@ export interface NodeRecord {
   readonly logs?: LogRange
   /** The ids of the replicas in this folder that have stopped with a `HistoryLostError`. 9d0ad4c3 ignores them. */
   readonly outdated?: readonly string[]
+  /** Whether the other files of the keyspace belong to a former id of this node, and are being deleted. */
+  readonly isDiscarding?: boolean
 }
 
 /** Numbers of log files, 0 for none. The file `last` or a later one must exist. `first` was the oldest at that time. */
@@ -41,7 +43,7 @@ export class NodeRecordFile {
   /**
    * Locks the file until `close`, so that no second process can act as this node, and reads it.
    *
-   * @throws {FileInUseError | NewerFormatError | KeyspaceFolderError}
+   * @throws {FileInUseError | NewerFormatError | CorruptFolderError}
    */
   async open(): Promise<NodeRecord | null> {
     this.#lock ??= (await this.#disk.lock?.(this.#name)) ?? null
@@ -56,7 +58,7 @@ export class NodeRecordFile {
       const bytes = await file.read(0, file.sizeBytes)
       const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
       if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
-        throw new KeyspaceFolderError('incomplete', `the file ${this.#name} is corrupt`)
+        throw new CorruptFolderError(`the file ${this.#name} is corrupt`)
       const format = head.getUint32(4)
       if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
       return this.#codec.decode(bytes.subarray(HEAD_BYTES)) as NodeRecord

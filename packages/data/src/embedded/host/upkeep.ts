@@ -1,5 +1,5 @@
 import type { Deferred } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import { type Group, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { POLL_MS } from '../../time/quiescence.ts'
@@ -12,6 +12,8 @@ import type { HostNode } from './host-node.ts'
 import type { MapExchange } from './map-exchange.ts'
 import { Shutdown } from './shutdown.ts'
 
+const SCRUB_MS = 20_000
+
 /** The periodic work of a host. Each tick or poll lets the other parts take their next step. */
 export class Upkeep {
   readonly #node: HostNode
@@ -19,11 +21,13 @@ export class Upkeep {
   readonly #maps: MapExchange
   /** The last map in which nothing moved. */
   #calmMap: ShardMap | null = null
+  #scrubAtMs: number
 
   constructor(node: HostNode, admission: Admission, maps: MapExchange) {
     this.#node = node
     this.#admission = admission
     this.#maps = maps
+    this.#scrubAtMs = node.ctx.clock.now() + SCRUB_MS
   }
 
   /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
@@ -106,6 +110,30 @@ export class Upkeep {
       node === identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
     )
     if (difference !== null) problems.report(difference)
+    this.#reportDisputes(map.latest)
+    this.#scrubRecord()
+  }
+
+  #reportDisputes(map: ShardMap): void {
+    const [first] = this.#node.replicas.disputedIn(map)
+    if (first === undefined) return
+    this.#node.problems.report(
+      `the replicas of shard ${first.shard} on this node and on ${new Map(map.names).get(first.node) ?? first.node} ` +
+        'have applied a write with different results, and no majority agrees; ' +
+        'compare their folders with "troupe export", and remove the node with the wrong data',
+    )
+  }
+
+  /** The logs and snapshots are scrubbed by their Raft members. */
+  #scrubRecord(): void {
+    const { ctx, identity, options } = this.#node
+    if (ctx.clock.now() < this.#scrubAtMs) return
+    this.#scrubAtMs = ctx.clock.now() + SCRUB_MS
+    const repaired = `the file keyspace-${options.name}.node was corrupt, and was rewritten from memory; check the disk`
+    identity.folder?.scrub().then(
+      (wasCorrupt) => wasCorrupt && ctx.log.warn(repaired),
+      (error) => logRetry(ctx, error, { what: 'cannot scrub the record of this node' }),
+    )
   }
 
   /** The other hosts' facts must be fresh, because their disks may hang too. */

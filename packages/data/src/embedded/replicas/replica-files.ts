@@ -50,6 +50,13 @@ export class ReplicaFiles {
     return this.#log.drop(file)
   }
 
+  /** Whether the log has replicas, and all of them are of the keyspace of a map. Rejects if it is corrupt. */
+  async belongTo(map: ShardMap): Promise<boolean> {
+    const isOwn = (file: string): boolean => file === fileOf(map, replicaIn(file).number, replicaIn(file).id)
+    const shards = (await this.#log.groups()).filter((file) => replicaIn(file).number !== 0)
+    return shards.length > 0 && shards.every(isOwn)
+  }
+
   async inventory(map: ShardMap, node: string): Promise<Inventory> {
     const stored = await this.#log.groups()
     const kept = filesOf(map)

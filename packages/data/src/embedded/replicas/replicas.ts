@@ -52,6 +52,8 @@ interface Running extends EndedReplica {
   machine: RowsMachine | null
   /** The id of the replica that leads its group; null without one. */
   leader: string | null
+  /** The id of a replica whose results differ from those of this leader, while no majority decides; null otherwise. */
+  differsFrom: string | null
   /** Null unless the replica leads its shard. */
   meter: LoadMeter | null
   /** Null unless the replica leads other replicas. */
@@ -168,6 +170,14 @@ export class Replicas {
     return [...this.#running.values()].filter(({ state }) => state === 'broken').map(({ number }) => number)
   }
 
+  /** The shards whose leader is on this node, and has other results than a replica that a map still has. */
+  disputedIn(map: ShardMap): readonly { readonly shard: number; readonly node: string }[] {
+    return map.shards.flatMap(({ number, copies }) => {
+      const other = copies.find(({ id }) => id === this.#running.get(number)?.differsFrom)
+      return other === undefined ? [] : [{ shard: number, node: other.node }]
+    })
+  }
+
   /** Starts the replicas that a map assigns to a node, and stops all others. Without a map it stops all. */
   follow(map: ShardMap | null, node: string): void {
     const groups = map === null ? [] : groupsOf(map)
@@ -205,9 +215,15 @@ export class Replicas {
         if (running === undefined) return
         this.#hasChanged = true
         running.leader = leader
+        running.differsFrom = null
         const leads = leader === id
         if (number !== 0) this.#options.lead(number, leads)
         if (leads && (number === 0 || (running.isBehind && !this.isStarting))) this.#ctx.self.tell('$tick')
+      },
+      onDifference: (other: string): void => {
+        const running = this.#running.get(number)
+        if (running !== undefined) running.differsFrom = other
+        this.#hasChanged = true
       },
     }
     const options = { name: `copy-${number}` }
@@ -227,6 +243,7 @@ export class Replicas {
       isBehind: false,
       machine: null,
       leader: null,
+      differsFrom: null,
       meter: null,
       lag: null,
       joined,
@@ -319,8 +336,13 @@ export class Replicas {
   async sweep(map: ShardMap, removed: readonly string[]): Promise<void> {
     assert(this.#running.size === 0, 'a node sweeps its folder before it starts replicas')
     for (const file of removed) if (!this.#handOver(map, file)) await this.files?.drop(file)
+    await this.removeRows([...filesOf(map), ...this.#handing])
+  }
+
+  /** Deletes the row files of this keyspace, except those of some replicas. */
+  async removeRows(except: readonly string[]): Promise<void> {
     const { name, rows } = this.#options
-    const kept = new Set([...filesOf(map), ...this.#handing].map((file) => `${name}/${file}`))
+    const kept = new Set(except.map((file) => `${name}/${file}`))
     if (rows instanceof FileRows) await rows.remove((replica) => replica.startsWith(`${name}/`) && !kept.has(replica))
   }
 

@@ -58,7 +58,7 @@ slowTest(
 slowTest('a single node rebuilds a corrupt row file from its snapshot and archive, and no read fails', async (t) => {
   const { cluster, drives, program } = await started('a')
   await cluster.stop('a')
-  for (const [key, bytes] of drives.a!.files[0]!.entries.toArray()) if (key === 'rk7') bytes[100]! ^= 1
+  drives.a!.files[0]!.corrupt = new Set(['rk7'])
   await cluster.start('a', program)
 
   t.is((await cluster.during(cluster.on('a').get('k7', ASK)))?.value, VALUE)

@@ -63,6 +63,7 @@ export class Consensus implements Replication {
     machine,
     storage,
     onLeader,
+    onDifference,
   }: CopyOptions<O, R, Q, A>): Actor<GroupClient<O, R, Q, A>> {
     return raft(raftGroup<O, R, Q, A>(group), machine, {
       id,
@@ -74,6 +75,7 @@ export class Consensus implements Replication {
       ...(storage !== null && { storage }),
       onEvent: (event) => {
         if (event.type === 'leader-changed') onLeader?.(event.leader)
+        if (event.type === 'results-differ') onDifference?.(event.member)
       },
     })
   }

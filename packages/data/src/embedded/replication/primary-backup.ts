@@ -106,7 +106,7 @@ class ArbitratedReplication implements Replication {
   }
 
   copy(options: RowsCopyOptions): Actor<RowsClient> {
-    const { group, id, founders, machine, storage, views, onLeader } = options
+    const { group, id, founders, machine, storage, views, onLeader, onDifference } = options
     return raft(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), machine, {
       id,
       members: founders,
@@ -114,6 +114,7 @@ class ArbitratedReplication implements Replication {
       arbiter: { views, acks: this.#acks },
       onEvent: (event) => {
         if (event.type === 'leader-changed') onLeader?.(event.leader)
+        if (event.type === 'results-differ') onDifference?.(event.member)
       },
     })
   }

@@ -20,6 +20,8 @@ export interface CopyOptions<O, R, Q, A> {
   readonly views: ViewStore
   /** Called on this node when the group gets a new leader, or has none. */
   readonly onLeader?: (leader: string | null) => void
+  /** Called on the leader when it and another replica have different results, and no majority decides. */
+  readonly onDifference?: (replica: string) => void
   /** Resolves once the replica has the data of its group, and so counts. Absent: it has them. */
   readonly joined?: Promise<void>
 }

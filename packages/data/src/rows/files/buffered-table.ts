@@ -1,8 +1,9 @@
 import { BTree } from '../b-tree.ts'
+import { CorruptFileError } from '../corrupt-file.ts'
 import { compareKeys } from '../row.ts'
 import { MemoryTable, type Table } from '../table.ts'
-import { checked, type Encoding, isIntact } from './encodings.ts'
-import type { FileEntry, FileView, RowFile } from './row-file.ts'
+import type { Encoding } from './encodings.ts'
+import type { Change, FileEntry, FileView, RowFile } from './row-file.ts'
 
 type Entry<V> = readonly [key: string, value: V]
 
@@ -10,14 +11,14 @@ type Entry<V> = readonly [key: string, value: V]
 export interface SharedFile {
   /** Null while all entries are in memory. @throws {DiskFailedError} after it was found corrupt, or was closed */
   current(): RowFile | null
-  /** Discards the file. @throws {DiskFailedError} always */
-  corrupt(cause: unknown): never
+  /** Reports an error of a read. @throws {DiskFailedError} always */
+  failed(cause: unknown): never
 }
 
 /** The changes of a table up to a moment, while they are being written. */
 export interface Flush {
   /** The changes, in the order of their keys. */
-  changes(): Iterable<readonly [key: string, bytes: Uint8Array | null]>
+  changes(): Iterable<Change>
   /** All entries of the table at that moment, for a new file. @param old the file that the changes apply to */
   entries(old: FileView | null): Iterable<FileEntry>
   /** Flushes end in the order in which they began. @param isWritten whether the file has the changes now */
@@ -100,12 +101,11 @@ export class BufferedTable<V> implements Table<V> {
     const file = this.#file.current()
     const value = this.#changes.written.get(key)
     if (value !== undefined || file === null || this.#changes.isDeleted(key)) return value
-    const stored = this.#encoding.prefix + key
     try {
-      const bytes = file.get(stored)
-      return bytes === undefined ? undefined : this.#decoded(stored, bytes)
+      const bytes = file.get(this.#encoding.prefix + key)
+      return bytes === undefined ? undefined : this.#encoding.decode(bytes)
     } catch (error) {
-      return this.#file.corrupt(error)
+      return this.#file.failed(error)
     }
   }
 
@@ -130,7 +130,7 @@ export class BufferedTable<V> implements Table<V> {
     try {
       return file?.has(this.#encoding.prefix + key) ?? false
     } catch (error) {
-      return this.#file.corrupt(error)
+      return this.#file.failed(error)
     }
   }
 
@@ -152,7 +152,7 @@ export class BufferedTable<V> implements Table<V> {
     const before = end === null ? String.fromCharCode(prefix.charCodeAt(0) + 1) : prefix + end
     return merged(
       written.reversed(end),
-      without(this.#stored(file.reversed(before), -1), deleted.entriesReversed(end ?? undefined), -1),
+      without(this.#stored(file.reversed(before)), deleted.entriesReversed(end ?? undefined), -1),
       -1,
     )
   }
@@ -161,7 +161,7 @@ export class BufferedTable<V> implements Table<V> {
   frozen(count?: number): Iterable<Entry<V>> {
     const view = this.#file.current()?.view()
     const stored = without(
-      this.#stored(view?.entries(this.#encoding.prefix) ?? [], 1),
+      this.#stored(view?.entries(this.#encoding.prefix) ?? []),
       this.#changes.deleted.clone().entries(),
       1,
     )
@@ -175,7 +175,7 @@ export class BufferedTable<V> implements Table<V> {
       yield entry
     }
     if (count !== undefined && found !== count)
-      this.#file.corrupt(new Error(`it has ${found} rows instead of ${count}`))
+      this.#file.failed(new CorruptFileError(`it has ${found} rows instead of ${count}`))
   }
 
   sample(step: number): readonly string[] {
@@ -186,7 +186,7 @@ export class BufferedTable<V> implements Table<V> {
       for (let at = file?.keyAfter(prefix, 0); at?.startsWith(prefix); at = file!.keyAfter(at, step))
         if (!this.#changes.isDeleted(at.slice(1))) keys.push(at.slice(1))
     } catch (error) {
-      this.#file.corrupt(error)
+      this.#file.failed(error)
     }
     return keys
   }
@@ -200,7 +200,7 @@ export class BufferedTable<V> implements Table<V> {
     return {
       changes: () => this.#encoded(merged<V | true>(written, deleted.entries(), 1), deleted),
       entries: (old) => {
-        const all = merged(written, without(this.#stored(old?.entries(prefix) ?? [], 1), deleted.entries(), 1), 1)
+        const all = merged(written, without(this.#stored(old?.entries(prefix) ?? []), deleted.entries(), 1), 1)
         return this.#encoded(all, null) as Iterable<FileEntry>
       },
       end: (isWritten) => {
@@ -212,14 +212,11 @@ export class BufferedTable<V> implements Table<V> {
     }
   }
 
-  *#encoded(
-    entries: Iterable<Entry<V | true>>,
-    deleted: BTree<string, true> | null,
-  ): Generator<readonly [string, Uint8Array | null]> {
+  *#encoded(entries: Iterable<Entry<V | true>>, deleted: BTree<string, true> | null): Generator<Change> {
     for (const [key, value] of entries) {
       const stored = this.#encoding.prefix + key
       const isDeleted = value === true && deleted?.get(key) === true
-      yield [stored, isDeleted ? null : checked(stored, this.#encoding.encode(value as V))]
+      yield [stored, isDeleted ? null : this.#encoding.encode(value as V)]
     }
   }
 
@@ -229,7 +226,7 @@ export class BufferedTable<V> implements Table<V> {
     const from = isInGap ? gapEnd : start
     let skipped = 0
     let last = from
-    for (const entry of this.#stored(file.entries(this.#encoding.prefix + from), 1)) {
+    for (const entry of this.#stored(file.entries(this.#encoding.prefix + from))) {
       last = entry[0]
       if (this.#changes.isDeleted(last)) {
         skipped++
@@ -242,33 +239,16 @@ export class BufferedTable<V> implements Table<V> {
     if (skipped >= MIN_GAP) this.#gaps.set(isInGap ? gapStart : start, last)
   }
 
-  /** Decodes and verifies the entries of this table. @param direction 1 for ascending keys, -1 for descending ones */
-  *#stored(entries: Iterable<FileEntry>, direction: 1 | -1): Generator<Entry<V>> {
-    let previous: string | null = null
+  /** Decodes the entries up to the first one of another table. */
+  *#stored(entries: Iterable<FileEntry>): Generator<Entry<V>> {
     try {
       for (const [stored, bytes] of entries) {
-        const value = this.#decodedIfOwn(stored, bytes)
-        if (value === undefined) return
-        if (previous !== null && compareKeys(stored, previous) !== direction)
-          throw new Error('its keys are out of order')
-        previous = stored
-        yield [stored.slice(1), value]
+        if (!stored.startsWith(this.#encoding.prefix)) return
+        yield [stored.slice(1), this.#encoding.decode(bytes)]
       }
     } catch (error) {
-      this.#file.corrupt(error)
+      this.#file.failed(error)
     }
-  }
-
-  /** The first entry of another table is verified too, or a corrupt key could end a scan early. */
-  #decodedIfOwn(stored: string, bytes: Uint8Array): V | undefined {
-    if (stored.startsWith(this.#encoding.prefix)) return this.#decoded(stored, bytes)
-    if (!isIntact(stored, bytes)) throw new Error('an entry has a wrong checksum')
-    return undefined
-  }
-
-  #decoded(stored: string, bytes: Uint8Array): V {
-    if (!isIntact(stored, bytes)) throw new Error('an entry has a wrong checksum')
-    return this.#encoding.decode(bytes)
   }
 }
 

@@ -1,5 +1,4 @@
-// The bytes of the entries in a row file. Each has a checksum of its key and value, because the engine has none.
-import { checksum, hash32 } from '@troupe/core'
+// The bytes of the entries in a row file.
 import type { StoredRow } from '../operations.ts'
 import { storedRow } from '../row.ts'
 
@@ -9,14 +8,11 @@ export interface Encoding<V> {
   readonly prefix: string
   /** The memory that a value takes before it is written, without its key. */
   memoryOf(value: V): number
-  /** @returns bytes with room for the checksum */
   encode(value: V): Uint8Array
   decode(bytes: Uint8Array): V
 }
 
-/** `checksum` skips this many bytes. */
-const CHECK_BYTES = 6
-const REVISION_AT = CHECK_BYTES
+const REVISION_AT = 0
 const EXPIRES_AT = REVISION_AT + 8
 /** The byte after the revision is 1 if an expiry time follows. */
 const HAS_EXPIRY = 1
@@ -53,32 +49,12 @@ export const CHANGED: Encoding<true> = /* @__PURE__ */ keysOnly('c')
 export const HISTORY: Encoding<Uint8Array> = {
   prefix: 'h',
   memoryOf: (page) => 200 + page.length,
-  encode(page) {
-    const bytes = bytesFor(CHECK_BYTES + page.length)
-    bytes.set(page, CHECK_BYTES)
-    return bytes
-  },
-  decode: (bytes) => restOf(bytes, CHECK_BYTES),
+  encode: (page) => page,
+  decode: (bytes) => bytes,
 }
 
 function keysOnly(prefix: string): Encoding<true> {
-  return { prefix, memoryOf: () => 60, encode: () => bytesFor(CHECK_BYTES), decode: () => true }
-}
-
-/** Puts the checksum into encoded bytes. */
-export function checked(key: string, bytes: Uint8Array): Uint8Array {
-  const sum = sumOf(key, bytes)
-  for (let i = 0; i < CHECK_BYTES; i++) bytes[i] = i < 4 ? sum >>> (8 * i) : 0
-  return bytes
-}
-
-export function isIntact(key: string, bytes: Uint8Array): boolean {
-  if (bytes.length < CHECK_BYTES) return false
-  return sumOf(key, bytes) === (bytes[0]! | (bytes[1]! << 8) | (bytes[2]! << 16) | (bytes[3]! << 24))
-}
-
-function sumOf(key: string, bytes: Uint8Array): number {
-  return checksum(bytes) ^ hash32(key)
+  return { prefix, memoryOf: () => 60, encode: () => bytesFor(0), decode: () => true }
 }
 
 function bytesFor(length: number): Uint8Array {
@@ -99,7 +75,6 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, length)
 }
 
-/** A plain array, because a Buffer would be encoded differently. */
 function restOf({ buffer, byteOffset, length }: Uint8Array, from: number): Uint8Array {
   return new Uint8Array(buffer, byteOffset + from, length - from)
 }

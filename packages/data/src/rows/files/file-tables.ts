@@ -1,12 +1,13 @@
 import { DataCodec, DiskFailedError, type Logger } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 import type { MachineFiles, MachineOwner } from '@troupe/strategies/consensus'
+import { CorruptFileError } from '../corrupt-file.ts'
 import type { StoredRow } from '../operations.ts'
 import type { RowTables } from '../table.ts'
 import { BufferedTable, type Flush, type SharedFile } from './buffered-table.ts'
 import { CHANGED, EXPIRIES, HISTORY, ROWS } from './encodings.ts'
 import type { Account, MemoryBudget } from './memory-budget.ts'
-import type { FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
+import type { Change, FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
 
 /** The resources that the replicas of a node share. */
 export interface FileNode {
@@ -39,7 +40,7 @@ interface Note {
 }
 
 /** A file of another version is rebuilt, so any change of the encodings needs only a new number. */
-const VERSION = 1
+const VERSION = 2
 /**
  * A shard with fewer bytes of rows stays in memory while the budget has room. It starts from its snapshot within milliseconds. Its
  * history does not count: that is bounded, and a file for its sake would slow the writes and reads of a few hot keys by a third.
@@ -60,6 +61,8 @@ export class FileTables implements RowTables, MachineFiles {
   readonly history: BufferedTable<Uint8Array>
   /** Null until a machine uses these tables. */
   user: TableUser | null = null
+  /** Called once, when the file has failed. */
+  onFailure: (error: Error) => void = () => {}
   readonly #node: FileNode
   readonly #replica: string
   /** Resolves when the earlier tables of the replica have closed their file. */
@@ -72,8 +75,9 @@ export class FileTables implements RowTables, MachineFiles {
   #packing = 1.3
   /** Memory that could not be freed. It is not charged, so that the other replicas can continue. */
   #stuckBytes = 0
-  /** Why the tables cannot be used: their file is corrupt, or closed. */
+  /** Why the tables cannot be used: their file has failed, or is closed. */
   #failure: Error | null = null
+  #isCorrupt = false
   #lastFlush: Promise<unknown> = Promise.resolve()
   #closed: Promise<void> | null = null
   #hasWarned = false
@@ -87,7 +91,9 @@ export class FileTables implements RowTables, MachineFiles {
         if (this.#failure !== null) throw this.#failure
         return this.#file
       },
-      corrupt: (cause) => this.corrupt(cause),
+      failed: (cause) => {
+        throw this.#fail(cause)
+      },
     }
     this.rows = new BufferedTable(file, ROWS)
     this.expiries = new BufferedTable(file, EXPIRIES)
@@ -180,7 +186,7 @@ export class FileTables implements RowTables, MachineFiles {
       }
       if (file === null || this.#failure !== null) return false
       const note: Note | null = mark && { version: VERSION, mark, saved, packing: this.#packing }
-      if (note !== null) await file.seal(codec.encode(note).slice())
+      if (note !== null) await this.#seal(file, note)
       this.#hasWarned = false
       return true
     })
@@ -193,8 +199,17 @@ export class FileTables implements RowTables, MachineFiles {
     const maxBytes = MAX_GROWTH[isIdle ? 'idle' : 'busy'] * this.#packing * dataBytes + SPARE_BYTES
     if (old === null || old.sizeBytes > maxBytes) return this.#rewrite(old, flushes, dataBytes)
     await old.unseal()
-    await old.write(changesOf(flushes), false)
+    await old.write(changesOf(flushes), false).catch((error: unknown) => this.#failIfCorrupt(error))
     return old
+  }
+
+  async #seal(file: RowFile, note: Note): Promise<void> {
+    await file.sync().catch((error: unknown) => this.#failIfCorrupt(error))
+    await file.seal(codec.encode(note).slice())
+  }
+
+  #failIfCorrupt(error: unknown): never {
+    throw error instanceof CorruptFileError ? this.#fail(error) : error
   }
 
   /** LMDB never shrinks a file. Views of the old file keep reading it, and it no longer grows for their sake. */
@@ -203,6 +218,8 @@ export class FileTables implements RowTables, MachineFiles {
     const view = old?.view() ?? null
     try {
       await file.write(entriesOf(flushes, view), true)
+      // On a disk whose syncs keep failing, the rows stay in memory. Otherwise each rebuild would end in another one.
+      await file.sync()
     } catch (error) {
       await file.close(true)
       throw error
@@ -251,16 +268,20 @@ export class FileTables implements RowTables, MachineFiles {
     return true
   }
 
-  /** Discards the file, and restarts the replica, which rebuilds it. @throws {DiskFailedError} always */
-  corrupt(cause: unknown): never {
-    if (this.#failure !== null) throw this.#failure
-    const why = `the file is corrupt (${toError(cause).message}), and its rows are rebuilt from the snapshot; check the disk`
+  /** Restarts the replica, which may be in the middle of an operation. A corrupt file is discarded, and the replica rebuilds it. */
+  #fail(cause: unknown): Error {
+    if (this.#failure !== null) return this.#failure
+    this.#isCorrupt = cause instanceof CorruptFileError
+    const { message } = toError(cause)
+    const why = this.#isCorrupt
+      ? `the file is corrupt (${message}), and its rows are rebuilt from the snapshot; check the disk`
+      : message
     const failure = new DiskFailedError(this.#file?.name ?? this.#replica, 'read', why, { cause })
     this.#failure = failure
     this.#node.log.warn(failure.message)
-    void this.close(true)
-    this.#owner?.fail(failure)
-    throw failure
+    void this.close(false)
+    this.onFailure(failure)
+    return failure
   }
 
   close(isReplaced: boolean): Promise<void> {
@@ -274,9 +295,9 @@ export class FileTables implements RowTables, MachineFiles {
     try {
       if (this.#failure === null) this.user?.closing()
     } catch {
-      // `corrupt` has reported it.
+      // `#fail` has reported it.
     }
-    const isRemoved = isReplaced || this.#failure !== null
+    const isRemoved = isReplaced || this.#isCorrupt
     // Tables without a file stay readable, like those in memory.
     if (this.#file === null) return
     this.#failure ??= new DiskFailedError(this.#file.name, 'read', 'its replica has stopped')
@@ -292,7 +313,7 @@ export class FileTables implements RowTables, MachineFiles {
   }
 }
 
-function* changesOf(flushes: readonly Flush[]): Generator<readonly [string, Uint8Array | null]> {
+function* changesOf(flushes: readonly Flush[]): Generator<Change> {
   for (const flush of flushes) yield* flush.changes()
 }
 

@@ -133,7 +133,7 @@ const DOUBTS: Record<string, [harm: (file: string) => unknown, reason: RegExp]> 
   'has a torn seal': [(file) => truncateSync(`${file}-seal`, 40), /seal of its file is corrupt/],
   'is from another node': [
     async (file) => {
-      const other = readFileSync((await stopped()).file())
+      const other = readFileSync((await stopped(501)).file())
       silently(file, () => writeFileSync(file, other))
     },
     /does not belong to its seal/,
@@ -177,7 +177,7 @@ slowTest('a row that has changed on the disk is never returned, and its file is 
   const machine = node(path).machine()
   t.true(await machine.files!.reopen(() => true))
   const failures: Error[] = []
-  machine.files!.attach({ logBytes: 0, release: async () => false, fail: (error) => failures.push(error) })
+  machine.onFailure((error) => failures.push(error))
 
   t.throws(() => machine.query({ kind: 'get', keys: ['key-7'] }), { code: 'DISK_FAILED', message: /corrupt/ })
 
@@ -230,17 +230,16 @@ slowTest('the view of a discarded file does not delete the next file of that nam
 })
 
 slowTest('a row file that is deleted under a running node is never taken for an empty one', async (t) => {
-  for (const next of ['read', 'checkpoint']) {
-    const { machine: make, file } = node()
-    const machine = make()
-    write(machine, 0, 10, VALUE)
-    await machine.files!.checkpoint(MARK, false)
-    if (next === 'checkpoint') write(machine, 10, 20, VALUE)
-    rmSync(file())
+  const { machine: make, file } = node()
+  const machine = make()
+  write(machine, 0, 10, VALUE)
+  await machine.files!.checkpoint(MARK, false)
+  write(machine, 10, 20, VALUE)
+  rmSync(file())
 
-    if (next === 'checkpoint') t.false(await machine.files!.checkpoint(MARK, false))
-    t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' }, next)
-  }
+  t.is([...machine.entries()].length, 20)
+  t.false(await machine.files!.checkpoint(MARK, false))
+  t.throws(() => [...machine.entries()], { code: 'DISK_FAILED', message: /deleted/ })
 })
 
 for (const [fate, change] of Object.entries({
@@ -256,8 +255,6 @@ for (const [fate, change] of Object.entries({
     const old = readFileSync(file())
     write(machine, 0, 100, new Uint8Array(200))
     await machine.files!.checkpoint(MARK, false)
-    t.is([...machine.entries()].length, 100)
-    await new Promise((resolve) => setImmediate(resolve))
     change(file(), old)
 
     t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' })
@@ -298,32 +295,20 @@ test('without the engine the rows stay in memory, where the guard counts them, a
   t.is([...machine.entries()].length, 100)
 })
 
-test('a checkpoint reopens its file twice, and first frees the cursors and free lists that lmdb-js would leak', async (t) => {
+test('LMDB is open only during a write, and first frees the list of free pages that lmdb-js would leak', async (t) => {
   const lmdb = await loadEngine()
-  const counts = { opens: 0, cursors: 0, leakedCursors: 0, leakedLists: 0 }
+  const counts = { opens: 0, closes: 0, leakedLists: 0 }
   const open = (options) => {
     const database = lmdb.open(options)
-    const { close, getRange, transactionSync } = database
+    const { close, transactionSync } = database
     let hasList = false
     counts.opens++
     return Object.assign(database, {
       transactionSync: (work) => {
         hasList = transactionSync.call(database, work) !== lmdb.ABORT
       },
-      getRange: (range) => {
-        const entries = [...getRange.call(database, range)]
-        const cursor = database.db.availableCursor
-        counts.cursors++
-        counts.leakedCursors++
-        database.db.availableCursor = {
-          close: () => {
-            counts.leakedCursors--
-            cursor.close()
-          },
-        }
-        return entries
-      },
       close: () => {
+        counts.closes++
         if (hasList) counts.leakedLists++
         return close.call(database)
       },
@@ -332,14 +317,12 @@ test('a checkpoint reopens its file twice, and first frees the cursors and free 
   const file = await new LmdbFolder(mkdtempSync(join(root, 'node-')), async () => ({ ...lmdb, open })).create('k/a')
 
   for (let i = 0; i < 10; i++) {
-    await file.unseal()
     await file.write([['row', VALUE]], false)
-    await file.seal(MARK)
     t.is([...file.entries('r')].length, 1)
   }
-  await file.close(false)
 
-  t.deepEqual(counts, { opens: 20, cursors: 10, leakedCursors: 0, leakedLists: 0 })
+  t.deepEqual(counts, { opens: 10, closes: 10, leakedLists: 0 })
+  await file.close(false)
 })
 
 for (const [code, isKept] of [

@@ -1,5 +1,7 @@
-import { checksum, DataCodec, DiskFullError } from '@troupe/core'
+import { checksum, DataCodec, DiskFailedError, DiskFullError } from '@troupe/core'
+import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
+import { PageCache } from './pages/page-cache.ts'
 import type { RowFile, RowFolder } from './row-file.ts'
 
 /** `KEYSPACE.REPLICA.NUMBER.mdb`, with its lock and its seal. */
@@ -34,6 +36,7 @@ export function loadEngine(): Promise<Engine | Error> {
 export class LmdbFolder implements RowFolder {
   readonly #path: string
   readonly #engine: () => Promise<Engine | Error>
+  readonly #cache = new PageCache()
   /** The listing that all share who ask while it is in progress. */
   #listing: Promise<readonly string[]> | null = null
 
@@ -55,16 +58,16 @@ export class LmdbFolder implements RowFolder {
     // Numbers are used again, because lmdb-js remembers each name that it has opened.
     let number = 1
     while (taken.includes(number)) number++
-    return this.#open(engine, replica, number)
+    const path = this.#pathOf(replica, number)
+    await this.#checkRoom(path)
+    return new LmdbFile(engine, path, this.#cache, sealOf, null)
   }
 
-  async #open(engine: Engine, replica: string, number: number): Promise<LmdbFile> {
-    const path = this.#pathOf(replica, number)
-    // LMDB maps its lock file before disk space is allocated for it. On a full disk the process would die with SIGBUS.
+  /** LMDB maps its lock file before disk space is allocated for it. On a full disk the process would die with SIGBUS. */
+  async #checkRoom(path: string): Promise<void> {
     const { bavail, blocks, bsize } = await fs().promises.statfs(this.#path)
     // File systems without a size have no blocks.
     if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new DiskFullError(path, 'open')
-    return new LmdbFile(engine, path, (stamp, note) => sealOf({ ...stamp, note }))
   }
 
   async reopen(
@@ -76,16 +79,15 @@ export class LmdbFolder implements RowFolder {
     let found: RowFile | { readonly doubt: string } | null = null
     for (const number of numbers) {
       const isNeeded: boolean = found === null || 'doubt' in found
-      if (isNeeded) found = await this.#reopen(replica, number, accepts).catch(doubtOf)
+      const path = this.#pathOf(replica, number)
+      if (isNeeded) found = await this.#reopen(path, accepts).catch((error: Error) => doubtOf(path, error))
       // A file that cannot be deleted only costs space, and the next start checks it again.
-      if (!isNeeded || 'doubt' in found!) await LmdbFile.remove(this.#pathOf(replica, number)).catch(() => {})
+      if (!isNeeded || 'doubt' in found!) await LmdbFile.remove(path).catch(() => {})
     }
     return found
   }
 
-  /** LMDB crashes the process on a file that is cut or overwritten, so the seal is compared before the file is opened. */
-  async #reopen(replica: string, number: number, accepts: (note: Uint8Array) => boolean): Promise<RowFile> {
-    const path = this.#pathOf(replica, number)
+  async #reopen(path: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile> {
     const [bytes, found] = await Promise.all([
       fs().promises.readFile(`${path}-seal`).catch(nothing),
       LmdbFile.measure(path).catch(nothing),
@@ -93,15 +95,14 @@ export class LmdbFolder implements RowFolder {
     if (bytes === null || bytes.length === 0) throw new Error('its file was being written when the node ended')
     const seal = sealIn(bytes)
     if (seal === null) throw new Error('the seal of its file is corrupt')
+    if (!('checksums' in seal)) throw new Error('its file was written by an earlier version')
     if (found?.sizeBytes !== seal.sizeBytes || found.modified !== seal.modified)
       throw new Error('its file was changed, or copied, while the node was not running')
     if (!accepts(seal.note)) throw new Error('its file does not belong to its log')
     const engine = await this.#engine()
     if (engine instanceof Error) throw engine
-    const file = await this.#open(engine, replica, number)
-    if (file.continueFrom(seal)) return file
-    await file.close(false)
-    throw new Error('its file does not belong to its seal')
+    await this.#checkRoom(path)
+    return new LmdbFile(engine, path, this.#cache, sealOf, seal)
   }
 
   async remove(isRemoved: (replica: string) => boolean): Promise<void> {
@@ -139,8 +140,8 @@ function nameOf(replica: string): string {
   return replica.replaceAll('/', '.')
 }
 
-function sealOf(seal: Seal): Uint8Array {
-  const encoded = codec.encode(seal)
+function sealOf(stamp: Stamp, note: Uint8Array): Uint8Array {
+  const encoded = codec.encode({ ...stamp, note } satisfies Seal)
   const bytes = new Uint8Array(CHECK_BYTES + encoded.length)
   bytes.set(encoded, CHECK_BYTES)
   new DataView(bytes.buffer).setUint32(0, checksum(bytes))
@@ -153,10 +154,13 @@ function sealIn(read: Uint8Array): Seal | null {
   return isIntact ? (codec.decode(bytes.subarray(CHECK_BYTES)) as Seal) : null
 }
 
-function doubtOf(error: Error): { readonly doubt: string } {
+/** @throws {DiskFailedError} for an error that says nothing about the file */
+function doubtOf(path: string, error: Error): { readonly doubt: string } {
+  if (isShortage(error)) throw new DiskFailedError(path, 'open', error.message, { cause: error })
   return { doubt: error.message }
 }
 
-function nothing(): null {
+function nothing(error: unknown): null {
+  if (isShortage(error)) throw error
   return null
 }

@@ -1,5 +1,7 @@
 /** A key and its bytes. */
 export type FileEntry = readonly [key: string, bytes: Uint8Array]
+/** A key and its new bytes; null deletes it. */
+export type Change = readonly [key: string, bytes: Uint8Array | null]
 
 /** The row files of a node. */
 export interface RowFolder {
@@ -11,7 +13,8 @@ export interface RowFolder {
    * Opens a file of a replica that is exactly as it was sealed, and deletes its other files.
    *
    * @param accepts decides by the note of the seal
-   * @returns the file, or why none is used; null if the replica has no files
+   * @returns the file, or why none is used; null if the replica has no files. Rejects, and keeps the files, if the process lacks a
+   *   resource or a permission to read them
    */
   reopen(replica: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile | { readonly doubt: string } | null>
   /** Deletes the files of some replicas. */
@@ -20,6 +23,8 @@ export interface RowFolder {
 
 /**
  * A map on the disk, sorted by the UTF-16 code units of its keys. Reads are synchronous.
+ *
+ * A read returns exactly what was written, without a gap, or throws. Any call may fail with a `CorruptFileError`.
  *
  * A file is trusted at a start only if it is sealed, and it is changed only while it is not. So a crash or a power failure during a
  * change costs a rebuild, and never gives wrong rows.
@@ -42,11 +47,13 @@ export interface RowFile {
   /**
    * Applies changes in steps, between which other work runs. If it rejects, any number of them were applied.
    *
-   * @param changes in the order of their keys; null deletes
+   * @param changes in the order of their keys
    * @param isAppend whether all keys are greater than those of the file
    */
-  write(changes: Iterable<readonly [key: string, bytes: Uint8Array | null]>, isAppend: boolean): Promise<void>
-  /** Call it after `write`. Makes the file durable, and then records that it is complete, together with a note. */
+  write(changes: Iterable<Change>, isAppend: boolean): Promise<void>
+  /** Makes the file durable. After a failed sync the file is corrupt, because the kernel drops the pages that it could not write. */
+  sync(): Promise<void>
+  /** Call it after `sync`. Records that the file is complete, together with a note. */
   seal(note: Uint8Array): Promise<void>
   /** Closes the file when its views are released. @param isRemoved whether it is deleted now */
   close(isRemoved: boolean): Promise<void>

@@ -1,5 +1,6 @@
 import { hash32 } from '@troupe/core'
-import type { Digest, DigestRequest, StoredRow } from '../operations.ts'
+import { mixed } from '@troupe/core/internal'
+import type { BatchResult, Digest, DigestRequest, RowResult, StoredRow } from '../operations.ts'
 
 /** A page takes about 3 ms. */
 const PAGE_BYTES = 1024 * 1024
@@ -25,6 +26,22 @@ export class Digests {
   ): void {
     if (round === this.#round) this.#digest = digestOf(entries(start), revision)
   }
+}
+
+/**
+ * The checksum of an operation, which replicas compare after each entry. A change of it would stop replicas during a rolling update.
+ *
+ * @param totals of the state after the operation
+ */
+export function checksumOfResult(result: RowResult, totals: readonly number[]): number {
+  let sum = totals.reduce(mixed, 1)
+  if (typeof result === 'number') return mixed(sum, result)
+  if (!Array.isArray(result)) return sum
+  for (const batch of result as readonly BatchResult[]) {
+    if ('deleted' in batch) sum = mixed(mixed(sum, batch.revision), batch.deleted)
+    else sum = mixed(sum, 'conflict' in batch ? ~batch.conflict.revision : 0)
+  }
+  return sum
 }
 
 function digestOf(entries: Iterable<readonly [string, StoredRow]>, revision: number): Digest {

@@ -21,7 +21,8 @@ import { isIn, Ownership } from '../ownership.ts'
 import type { Partition } from '../partition.ts'
 import { isExpired, storedRow } from '../row.ts'
 import { memoryTables, type RowTables } from '../table.ts'
-import { Digests } from './digest.ts'
+import { ValueCopies } from '../value-copies.ts'
+import { checksumOfResult, Digests } from './digest.ts'
 import { History } from './history.ts'
 import { type HistoryPage, HistoryPages } from './history-pages.ts'
 import {
@@ -36,11 +37,6 @@ import {
 } from './snapshot.ts'
 import { StoredRows, type Totals } from './stored-rows.ts'
 import { isRestore, Transfers } from './transfers.ts'
-
-/** Larger values get their own buffer. */
-const MAX_BYTES = 256
-/** Small values share buffers of this size. A buffer per value costs 150 more bytes, and 5 % of the CPU time of a replicated write. */
-const SHARED_BYTES = 1024
 
 /** The approximate size of a saved row without its key and value. */
 const ROW_BYTES = 12
@@ -141,6 +137,10 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     return this.#ownership.spans.length === 0
   }
 
+  onFailure(restart: (error: Error) => void): void {
+    if (this.files !== undefined) this.files.onFailure = restart
+  }
+
   sizeBytes(): number {
     const { rows, bytes } = this.size
     return bytes + ROW_BYTES * rows + this.#history.bytes
@@ -170,6 +170,12 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     }
     if (operation.kind === 'expire') return this.#expire(operation.nowMs)
     return this.#transfers.apply(operation)
+  }
+
+  /** A replica that has missed a row, or has read another revision of it, differs in one of these numbers from then on. */
+  checksum(result: RowResult): number {
+    const { rows, bytes } = this.size
+    return checksumOfResult(result, [this.#revision, rows, bytes])
   }
 
   query(query: RowQuery): RowAnswer {
@@ -415,23 +421,4 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
 function withOwnValue(record: ChangeRecord): ChangeRecord {
   if (!('key' in record) || record.row === null) return record
   return { ...record, row: { ...record.row, value: record.row.value.slice() } }
-}
-
-/** Copies values that stay in memory. A received value is a view into a whole operation, which it would retain. */
-class ValueCopies {
-  #shared = new Uint8Array(0)
-  #used = 0
-
-  of(value: Uint8Array): Uint8Array {
-    const { length } = value
-    if (length > MAX_BYTES) return value.slice()
-    if (this.#used + length > this.#shared.length) {
-      this.#shared = new Uint8Array(SHARED_BYTES)
-      this.#used = 0
-    }
-    const copy = new Uint8Array(this.#shared.buffer, this.#used, length)
-    copy.set(value)
-    this.#used += length
-    return copy
-  }
 }

@@ -136,7 +136,7 @@ export class Checkpoints implements MachineOwner {
 
   release(): Promise<boolean> {
     return this.#exclusively(() => this.#release()).catch((error: Error) => {
-      if (!(error instanceof DiskFullError)) this.fail(error)
+      if (!(error instanceof DiskFullError) && !this.#ctx.signal.aborted) this.#ctx.task(() => Promise.reject(error))
       return false
     })
   }
@@ -171,10 +171,6 @@ export class Checkpoints implements MachineOwner {
     this.#compactedIndex = index
     core.compact(to)
     await storage.compact(to)
-  }
-
-  fail(error: Error): void {
-    if (!this.#ctx.signal.aborted) this.#ctx.task(() => Promise.reject(error))
   }
 }
 

@@ -63,26 +63,41 @@ const FINAL: ReadonlySet<RaftRefusedError['reason']> = new Set([
   'no-arbiter',
 ])
 
-/** The storage of a member lacks entries that it had acknowledged, or has different ones. The member stops. */
+/** The storage of a member lacks entries that it had acknowledged, or the member has different entries or results. The member stops. */
 export class HistoryLostError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.HistoryLostError')
   override readonly name = 'HistoryLostError'
   readonly code = 'RAFT_HISTORY_LOST'
 
   constructor(id: string, options: ErrorOptions) {
-    const what =
-      options.cause instanceof DivergedError
-        ? `"${id}" has committed entries that its leader lacks, so the group has lost acknowledged writes. ` +
-          'Another member started with an older copy of its storage, the members have different initial "members", ' +
-          'or (with acks 0) the leader changed before the writes were replicated. '
-        : `"${id}" is missing entries that it had acknowledged: its storage was wiped or replaced by an older copy, ` +
-          'or its initial "members" differ from those of the other members. '
     super(
-      `${what}Remove this member from the group, and add it under a new id with empty storage; ` +
+      `${historyLossOf(id, options.cause)}Remove this member from the group, and add it under a new id with empty storage; ` +
         'a keyspace does this automatically',
       options,
     )
   }
+}
+
+/** The cause of a {@link HistoryLostError} of a member whose state differs from that of a majority. */
+export class ResultsDifferError extends Error {
+  constructor(index: number) {
+    super(`has applied the entries up to ${index} with other results than a majority of the voters`)
+  }
+}
+
+function historyLossOf(id: string, cause: unknown): string {
+  if (cause instanceof ResultsDifferError)
+    return `"${id}" ${cause.message}; check the memory and the disk of its node. `
+  if (cause instanceof DivergedError)
+    return (
+      `"${id}" has committed entries that its leader lacks, so the group has lost acknowledged writes. ` +
+      'Another member started with an older copy of its storage, the members have different initial "members", ' +
+      'or (with acks 0) the leader changed before the writes were replicated. '
+    )
+  return (
+    `"${id}" is missing entries that it had acknowledged: its storage was wiped or replaced by an older copy, ` +
+    'or its initial "members" differ from those of the other members. '
+  )
 }
 
 /** The session was dropped, because it was idle while many others were active. */

@@ -15,6 +15,8 @@ export type RaftEvent =
   | { readonly type: 'member-behind'; readonly id: string; readonly member: string; readonly lag: number }
   /** Reported by the leader that has reported the member as behind. */
   | { readonly type: 'member-caught-up'; readonly id: string; readonly member: string }
+  /** Reported by the leader. It and `member` have applied the entry `index` with different results, and no majority says who is right. */
+  | { readonly type: 'results-differ'; readonly id: string; readonly member: string; readonly index: number }
 
 /** The progress of a member at the last check. */
 interface Checked {
@@ -65,6 +67,10 @@ export class EventReporter {
     }
     if (this.#core.isResting) this.#rest(nowMs)
     else if (nowMs - this.#checked.atMs >= this.#checkMs) this.#check(nowMs)
+  }
+
+  differs(member: string, index: number): void {
+    this.#report({ type: 'results-differ', id: this.#core.id, member, index })
   }
 
   /** The members will not answer for a while. Those that are absent are behind, the others have everything. */

@@ -58,6 +58,8 @@ export interface RaftGroup<O, R, Q, A> {
   $view: (view: GroupView) => void
   /** A piece of a snapshot. Returns when it is stored, which limits the pieces in transfer. */
   $piece: (piece: SnapshotPiece) => void
+  /** A majority of the voters has applied the entries up to this index with other results than this member. */
+  $outvoted: (index: number) => void
 }
 
 /** The messages of members to clients that follow the leader. */

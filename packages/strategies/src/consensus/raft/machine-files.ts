@@ -33,6 +33,4 @@ export interface MachineOwner {
   readonly logBytes: number
   /** Writes a checkpoint, and removes the applied entries from memory. @returns false if that is not possible now */
   release(): Promise<boolean>
-  /** Restarts the member, which then rebuilds the state from its storage. */
-  fail(error: Error): void
 }

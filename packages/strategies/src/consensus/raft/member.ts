@@ -16,7 +16,7 @@ import type { RaftMessage } from './core/message.ts'
 import type { Links, RaftCore } from './core/raft-core.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Ready } from './core/ready.ts'
-import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts'
+import { HistoryLostError, LeaderLostError, RaftRefusedError, ResultsDifferError } from './errors.ts'
 import type { EventReporter } from './events.ts'
 import type {
   AwaitedChange,
@@ -31,6 +31,7 @@ import type {
 import { ConnectionWatch, checkFounders, Peers } from './peers.ts'
 import { OPENING, Proposals, settle } from './proposals.ts'
 import { Queries } from './queries.ts'
+import { isReply, ResultChecks } from './result-checks.ts'
 import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
 import { type RaftStatus, statusOf } from './status.ts'
@@ -137,6 +138,9 @@ export function memberHandlers(
     $forgotten: (name) => {
       if (isNew || (name !== undefined && name === storageName)) throw new HistoryLostError(id, {})
     },
+    $outvoted: (index) => {
+      throw new HistoryLostError(id, { cause: new ResultsDifferError(index) })
+    },
     $loaded: (loaded) => {
       isNew = loaded.isNew
       storageName = loaded.stored.snapshot.storage
@@ -181,6 +185,7 @@ export class Member {
   readonly #views: Views | null
   readonly #writes: Writes
   readonly #proposals: Proposals
+  readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
   #isAwake = false
   /** Whether writes are stashed until the node has memory for them. */
@@ -219,6 +224,10 @@ export class Member {
     this.#isFirst = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
     this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
     this.#proposals = new Proposals(core.id)
+    this.#results = new ResultChecks(ctx, core, peers, parts.reporter)
+    machine.onFailure((error) => {
+      if (!ctx.signal.aborted) ctx.task(() => Promise.reject(error))
+    })
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
@@ -435,6 +444,7 @@ export class Member {
     if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
     // A follower without memory for entries drops them. The leader sends them again.
     if (message.kind === 'append' && message.entries.length > 0 && this.#machine.files?.room() != null) return
+    if (isReply(message) && !this.#results.take(message, nowMs)) return
     if (message.kind === 'vote-reply' && message.isGranted && !message.isPre) this.#writes.gotVote(message.term, nowMs)
     try {
       this.#core.step(message, nowMs)
@@ -613,7 +623,7 @@ export class Member {
   #do({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
     for (const message of now) {
       if (message.kind === 'install') this.#snapshots.send(message)
-      else if (!this.#peers.send(message)) this.#core.unreachable(message.to)
+      else if (!this.#send(message)) this.#core.unreachable(message.to)
     }
     if (persist?.sync === true) this.#persist(persist, afterPersist)
     else {
@@ -629,6 +639,11 @@ export class Member {
     this.#ctx.log.info(`${role.role} in term ${this.#core.term}, leader: ${role.leader ?? 'none'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
     if (role.leader !== null) this.#ctx.unstash()
+  }
+
+  /** @returns false when the member cannot be reached now */
+  #send(message: RaftMessage): boolean {
+    return this.#peers.send(isReply(message) ? this.#results.withReport(message) : message)
   }
 
   #saveCommit(): void {
@@ -658,13 +673,16 @@ export class Member {
       if (install !== null) this.#proposals.forgetUpTo(this.#core.log.applied)
       for (const message of promises) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
-        else this.#peers.send(message)
+        else this.#send(message)
       }
     }
   }
 
   #apply(entries: readonly Entry[]): void {
-    for (const entry of entries) this.#proposals.applied(entry, this.#outcomeOf(entry))
+    for (const entry of entries) {
+      this.#proposals.applied(entry, this.#outcomeOf(entry))
+      if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, this.#machine.checksumAt(entry.index))
+    }
     this.#core.applied(entries)
     this.#snapshots.applied(entries)
   }

@@ -60,8 +60,8 @@ export class Queries {
     try {
       return this.#machine.query(question)
     } catch (error) {
-      // The machine's files are corrupt, and the member restarts. Clients ask again after this error.
-      if (error instanceof DiskFailedError && this.#machine.files !== undefined)
+      // The machine's files have failed, and the member restarts. Clients ask again after this error.
+      if (error instanceof DiskFailedError && this.#machine.hasFailed)
         throw new LeaderLostError(this.#core.id, 'it could answer')
       throw error
     }

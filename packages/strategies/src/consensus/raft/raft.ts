@@ -52,6 +52,13 @@ export interface RaftMachine<O, R, Q, A> extends StateMachine<O, R> {
    * than the state. It also takes a snapshot if replaying the log would slow down a restart.
    */
   sizeBytes?(): number
+  /**
+   * A 32-bit integer that depends on the result of the operation that was just applied, and on the state. With it, the members compare
+   * their results, and one that differs from a majority stops. All members must compute it alike, also during an update.
+   */
+  checksum?(result: R): number
+  /** For a state that can fail, as one in files. After a call of `restart`, the member builds a new machine from its storage. */
+  onFailure?(restart: (error: Error) => void): void
   /** For a state that is larger than the memory. It needs `rows` and `sizeBytes`. */
   readonly files?: MachineFiles | undefined
 }

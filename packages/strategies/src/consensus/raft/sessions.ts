@@ -63,6 +63,8 @@ const codec = /* @__PURE__ */ new DataCodec()
 export class SessionMachine {
   /** The last entry of a state that came from the machine's files; 0 for any other state. Entries up to it are skipped. */
   reopenedAt = 0
+  /** Whether the machine has asked for a restart. */
+  hasFailed = false
   readonly #make: () => AnyMachine
   #machine: AnyMachine
   /** In order of their last use, which is the same on all members because it follows from the log. */
@@ -70,6 +72,10 @@ export class SessionMachine {
   #uploads = new Uploads()
   #founders: readonly string[]
   #isUsed = false
+  /** The entry that is being applied, or was applied last, and the machine's checksum of it. */
+  #index = 0
+  #checksum: number | null = null
+  #restart: (error: Error) => void = () => {}
 
   /** @param founders the first voters of the group, in order @throws {InvalidOptionError} */
   constructor(make: () => AnyMachine, founders: readonly string[] = []) {
@@ -108,13 +114,35 @@ export class SessionMachine {
     return this.#isUsed
   }
 
+  /** @param restart called when the files of this machine, or of a later one, have failed */
+  onFailure(restart: (error: Error) => void): void {
+    this.#restart = (error) => {
+      this.hasFailed = true
+      restart(error)
+    }
+    this.#machine.onFailure?.(this.#restart)
+  }
+
+  /** The checksum of the entry that was applied last; null if the machine has not seen that entry, or makes no checksums. */
+  checksumAt(index: number): number | null {
+    return index === this.#index ? this.#checksum : null
+  }
+
   /** @param index the index of the entry, which becomes the number of the session that it opens */
   apply(command: Command, index: number): Outcome {
+    this.#index = index
+    this.#checksum = null
     if ('part' in command) return this.#upload(command)
-    if (command[0] === PLAIN) return this.#do(() => this.#machine.apply(command[1]))
+    if (command[0] === PLAIN) return this.#do(() => this.#operate(command[1]))
     if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command
-    return this.#once(id, sequence, answered, () => this.#machine.apply(operation))
+    return this.#once(id, sequence, answered, () => this.#operate(operation))
+  }
+
+  #operate(operation: unknown): unknown {
+    const result = this.#machine.apply(operation)
+    this.#checksum = this.#machine.checksum?.(result) ?? null
+    return result
   }
 
   #upload(command: UploadCommand): Outcome {
@@ -125,7 +153,7 @@ export class SessionMachine {
     const { session, sequence, answered, part } = command
     return this.#once(session, sequence, answered, (): PartResult => {
       const whole = this.#uploads.add(session, part)
-      return whole === null ? null : { result: this.#machine.apply(codec.decode(whole)) }
+      return whole === null ? null : { result: this.#operate(codec.decode(whole)) }
     })
   }
 
@@ -237,6 +265,7 @@ export class SessionMachine {
     void this.files?.close(true)
     this.reopenedAt = 0
     this.#machine = next.#machine
+    this.#machine.onFailure?.(this.#restart)
     this.#sessions = next.#sessions
     this.#uploads = next.#uploads
     this.#founders = next.#founders

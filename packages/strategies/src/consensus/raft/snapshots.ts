@@ -1,5 +1,5 @@
-import { AskError, type Context, type DataCodec, DiskFullError, type Forwarded } from '@troupe/core'
-import { patiently } from '@troupe/core/internal'
+import { AskError, type Context, type DataCodec, DiskFailedError, DiskFullError, type Forwarded } from '@troupe/core'
+import { logRetry, patiently } from '@troupe/core/internal'
 import { Checkpoints } from './checkpoints.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
@@ -81,6 +81,23 @@ export class Snapshots {
           })
     // A machine without files needs no archive, and earlier versions can read the folder once it is gone.
     if (this.#checkpoints === null && this.#archivedBytes > 0) this.takeSoon()
+    if (parts.storage.scrub !== undefined) ctx.task(() => this.#scrub())
+  }
+
+  /** Replaces a corrupt snapshot or archive by a snapshot of the present state. */
+  async #scrub(): Promise<void> {
+    const ctx = this.#ctx
+    while (!ctx.signal.aborted) {
+      try {
+        const { log, snapshot } = await this.#storage.scrub!((ms) => ctx.sleep(ms))
+        if (log !== null) ctx.log.warn(`${log}, so the log was rewritten from memory; check the disk`)
+        if (snapshot === null || ctx.signal.aborted) continue
+        ctx.log.warn(`${snapshot}, so a new snapshot replaces it; check the disk`)
+        this.takeSoon()
+      } catch (error) {
+        if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot scrub the stored data' })
+      }
+    }
   }
 
   get #archivedBytes(): number {
@@ -212,7 +229,8 @@ export class Snapshots {
           `cannot store a snapshot, so the log keeps growing until disk space is available: ${error.message}`,
         )
       else if (error !== this.#encodingError) throw error
-      else if (!this.#ctx.signal.aborted) this.#cannotEncode(error)
+      // A machine whose files have failed has restarted the member.
+      else if (!this.#ctx.signal.aborted && !(error instanceof DiskFailedError)) this.#cannotEncode(error)
       return false
     } finally {
       // The storage may not have read the state to its end, and a machine with files holds a view of them until then.
@@ -286,12 +304,13 @@ export class Snapshots {
     })
   }
 
-  /** Logs it once for each snapshot, because the core tries again after each heartbeat. */
+  /** A new snapshot replaces it. The core tries again after each heartbeat, so it is logged once. */
   #cannotRead({ index }: SnapshotId, error: unknown): void {
-    if (this.#ctx.signal.aborted || index === this.#unreadable) return
+    if (this.#ctx.signal.aborted) return
+    if (index !== this.#unreadable)
+      this.#ctx.log.error(`cannot read the stored snapshot, so a new one replaces it: ${String(error)}`, error)
     this.#unreadable = index
-    const what = 'cannot read the stored snapshot, so lagging members cannot catch up until the next snapshot'
-    this.#ctx.log.error(`${what}: ${String(error)}`, error)
+    this.takeSoon()
   }
 
   /** The core then probes the member, and sends another snapshot if it still needs one. */

@@ -31,9 +31,22 @@ export interface RaftStorage {
   compact(index: number): Promise<void>
   /** Frees the room of compacted entries now, where that otherwise waits for further writes. */
   reclaim?(): Promise<void>
+  /** Waits for this member's turn, and verifies its stored data. Call it again when it has settled. */
+  scrub?(sleep: Sleep): Promise<Scrubbed>
   /** Used only for a machine with `files`. Without it, such a member frees the memory of its log by taking a snapshot. */
   readonly archive?: RaftArchive
   close(): Promise<void>
+}
+
+/** Waits on the clock of a member. It rejects when that member stops. */
+export type Sleep = (ms: number) => Promise<unknown>
+
+/** Descriptions of the damage that a scrub has found; null for none. */
+export interface Scrubbed {
+  /** The storage has rewritten the log from memory. */
+  readonly log: string | null
+  /** The next `writeSnapshot` replaces the snapshot and its archive. */
+  readonly snapshot: string | null
 }
 
 /**

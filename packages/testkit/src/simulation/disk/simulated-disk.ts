@@ -5,6 +5,7 @@ import { DiskFaults } from './disk-faults.ts'
 import { changedModel, DEFAULT_DISK_MODEL, type DiskModel } from './disk-model.ts'
 import { MountedDisk } from './mounted-disk.ts'
 import type { DiskState } from './mounted-file.ts'
+import { pageOf } from './stored-file.ts'
 import { StoredNames } from './stored-names.ts'
 
 /** The contents of the files of a disk, by name. */
@@ -91,6 +92,15 @@ export class SimulatedDisk {
       file.sync()
     }
     names.sync()
+  }
+
+  /** Flips one random bit of a file, also while it is open, as a failing drive does. The atlas is not told. @returns false if it is missing or empty */
+  rot(name: string): boolean {
+    const file = this.#state.names.get(name)
+    if (file === undefined || file.sizeBytes === 0) return false
+    const random = this.#state.faults.stream('rot')
+    file.corrupt(pageOf(random.below(file.sizeBytes)), random)
+    return true
   }
 
   /** Size of all files together, in bytes. */

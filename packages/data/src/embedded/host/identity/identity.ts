@@ -1,7 +1,7 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
-import { assert, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
+import { assert, CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
 import type { ShardMap } from '../../../shards/shard-map.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
 import { Folder } from '../../folder/folder.ts'
@@ -59,6 +59,7 @@ export class Identity {
 
   refuse(refusal: Refusal): void {
     assert(this.refusal === null, 'a node keeps its first refusal')
+    if (this.#state === 'loading' && refusal instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN
     this.#state = refusal
   }
 
@@ -96,15 +97,25 @@ export class Identity {
     } catch (error) {
       // The next attempt checks the size of the log's last file, which must not be open then.
       await replicas.files.release()
-      const isCorrupt = error instanceof RaftStorageDamagedError
-      if (isCorrupt || error instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN
-      if (!isCorrupt) throw error
-      throw new KeyspaceFolderError(
-        'incomplete',
-        `the file ${error.file} of ${titleOf(this.#options)} is missing or corrupt`,
-        error,
-      )
+      if (!(error instanceof RaftStorageDamagedError)) throw error
+      const what = `the file ${error.file} of ${titleOf(this.#options)} is missing or corrupt`
+      throw error.intactBytes === null
+        ? new KeyspaceFolderError('incomplete', what, error)
+        : new CorruptFolderError(what, error)
     }
+  }
+
+  /** Reads what a corrupt folder still says about itself, and takes its id. @returns its map; null if the record is corrupt */
+  async inspect(): Promise<ShardMap | null> {
+    const record = (await this.folder?.peek()) ?? null
+    if (record !== null) this.node = record.node
+    return record?.map ?? null
+  }
+
+  /** Deletes the data of the keyspace with the next `load`. The replicas are lost, so this node continues under a new id. */
+  async discard(): Promise<void> {
+    assert(this.#state === 'loading', 'only a folder that is not in use is discarded')
+    await this.folder?.discard(firstUidOf(this.#system.uid))
   }
 
   /** A node without a membership never meets the other replicas, so its requests would time out without a cause. */

@@ -291,6 +291,10 @@ export class MultiWriterRows
       : [{ key, earlier: earlier.value, later: later.value, merged: value }]
   }
 
+  onFailure(restart: (error: Error) => void): void {
+    this.#rows.onFailure?.(restart)
+  }
+
   // Snapshots
 
   sizeBytes(): number {

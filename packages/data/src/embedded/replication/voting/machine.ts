@@ -137,6 +137,15 @@ export class VotingRows
     return this.#rows.query(query)
   }
 
+  checksum(result: RowResult | Proposed): number {
+    const isProposed = typeof result === 'object' && result !== null && 'proposals' in result
+    return this.#rows.checksum?.(isProposed ? this.#lastId : result) ?? 0
+  }
+
+  onFailure(restart: (error: Error) => void): void {
+    this.#rows.onFailure?.(restart)
+  }
+
   // Snapshots
 
   sizeBytes(): number {

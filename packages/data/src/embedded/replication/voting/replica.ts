@@ -150,9 +150,10 @@ class VoteCaster {
   }
 
   async #vote(due: readonly Proposal[]): Promise<void> {
-    const votes = await Promise.all(due.map((proposal) => this.#judge(proposal)))
-    const operation: VoteOperation = { kind: 'vote', copy: this.#replica, votes }
     try {
+      // This fails if the row file is corrupt. The member then rebuilds it.
+      const votes = await Promise.all(due.map((proposal) => this.#judge(proposal)))
+      const operation: VoteOperation = { kind: 'vote', copy: this.#replica, votes }
       await this.#client.ask('write', operation, { timeoutMs: VOTE_MS })
     } catch {
       // Cast the same votes again while the proposals are open.

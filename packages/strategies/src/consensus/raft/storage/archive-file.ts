@@ -31,7 +31,7 @@ export class ArchiveFile {
   /** The records that were read so far, in order. */
   readonly #places: { readonly lastIndex: number; readonly at: number }[] = []
   /** The offset after the records that were read so far. */
-  #readBytes: number
+  #indexedBytes: number
 
   /** @param snapshot the entry before the first one @param start the offset after the head */
   constructor(disk: Disk, codec: DataCodec, name: string, snapshot: SnapshotId, start: number) {
@@ -41,11 +41,20 @@ export class ArchiveFile {
     this.last = snapshot
     this.#start = start
     this.#end = start
-    this.#readBytes = start
+    this.#indexedBytes = start
   }
 
   get sizeBytes(): number {
     return this.#end - this.#start
+  }
+
+  /** The size of the file without what a crash has left. */
+  get endBytes(): number {
+    return this.#end
+  }
+
+  readBytes(at: number, length: number): Promise<Uint8Array> {
+    return this.#opened((file) => file.read(at, length))
   }
 
   /** Finds the end of an existing file, without reading its entries. */
@@ -103,14 +112,14 @@ export class ArchiveFile {
   /** Some entries from an index on; null if that entry is not here. @throws {RaftStorageDamagedError} */
   read(from: number): Promise<ArchivedEntries | null> {
     return this.#opened(async (file) => {
-      let at = this.#places.find(({ lastIndex }) => lastIndex >= from)?.at ?? this.#readBytes
+      let at = this.#places.find(({ lastIndex }) => lastIndex >= from)?.at ?? this.#indexedBytes
       while (at < this.#end) {
         const record = await readRecord(this.#codec, file, this.name, at)
         const step = Array.isArray(record.value) ? stepIn(record) : null
         const lastIndex = step?.entries.at(-1)?.index ?? 0
-        if (at === this.#readBytes) {
+        if (at === this.#indexedBytes) {
           if (step !== null) this.#places.push({ lastIndex, at })
-          this.#readBytes = record.end
+          this.#indexedBytes = record.end
         }
         if (step !== null && lastIndex >= from) return startingAt(step, from)
         at = record.end

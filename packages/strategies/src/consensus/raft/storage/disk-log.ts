@@ -11,11 +11,20 @@ import type { SnapshotId } from '../core/message.ts'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { Persist, Stored } from '../core/ready.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
-import type { ArchivedEntries, RaftArchive, RaftStorage, StateChunks, StoredSnapshot } from '../storage.ts'
+import type {
+  ArchivedEntries,
+  RaftArchive,
+  RaftStorage,
+  Scrubbed,
+  Sleep,
+  StateChunks,
+  StoredSnapshot,
+} from '../storage.ts'
 import { numbersOf } from './file-record.ts'
 import { GroupLog } from './group-log.ts'
 import { LogContent, type LogStep, type SmallSnapshot, startFrom, stepRecord } from './log-step.ts'
 import { readLog, type Segment } from './recovery.ts'
+import { type ScrubbedFile, Scrubber } from './scrubbing.ts'
 import { SmallState, SnapshotFiles } from './snapshot-files.ts'
 
 /** The names of the files of a log. */
@@ -143,7 +152,18 @@ export class DiskStorage implements RaftStorage {
 
   async reclaim(): Promise<void> {
     // The log of a single member has no idle groups that keep old segments, and its format has no copies.
-    if (this.#group !== '') await this.#opened.reclaim()
+    if (this.#group !== '') await this.#opened.reclaim(false)
+  }
+
+  scrub(sleep: Sleep): Promise<Scrubbed> {
+    const { scrubber } = this.#log
+    return scrubber.inTurn(this.#group, sleep, async (isFirst) => {
+      // The log of a single member cannot be rewritten, because its format has no copies.
+      const open = isFirst && this.#group !== '' ? this.#open : null
+      const log = await scrubber.damageIn(open?.files ?? [], sleep)
+      if (log !== null) await open?.reclaim(true)
+      return { log, snapshot: await scrubber.damageIn(this.#snapshots.files, sleep) }
+    })
   }
 
   get #opened(): OpenLog {
@@ -167,6 +187,7 @@ export class DiskStorage implements RaftStorage {
  * next group that asks; the others ask too once their next write has failed.
  */
 export class DiskLog {
+  readonly scrubber: Scrubber = new Scrubber()
   readonly #disk: Disk
   readonly #names: LogNames
   readonly #segmentBytes: number
@@ -382,6 +403,27 @@ class OpenLog {
     return this.#run(() => this.#groups.get(group) ?? null)
   }
 
+  /** The segments, as far as they are on disk. */
+  get files(): readonly ScrubbedFile[] {
+    return this.#segments.map((segment) => ({
+      name: this.#fileOf(segment.number),
+      sizeBytes: segment === this.#segments.at(-1) ? this.#durableBytes : segment.sizeBytes,
+      // A failed read is no failure of the log.
+      read: (at, length) => this.#serial.run(() => this.#readSegment(segment, at, length)),
+    }))
+  }
+
+  async #readSegment(segment: Segment, at: number, length: number): Promise<Uint8Array | null> {
+    if (this.#failure !== null || !this.#segments.includes(segment)) return null
+    if (segment === this.#segments.at(-1)) return this.#file!.read(at, length)
+    const file = await this.#disk.open(this.#fileOf(segment.number), { create: false })
+    try {
+      return await file.read(at, length)
+    } finally {
+      await file.close()
+    }
+  }
+
   // Writing
 
   write(group: string, write: LogWrite): Promise<void> {
@@ -550,10 +592,10 @@ class OpenLog {
     return bytes
   }
 
-  /** Copies what the groups need to a new segment, and removes all others, if more than half of the log is unused. */
-  async reclaim(): Promise<void> {
+  /** Copies what the groups need to a new segment, and removes all others, if they are corrupt or more than half unused. */
+  async reclaim(isCorrupt: boolean): Promise<void> {
     const last = await this.#run(async () => {
-      if (this.#file === null || this.#excessBytes + this.#file.sizeBytes <= SPARE_BYTES) return 0
+      if (this.#file === null || (!isCorrupt && this.#excessBytes + this.#file.sizeBytes <= SPARE_BYTES)) return 0
       await this.#beginSegment()
       return this.#segments.at(-2)!.number
     })

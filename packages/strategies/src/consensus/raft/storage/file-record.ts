@@ -56,9 +56,13 @@ export function recordAt(codec: DataCodec, bytes: Uint8Array, at: number, place:
   const length = lengthAt(view, at, place)
   if (length === null || at + length > bytes.length) return null
   const end = at + length
-  if (view.getUint32(at + 2) !== checksum(bytes.subarray(at, end))) return null
+  if (!hasValidChecksum(bytes.subarray(at, end))) return null
   const dataAt = at + HEAD_BYTES + view.getUint32(at + 6)
   return { value: codec.decode(bytes.subarray(at + HEAD_BYTES, dataAt)), data: bytes.subarray(dataAt, end), end }
+}
+
+export function hasValidChecksum(record: Uint8Array): boolean {
+  return ((record[2]! << 24) | (record[3]! << 16) | (record[4]! << 8) | record[5]!) >>> 0 === checksum(record)
 }
 
 /** Reads the record at an offset of a file. Its `end` is an offset too. @throws {RaftStorageDamagedError} */

@@ -5,6 +5,7 @@ import { RaftStorageDamagedError } from '../errors.ts'
 import type { ArchivedEntries, StateChunks, StoredSnapshot } from '../storage.ts'
 import { ArchiveFile } from './archive-file.ts'
 import { numbersOf, readRecord, recordOf } from './file-record.ts'
+import type { ScrubbedFile } from './scrubbing.ts'
 
 /** A complete and durable snapshot in an open file. */
 interface Kept {
@@ -164,6 +165,21 @@ export class SnapshotFiles {
 
   readArchive(from: number): Promise<ArchivedEntries | null> {
     return this.#serial.run(() => this.#archive?.read(from) ?? null)
+  }
+
+  /** The latest snapshot and its archive. */
+  get files(): readonly ScrubbedFile[] {
+    const kept = this.#latest
+    const archive = this.#archive
+    if (kept === null) return []
+    const scrubbed = (name: string, sizeBytes: number, read: DiskFile['read']): ScrubbedFile => ({
+      name,
+      sizeBytes,
+      read: (at, length) => this.#serial.run(() => (this.#latest === kept ? read(at, length) : null)),
+    })
+    const files = [scrubbed(kept.name, kept.file.sizeBytes, (at, length) => kept.file.read(at, length))]
+    if (archive !== null) files.push(scrubbed(archive.name, archive.endBytes, archive.readBytes.bind(archive)))
+    return files
   }
 
   /** Call it before the snapshot is removed: a start refuses an archive without its snapshot. */
