@@ -8,7 +8,7 @@ import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
 
 /** The scenarios of data, workflows and queues. */
-const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|rewind-engine|workflows)/
+const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|workflows)/
 
 /** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
 function seedsOf(name: string): number {

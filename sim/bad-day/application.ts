@@ -14,6 +14,7 @@ import {
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
+import { resolving } from '../faults/addresses.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
@@ -63,6 +64,7 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
       ? { membership: engine!.membership }
       : { seeds: node.others, membership: { minMembers: 2 } }),
     runtime: withChangingLoad(node),
+    transport: resolving(node),
     clientGraceMs: PAGE_GRACE_MS,
     expose: [entitiesOf(Counter, { messages: ['add', 'count', 'names'] })],
   })

@@ -2,6 +2,7 @@
 import type { Random } from '@troupe/core'
 import { type EngineFault, memoryEngine } from '@troupe/data'
 import type { SimulatedCluster, World } from '@troupe/testkit'
+import { swapAddresses } from '../faults/addresses.ts'
 import { type Services, startNode } from './application.ts'
 import { type Day, dayIn, type Work } from './day.ts'
 import { KEYS } from './pages.ts'
@@ -85,6 +86,10 @@ const TROUBLES: Readonly<Record<string, (scene: Scene) => void | Promise<void>>>
   lostNetwork(scene) {
     const ends = [cut(scene.world, ['n1'], ['n2', 'n3']), cut(scene.world, ['n2'], ['n3'])]
     for (const end of ends) lasting(scene, 8_000 + scene.random.below(10_000), end)
+  },
+
+  swappedAddresses(scene) {
+    lasting(scene, 3_000 + scene.random.below(20_000), swapAddresses(scene.world, scene.random))
   },
 
   async stopOfAll(scene) {

@@ -1,8 +1,8 @@
-import { scenario } from '@troupe/testkit'
 import { PAGE_GRACE_MS, startNode } from '../bad-day/application.ts'
 import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
 import { usePage } from '../bad-day/pages.ts'
 import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 
 /**
@@ -10,7 +10,7 @@ import { SITE } from '../faults/network.ts'
  * go offline, stops of all nodes, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
  * minute after the last fault every request is answered and every page is up to date.
  */
-export const badDay = scenario({
+export const badDay = storeScenario({
   name: 'bad-day',
   clients: 2,
   realClients: { disconnectGraceMs: PAGE_GRACE_MS },

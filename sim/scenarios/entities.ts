@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 import {
   drainOne,
@@ -13,7 +13,7 @@ import {
  * Entities: crashes, pauses, partitions, disk errors and drained nodes. Each key behaves like one object, and no alarm
  * is lost.
  */
-export const entities = scenario({
+export const entities = storeScenario({
   name: 'entities',
   nodes: { min: 3, max: 5 },
   clients: 4,

@@ -1,5 +1,5 @@
 import { asynchronous } from '@troupe/data'
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { disturbOneAtATime } from '../faults/one-at-a-time.ts'
 import { isWhole, ROWS_ON_DISKS, startDesk, stopInOrder } from '../workloads/keyspace-desk.ts'
 import { haveSameRows, keepsOlderRows, listRows, writeOrList } from '../workloads/lossy-rows.ts'
@@ -10,7 +10,7 @@ const DURATION_MS = 20_000
  * Keyspace with a primary that does not wait for its backup: one node at a time crashes, stops, pauses or is cut off. Only
  * writes of those seconds are lost, and no answer lacks another one for more than 5 s.
  */
-export const keyspaceAsynchronous = scenario({
+export const keyspaceAsynchronous = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-asynchronous',
   clients: 3,

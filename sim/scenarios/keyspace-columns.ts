@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 import { COLUMN_CHECKERS, columnsAnswer, readColumns, startColumnDesk, useColumns } from '../workloads/column-desk.ts'
 
@@ -6,7 +6,7 @@ import { COLUMN_CHECKERS, columnsAnswer, readColumns, startColumnDesk, useColumn
  * Keyspace partitioned by a column: crashes, pauses, partitions, and changes that move rows. Each row is in exactly one
  * place.
  */
-export const keyspaceColumns = scenario({
+export const keyspaceColumns = storeScenario({
   name: 'keyspace-columns',
   nodes: { min: 3, max: 5 },
   clients: 4,

@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { ROWS_ON_DISKS, startEngineDesk } from '../workloads/keyspace-desk.ts'
 
@@ -6,7 +6,7 @@ import { ROWS_ON_DISKS, startEngineDesk } from '../workloads/keyspace-desk.ts'
  * Keyspace on the engine in memory: crashes, partitions, outages, lost answers and delayed queries. Each key is linearizable, and each
  * listing has each key once.
  */
-export const keyspaceEngine = scenario({
+export const keyspaceEngine = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-engine',
   nodes: { min: 1, max: 4 },

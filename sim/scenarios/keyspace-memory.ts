@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 import { disturbOneAtATime } from '../faults/one-at-a-time.ts'
 import {
@@ -14,7 +14,7 @@ import {
 const DURATION_MS = 25_000
 
 /** Keyspace in memory: one node at a time crashes, stops, pauses or is cut off. No acknowledged write is lost. */
-export const keyspaceMemory = scenario({
+export const keyspaceMemory = storeScenario({
   name: 'keyspace-memory',
   nodes: { min: 3, max: 5 },
   clients: 3,

@@ -1,12 +1,13 @@
 import { counters, multiWriter } from '@troupe/data'
-import { counterInterval, scenario } from '@troupe/testkit'
+import { counterInterval } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with a counter that every copy accepts additions for: crashes, partitions, disk errors and drained nodes.
  * In the end all copies agree, and no acknowledged addition is missing.
  */
-export const keyspaceMultiWriter = scenario({
+export const keyspaceMultiWriter = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-multi-writer',
   start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })),

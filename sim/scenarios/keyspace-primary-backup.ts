@@ -1,12 +1,12 @@
 import { primaryBackup } from '@troupe/data'
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with a primary that waits for one of two backups: crashes, partitions and disk errors. Each key is
  * linearizable.
  */
-export const keyspacePrimaryBackup = scenario({
+export const keyspacePrimaryBackup = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-primary-backup',
   start: (node) => startDesk(node, node.disk, primaryBackup()),

@@ -1,11 +1,11 @@
 import { synchronous } from '@troupe/data'
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with two copies that both confirm each write: crashes, partitions and disk errors. Each key is linearizable.
  */
-export const keyspaceSynchronous = scenario({
+export const keyspaceSynchronous = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-synchronous',
   start: (node) => startDesk(node, node.disk, synchronous()),

@@ -1,9 +1,9 @@
 import { voting } from '@troupe/data'
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
 
 /** Keyspace with copies that vote on each write: crashes, partitions and disk errors. Each key is linearizable. */
-export const keyspaceVoting = scenario({
+export const keyspaceVoting = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-voting',
   start: (node) => startDesk(node, node.disk, voting({ validate: () => true })),

@@ -1,11 +1,11 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { drainOne, ROWS_ON_DISKS, startDesk, useRows, writeLarge } from '../workloads/keyspace-desk.ts'
 
 /**
  * Keyspace on disks: crashes, partitions, disk errors, drained nodes and large values. Each key is linearizable, and each listing has
  * each key once.
  */
-export const keyspace = scenario({
+export const keyspace = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace',
   durationMs: 12_000,

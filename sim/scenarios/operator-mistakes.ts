@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
 import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
@@ -11,7 +11,7 @@ import { Site } from '../operator-mistakes/site.ts'
  * partitions, lost zones and simultaneous stops. Nothing acknowledged is lost or expires early, a wrong node does not serve, and the
  * cluster recovers.
  */
-export const operatorMistakes = scenario({
+export const operatorMistakes = storeScenario({
   name: 'operator-mistakes',
   nodes: { min: 1, max: 4 },
   durationMs: 9_000,

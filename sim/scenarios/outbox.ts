@@ -1,9 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, protocol } from '@troupe/core'
 import { type Entities, entities, entity, type MemoryEngine, memoryEngine, type Store, store } from '@troupe/data'
-import { type SimulatedClient, type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
 import { agree, join } from '../checks/members.ts'
+import { storeScenario } from '../checks/true-status.ts'
 import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
 import { SITE } from '../faults/network.ts'
 
@@ -125,7 +126,7 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
  * Transactions add jobs, start runs and send messages through the outbox of the engine in memory, while nodes and the database fail.
  * Each committed call takes effect once and in order, and no other call does.
  */
-export const outbox = scenario({
+export const outbox = storeScenario({
   name: 'outbox',
   nodes: { min: 1, max: 3 },
   clients: 3,

@@ -1,5 +1,5 @@
-import { scenario } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
+import { storeScenario } from '../checks/true-status.ts'
 import { SITE } from '../faults/network.ts'
 import { auditQueue, startQueue, useQueue } from '../workloads/queue-desk.ts'
 
@@ -7,7 +7,7 @@ import { auditQueue, startQueue, useQueue } from '../workloads/queue-desk.ts'
  * A queue on the embedded store or an engine: crashes, pauses, partitions, stops, and jobs that fail or hang. Each run keeps the
  * laws Q1 to Q7.
  */
-export const queues = scenario({
+export const queues = storeScenario({
   name: 'queues',
   nodes: { min: 1, max: 4 },
   clients: 2,
