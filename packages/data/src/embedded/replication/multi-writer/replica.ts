@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
-import { patiently } from '@troupe/core/internal'
+import { backoffMs, patiently, retry } from '@troupe/core/internal'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient } from '../../../shards/group-client.ts'
@@ -30,11 +30,9 @@ export interface WriterStatus {
 }
 
 interface Inner extends Writer {
-  $load: () => void
   $loaded: () => void
   $joined: () => void
   $ended: () => void
-  $introduce: (ref: Ref<Writer>) => void
   $writers: (refs: readonly Ref<Writer>[]) => void
   $met: (met: { readonly ref: Ref<Writer>; readonly meeting: Meeting }) => void
   $push: () => void
@@ -54,9 +52,11 @@ interface Peer extends Receiver {
   isBusy: boolean
 }
 
-const RETRY_MS = 200
+/** The pause after a failed request. */
+const DELAY_MS = 200
 /** Long enough for a slow disk. */
 const MERGE_MS = 10_000
+const MAX_MERGE_MS = 40_000
 /** The timeout for the last changes of a replica that is being removed. */
 const FLUSH_MS = 3_000
 
@@ -88,20 +88,18 @@ export function writer(
       const store = ctx.spawn(storeOf(options, make), { name: 'store' })
       const exchange = new Exchange(ctx, id, () => rows)
       ctx.watch(store, '$ended')
-      ctx.self.tell('$load')
+      ctx.task(async () => {
+        const load = (): Promise<unknown> => store.ask('read', { kind: 'load' })
+        await retry(ctx, load, { what: 'cannot load the rows of a replica', delayMs: DELAY_MS })
+        ctx.self.tell('$loaded')
+      })
       ctx.onStop(() => exchange.flush())
       return {
         write: () => ctx.forward(store),
         read: () => ctx.forward(store),
         staleRead: () => ctx.forward(store),
-        $load: () =>
-          void store.ask('read', { kind: 'load' }).then(
-            () => ctx.self.tell('$loaded'),
-            () => !ctx.signal.aborted && ctx.after(RETRY_MS, '$load'),
-          ),
         // The storage is corrupt: the keyspace rebuilds the replica.
         $ended: () => ctx.stop(),
-        $introduce: (ref) => exchange.introduce(ref),
         $loaded: () => {
           ctx.register(token)
           ctx.subscribe<Writer>(writerProtocol(group), '$writers')
@@ -118,7 +116,7 @@ export function writer(
         $merge: (page) => {
           const reply = ctx.reply<void>()
           const operation: MergeOperation = { kind: 'merge', ...page, nowMs: ctx.clock.wall() }
-          store.ask('write', operation, { timeoutMs: MERGE_MS }).then(
+          store.ask('write', operation, { timeoutMs: MAX_MERGE_MS }).then(
             (conflicts) => {
               if (report !== null) for (const conflict of conflicts as readonly MergeConflict[]) report(conflict)
               reply.resolve()
@@ -136,7 +134,6 @@ export function writer(
 }
 
 interface HandOver {
-  $attempt: () => Promise<void>
   $writers: (refs: readonly Ref<Writer>[]) => void
   $ended: () => void
 }
@@ -154,30 +151,24 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
       let writers: readonly Ref<Writer>[] = []
       const make = (): MultiWriterRows => (rows = new MultiWriterRows(machine(), id, rule, () => {}))
       const store = ctx.spawn(storeOf(options, make), { name: 'store' })
-      const sendAll = async (ref: Ref<Writer>): Promise<boolean> => {
+      const sendAll = async (): Promise<void> => {
+        while (writers.length === 0) await ctx.sleep(DELAY_MS)
+        const ref = writers[ctx.random.below(writers.length)]!
         const before = rows
         await ctx.ask(store, 'read', { kind: 'load' })
         const { copy: replica, received } = await ctx.ask(ref, '$meet', id)
         const heir: Receiver = { ref, copy: replica, sent: received }
         while (!ctx.signal.aborted && (await sendPage(rows, id, heir, MERGE_MS)));
         // A store that has restarted meanwhile may not have applied its whole log.
-        return rows === before
+        if (rows !== before) await sendAll()
       }
       ctx.watch(store, '$ended')
       ctx.subscribe(writerProtocol(group), '$writers', { reachable: true })
-      ctx.self.tell('$attempt')
+      ctx.task(async (signal) => {
+        await retry(ctx, sendAll, { what: 'cannot hand over the writes of a removed replica', delayMs: DELAY_MS })
+        if (!signal.aborted) ctx.stop()
+      })
       return {
-        $attempt: async () => {
-          const ref = writers[ctx.random.below(Math.max(1, writers.length))]
-          const failed = (error: unknown): boolean => {
-            ctx.log.debug('retrying the handover of a removed replica', error)
-            return false
-          }
-          const isDone = ref !== undefined && (await sendAll(ref).catch(failed))
-          if (ctx.signal.aborted) return
-          if (isDone) ctx.stop()
-          else ctx.after(RETRY_MS, '$attempt')
-        },
         $writers: (refs) => {
           writers = refs
         },
@@ -234,17 +225,23 @@ class Exchange {
     for (const id of this.#peers.keys()) if (!present.has(id)) this.#peers.delete(id)
     const before = this.#known
     this.#known = present
-    for (const ref of refs) if (ref.id !== this.#ctx.self.id && !before.has(ref.id)) this.introduce(ref)
+    for (const ref of refs)
+      if (ref.id !== this.#ctx.self.id && !before.has(ref.id)) this.#ctx.task(() => this.#introduce(ref))
   }
 
-  introduce(ref: Ref<Writer>): void {
-    if (!this.#known.has(ref.id)) return
-    ref.ask('$meet', this.#replica).then(
-      (meeting) => this.#ctx.self.tell('$met', { ref, meeting }),
-      () => {
-        if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$introduce', ref)
-      },
-    )
+  async #introduce(ref: Ref<Writer>): Promise<void> {
+    const meeting = await this.#retry('meet', ref, () => ref.ask('$meet', this.#replica))
+    if (meeting !== null) this.#ctx.self.tell('$met', { ref, meeting })
+  }
+
+  /** Repeats a request for as long as its replica is listed. */
+  #retry<T>(what: string, ref: Ref<Writer>, request: () => Promise<T>): Promise<T | null> {
+    const isOver = (): boolean => this.#ctx.signal.aborted || !this.#known.has(ref.id)
+    return retry(this.#ctx, request, {
+      what: `cannot ${what} the replica at ${ref.address}`,
+      delayMs: DELAY_MS,
+      isOver,
+    })
   }
 
   meet(ref: Ref<Writer>, { copy: replica, received }: Meeting): void {
@@ -262,18 +259,24 @@ class Exchange {
 
   push(): void {
     this.#isAwake = false
-    for (const peer of this.#peers.values()) if (!peer.isBusy) void this.#send(peer)
+    for (const peer of this.#peers.values()) if (!peer.isBusy) this.#ctx.task(() => this.#send(peer))
   }
 
   async #send(peer: Peer): Promise<void> {
-    peer.isBusy = true
-    try {
-      while (await sendPage(this.#rows(), this.#replica, peer, MERGE_MS));
-    } catch {
-      if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$push')
-    } finally {
+    let timeoutMs = MERGE_MS
+    const sendAll = async (): Promise<void> => {
+      try {
+        while (await sendPage(this.#rows(), this.#replica, peer, timeoutMs)) timeoutMs = MERGE_MS
+      } catch (error) {
+        // The disk of the peer may be too slow for one page.
+        timeoutMs = backoffMs(timeoutMs, MAX_MERGE_MS)
+        throw error
+      }
+      // In the same turn as the last page, so that a change after it starts a new send.
       peer.isBusy = false
     }
+    peer.isBusy = true
+    await this.#retry('send changes to', peer.ref, sendAll)
   }
 
   status(): WriterStatus {

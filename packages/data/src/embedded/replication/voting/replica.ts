@@ -9,6 +9,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import type { Consensus } from '../consensus.ts'
@@ -155,7 +156,8 @@ class VoteCaster {
       const votes = await Promise.all(due.map((proposal) => this.#judge(proposal)))
       const operation: VoteOperation = { kind: 'vote', copy: this.#replica, votes }
       await this.#client.ask('write', operation, { timeoutMs: VOTE_MS })
-    } catch {
+    } catch (error) {
+      logRetry(this.#ctx, error, { what: 'cannot cast the votes of this replica' })
       // Cast the same votes again while the proposals are open.
       for (const { id } of due) this.#voted.delete(id)
       if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$poll')

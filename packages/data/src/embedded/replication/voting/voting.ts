@@ -10,7 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { retry, withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
 import type { RowsClient } from '../../../shards/group-client.ts'
@@ -91,7 +91,6 @@ interface Proposer extends RowsClient {
 
 /** After this time another replica is asked for the outcome. */
 const OUTCOME_MS = 500
-const RETRY_MS = 20
 
 /** Proposes writes, and waits for their outcomes. */
 function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
@@ -103,19 +102,19 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
       let voters: readonly Ref<Voter>[] = []
       let next = 0
       ctx.subscribe(voterProtocol(group), '$voters', { reachable: true })
-      const outcomesOf = async (ids: readonly number[], untilMs: number): Promise<readonly BatchResult[]> => {
-        for (;;) {
-          const leftMs = Math.max(1, untilMs - ctx.clock.now())
+      const outcomesOf = (ids: readonly number[], untilMs: number): Promise<readonly BatchResult[]> => {
+        const askNext = async (): Promise<readonly BatchResult[]> => {
           const one = voters[next % Math.max(1, voters.length)]
-          const answer = one
-            ?.ask('$outcomes', ids, { timeoutMs: Math.min(leftMs, withLag(one, OUTCOME_MS)) })
-            .catch(() => null)
-          const outcomes = (await answer) ?? null
-          if (outcomes !== null) return outcomes
-          next++
-          if (ctx.clock.now() >= untilMs) throw new Error('the replicas did not finish voting in time')
-          await ctx.sleep(RETRY_MS)
+          const timeoutMs = Math.min(Math.max(1, untilMs - ctx.clock.now()), withLag(one, OUTCOME_MS))
+          try {
+            if (one === undefined) throw new Error('no replica is reachable')
+            return await one.ask('$outcomes', ids, { timeoutMs })
+          } catch (cause) {
+            next++
+            throw new Error('the replicas did not finish voting in time', { cause })
+          }
         }
+        return retry(ctx, askNext, { what: 'a write has no outcome yet', delayMs: 20, untilMs, isExpected: () => true })
       }
       const write = async (operation: RowOperation, timeoutMs: number): Promise<RowResult> => {
         const untilMs = ctx.clock.now() + timeoutMs
