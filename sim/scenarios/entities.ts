@@ -1,5 +1,5 @@
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import {
   drainOne,
   ENTITY_CHECKERS,
@@ -22,7 +22,7 @@ export const entities = storeScenario({
   thinkMs: 100,
   faults: {
     // No 'clock' faults: alarms use the wall clock, so one that is set back would delay the end of the run.
-    kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors'],
+    kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors', ...BAD_LINKS],
     // With more frequent faults the cluster would hardly start.
     meanGapMs: 1_500,
   },

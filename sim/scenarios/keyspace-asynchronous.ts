@@ -16,7 +16,7 @@ export const keyspaceAsynchronous = storeScenario({
   clients: 3,
   durationMs: DURATION_MS,
   thinkMs: 200,
-  faults: { kinds: ['clock'] },
+  faults: { kinds: ['clock', 'narrow-link', 'distant'] },
   start: (node) => startDesk(node, node.disk, asynchronous()),
   client: writeOrList,
   invariant(cluster) {

@@ -1,5 +1,5 @@
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { COLUMN_CHECKERS, columnsAnswer, readColumns, startColumnDesk, useColumns } from '../workloads/column-desk.ts'
 
 /**
@@ -13,7 +13,7 @@ export const keyspaceColumns = storeScenario({
   durationMs: 10_000,
   convergeMs: 30_000,
   thinkMs: 100,
-  faults: { kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'clock', 'slow-disk'] },
+  faults: { kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'clock', 'slow-disk', ...BAD_LINKS] },
   network: SITE,
   start: startColumnDesk,
   client: useColumns,

@@ -1,5 +1,6 @@
 import { storeScenario } from '../checks/true-status.ts'
 import { faultyEngine } from '../faults/engine.ts'
+import { BAD_LINKS } from '../faults/network.ts'
 import { ROWS_ON_DISKS, startEngineDesk } from '../workloads/keyspace-desk.ts'
 
 /**
@@ -10,6 +11,6 @@ export const keyspaceEngine = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-engine',
   nodes: { min: 1, max: 4 },
-  faults: { kinds: ['crash', 'pause', 'partition', 'reset', 'slow', 'clock'] },
+  faults: { kinds: ['crash', 'pause', 'partition', 'reset', 'slow', 'clock', ...BAD_LINKS] },
   start: (node) => startEngineDesk(node, faultyEngine(node, 8_000, 2_000)),
 })

@@ -21,7 +21,7 @@ export const keyspaceMemory = storeScenario({
   durationMs: DURATION_MS,
   convergeMs: 30_000,
   thinkMs: 200,
-  faults: { kinds: ['reset', 'clock'] },
+  faults: { kinds: ['reset', 'clock', 'narrow-link', 'distant'] },
   network: SITE,
   start: (node) => startDesk(node, null),
   client: useRows,

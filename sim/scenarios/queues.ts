@@ -1,6 +1,6 @@
 import { agree } from '../checks/members.ts'
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { auditQueue, startQueue, useQueue } from '../workloads/queue-desk.ts'
 
 /**
@@ -16,7 +16,7 @@ export const queues = storeScenario({
   thinkMs: 300,
   faults: {
     // No 'clock' faults: a step of the wall clock shortens leases and delays, which the laws measure in true time.
-    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors'],
+    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors', ...BAD_LINKS],
     meanGapMs: 1_200,
     afterMs: 1_500,
   },

@@ -1,6 +1,6 @@
 import { agree } from '../checks/members.ts'
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '../workloads/checkouts.ts'
 
 /**
@@ -15,7 +15,7 @@ export const workflows = storeScenario({
   thinkMs: 400,
   faults: {
     // No 'clock' faults: sleeps use the wall clock, and the ledger measures them by the true time.
-    kinds: ['crash', 'pause', 'partition', 'reset', 'slow-disk', 'stop', 'upgrade'],
+    kinds: ['crash', 'pause', 'partition', 'reset', 'slow-disk', 'stop', 'upgrade', ...BAD_LINKS],
     versions: VERSIONS,
     meanGapMs: 2_000,
     afterMs: 1_500,

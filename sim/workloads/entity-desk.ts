@@ -19,6 +19,8 @@ import { lastRead } from './last-read.ts'
 interface Cell {
   read: () => number | null
   write: (value: number) => void
+  /** Also stores so much padding that the request and its turn travel in parts. */
+  writeLarge: (row: { readonly value: number; readonly padding: Uint8Array }) => void
   cas: (change: { readonly from: number | null; readonly to: number }) => boolean
   forget: () => void
   add: (value: number) => void
@@ -30,13 +32,18 @@ interface Cell {
 const Cell: Protocol<Cell> = protocol<Cell>('cells')
 
 const cell = entity(Cell, (ctx) => {
-  const state = ctx.state({ value: null as number | null, sum: 0 })
+  const state = ctx.state({ value: null as number | null, sum: 0, padding: null as Uint8Array | null })
   return {
     read: () => state.value,
     write: async (value) => {
       // Other handlers of this entity must wait meanwhile.
       if (value % 3 === 0) await ctx.sleep(value % 20)
       state.value = value
+      state.padding = null
+    },
+    writeLarge: ({ value, padding }) => {
+      state.value = value
+      state.padding = padding
     },
     cas: ({ from, to }) => {
       if (state.value !== from) return false
@@ -65,6 +72,7 @@ const KEYS = ['x', 'y', 'z'] as const
 /** Key of the sum, which is never forgotten. */
 export const SUM = 'sum'
 const TIMEOUT_MS = 2_000
+const LARGE_BYTES = 2_200_000
 
 /** Options that all nodes of a run share. */
 const terms = (): { shards: number; idleMs: number } => ({ shards: 0, idleMs: 0 })
@@ -119,7 +127,10 @@ export async function useEntities(client: SimulatedClient): Promise<void> {
     client.operation('read', { key, read: true }, () => pass<number | null>(key, 'read'))
   const value = client.unique()
   const one = random.below(17)
-  if (one < 5) await read()
+  if (random.below(600) === 0) {
+    const padding = new Uint8Array(LARGE_BYTES)
+    await client.operation('write', { key, value }, () => pass<void>(key, 'writeLarge', { value, padding }))
+  } else if (one < 5) await read()
   else if (one < 8) await client.operation('write', { key, value }, () => pass<void>(key, 'write', value))
   else if (one === 8) await client.operation('write', { key, value: null }, () => pass<void>(key, 'forget'))
   else if (one < 11) {

@@ -32,7 +32,7 @@ import {
 } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
 import { withIdleLinks } from '../faults/engine.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { lastRead } from './last-read.ts'
 
@@ -387,10 +387,10 @@ export const ROWS_ON_DISKS = {
   convergeMs: 30_000,
   thinkMs: 100,
   faults: {
-    kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'clock', 'slow-disk', 'disk-errors'],
+    kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'clock', 'slow-disk', 'disk-errors', ...BAD_LINKS],
   },
   network: SITE,
-  client: useRows,
+  client: (client) => (client.random.below(600) === 0 ? writeLarge(client) : useRows(client)),
   converged: answers,
   settle: readRows,
   checkers: KEYSPACE_CHECKERS,

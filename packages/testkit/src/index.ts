@@ -88,5 +88,5 @@ export {
 export type { Trace, TraceEvent, TraceKind } from './simulation/trace.ts'
 export type { Violation } from './simulation/violation.ts'
 export { World } from './simulation/world.ts'
-export type { WorldOptions } from './simulation/world-options.ts'
+export type { LinkShape, WorldOptions } from './simulation/world-options.ts'
 export { within } from './within.ts'

@@ -59,8 +59,7 @@ export interface Conditions {
 /** @throws {UnknownOptionError | InvalidOptionError} */
 export function conditionsOf(model: LinkModel = {}): Conditions {
   check(model)
-  const { minLatencyMs = 0.5, longTail } = model
-  const { meanLatencyMs = minLatencyMs + 1.5 } = model
+  const { minLatencyMs, meanLatencyMs, longTail } = delayedBy(model, 0)
   if (meanLatencyMs < minLatencyMs) {
     throw new InvalidOptionError(WHERE, 'meanLatencyMs', `at least minLatencyMs (${minLatencyMs})`, meanLatencyMs)
   }
@@ -81,6 +80,15 @@ export function conditionsOf(model: LinkModel = {}): Conditions {
     detectUs: toUs(model.detectMs ?? 100),
     clogUs: toUs(model.clogMs ?? 1_000),
   }
+}
+
+/** The same model with so much more latency. */
+export function delayedBy(
+  model: LinkModel,
+  delayMs: number,
+): LinkModel & Required<Pick<LinkModel, 'minLatencyMs' | 'meanLatencyMs'>> {
+  const { minLatencyMs = 0.5, meanLatencyMs = minLatencyMs + 1.5 } = model
+  return { ...model, minLatencyMs: minLatencyMs + delayMs, meanLatencyMs: meanLatencyMs + delayMs }
 }
 
 /** Checks a model of a file or another unknown source. @throws {UnknownOptionError | InvalidOptionError} */

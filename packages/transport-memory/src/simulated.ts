@@ -1,4 +1,4 @@
-export { checkLinkModel, type LinkModel } from './link-model.ts'
+export { checkLinkModel, delayedBy, type LinkModel } from './link-model.ts'
 export type { DropReason, MessageFault, NetworkEvent } from './network-event.ts'
 export {
   bridgeOf,

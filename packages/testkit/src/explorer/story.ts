@@ -93,7 +93,7 @@ export function troubles(run: Run): Trouble[] {
   }
   for (const operation of run.nemesis) {
     const { atMs, op } = operation
-    // It repairs all links, but not a slow node.
+    // It repairs all links, but not a slow node or link.
     if (op === 'heal') for (const key of [...open.keys()]) if (!key.startsWith('slow ')) end(key, atMs)
     const [key, begins] = troubleOf(operation)
     if (key === null) continue
@@ -114,6 +114,10 @@ const ENDS: ReadonlyMap<string, string> = new Map([
 function troubleOf(operation: Run['nemesis'][number]): [key: string | null, begins: boolean] {
   if (operation.op === 'partition') return [nemesisWords(operation), true]
   if (operation.op === 'slow') return [`slow ${operation.node}`, operation.turnMs > 0]
+  if (operation.op === 'shape') {
+    const { from, to, bytesPerSecond, delayMs } = operation
+    return [`slow ${from} ${to}`, bytesPerSecond !== undefined || delayMs !== undefined]
+  }
   if (!('from' in operation) || operation.op === 'reset') return [null, false]
   const { op, from, to } = operation
   return [`${ENDS.get(op) ?? op} ${from} ${to}`, !ENDS.has(op)]

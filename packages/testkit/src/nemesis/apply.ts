@@ -26,6 +26,9 @@ export function applyNemesis(world: World, action: NemesisAction, operator?: Ope
     case 'reset':
       if (world.has(action.from) && world.has(action.to)) network[action.op](action.from, action.to)
       return
+    case 'shape':
+      if (world.has(action.from) && world.has(action.to)) world.shapeLink(action.from, action.to, action)
+      return
     case 'procedure':
       return void operator?.run(action)
     default:

@@ -30,6 +30,7 @@ const OPERATIONS: ReadonlyMap<unknown, Fields> = new Map<unknown, Fields>([
   ['upgrade', { ...NODE, version: isName }],
   ['partition', { groups: isGroups, oneWay: maybe((value) => typeof value === 'boolean') }],
   ['heal', {}],
+  ['shape', { ...LINK, bytesPerSecond: maybe((value) => isCount(value) && value !== 0), delayMs: maybe(isTime) }],
   ['clock', { ...NODE, stepMs: maybe(isNumber), driftPpm: maybe((ppm) => isNumber(ppm) && Number(ppm) > -1_000_000) }],
   ['slow', { ...NODE, turnMs: isTime }],
   ['fuzz', { ...NODE, seed: isCount, frames: isCount, messages: maybe(isNames) }],

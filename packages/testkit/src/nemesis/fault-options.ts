@@ -20,6 +20,9 @@
  * - `wrong-options`: it starts with options that the scenario chooses when it finds this in `node.mistake`
  * - `wrong-clock`: its wall clock is off by a minute, an hour or a day, also after a restart
  * - `procedure`: one of the scenario's `procedures` runs
+ * - `narrow-link`: one link between nodes, the links of one node, or all carry only 2 to 50 Mbit/s
+ * - `distant`: such links have a round trip of 100 to 600 ms
+ * - `broken-link`: one link between two nodes breaks, in both directions or in one, for up to 40 s
  *
  * A partition can isolate the leader, leave one node as a bridge between two sides, or form a ring of overlapping majorities. A clog
  * sometimes affects a random half of the machines, one after another.
@@ -56,6 +59,9 @@ export const FAULT_KINDS = [
   'wrong-options',
   'wrong-clock',
   'procedure',
+  'narrow-link',
+  'distant',
+  'broken-link',
 ] as const
 
 /** Limits the faults that a seed may choose. */

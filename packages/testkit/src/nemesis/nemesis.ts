@@ -1,4 +1,5 @@
 import type { DiskModel } from '../simulation/disk/disk-model.ts'
+import type { LinkShape } from '../simulation/world-options.ts'
 import type { Mistake } from './fault-options.ts'
 
 /**
@@ -44,6 +45,8 @@ export type NemesisAction =
    * `release`, then all at once.
    */
   | { readonly op: 'clog' | 'unclog' | 'hold' | 'release'; readonly from: string; readonly to: string }
+  /** Gives one direction of a link that bandwidth, and that much more latency. Without both it is as at the start. */
+  | ({ readonly op: 'shape'; readonly from: string; readonly to: string } & LinkShape)
   /** Breaks the connections between the two. */
   | { readonly op: 'reset'; readonly from: string; readonly to: string }
   /** Moves the wall clock by `stepMs`. From then on, both clocks run faster by `driftPpm`. */

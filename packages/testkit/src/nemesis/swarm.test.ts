@@ -57,9 +57,10 @@ test('each lasting fault ends, unless the run ends first', (t) => {
       return list.every((operation, i) => {
         const end = ENDS[operation.op]
         if (end === undefined) return true
-        const ended = list.slice(i + 1).some((later) => later.op === end && isOf(later, operation))
-        // The longest fault lasts 25 s. A clog of several machines lasts up to 11 s longer, as they are clogged and
-        // released one by one.
+        const ends = operation.op === 'cut' ? [end, 'restore'] : [end]
+        const ended = list.slice(i + 1).some((later) => ends.includes(later.op) && isOf(later, operation))
+        // A broken link lasts up to 40 s, and other faults 25 s. A clog of several machines lasts up to 11 s longer, as they are
+        // clogged and released one by one.
         return ended || operation.atMs > five.durationMs - 40_000
       })
     }),
@@ -104,6 +105,9 @@ test('only the allowed kinds of faults are drawn', (t) => {
     'wrong-options': ['mistake', 'undo'],
     'wrong-clock': ['mistake', 'undo'],
     procedure: ['procedure'],
+    'narrow-link': ['shape'],
+    distant: ['shape'],
+    'broken-link': ['cut', 'restore'],
   }
   for (const kind of FAULT_KINDS) {
     const list = draw(7, { kinds: [kind], versions: ['2', '3'], meanGapMs: 500 }, { ...five, procedures: ['backup'] })
@@ -115,6 +119,19 @@ test('only the allowed kinds of faults are drawn', (t) => {
     )
   }
   t.deepEqual(draw(7, { kinds: [] }), [])
+})
+
+test('a shape slows down one direction of a link, until an empty one restores it', (t) => {
+  const world = new World({ network: { minLatencyMs: 1, meanLatencyMs: 2 } })
+  for (const name of ['a', 'b']) world.add(name, () => {})
+  const conditionsOf = (from: string, to: string) => world.network.route(from, to).conditions
+
+  applyNemesis(world, { op: 'shape', from: 'a', to: 'b', delayMs: 300, bytesPerSecond: 1_000 })
+
+  t.like(conditionsOf('a', 'b'), { minUs: 301_000, spreadUs: 1_000, bytesPerSecond: 1_000 })
+  t.like(conditionsOf('b', 'a'), { minUs: 1_000, bytesPerSecond: 0 })
+  applyNemesis(world, { op: 'shape', from: 'a', to: 'b' })
+  t.deepEqual(conditionsOf('a', 'b'), conditionsOf('b', 'a'))
 })
 
 test('at most maxDown nodes are down at a time, by default a minority; a node that is upgraded counts', (t) => {

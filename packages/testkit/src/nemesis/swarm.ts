@@ -1,4 +1,5 @@
 import type { Random } from '@troupe/core'
+import type { LinkShape } from '../simulation/world-options.ts'
 import { type DiskFaultKind, defaultsOf, diskFault } from './disk-faults.ts'
 import { FAULT_KINDS, type FaultKind, type FaultOptions, MISTAKES, type Mistake } from './fault-options.ts'
 import type { NemesisAction, NemesisOperation } from './nemesis.ts'
@@ -18,7 +19,16 @@ export interface Targets {
   readonly procedures?: readonly string[]
 }
 
-const ON_REQUEST: ReadonlySet<FaultKind> = new Set(['wipe', 'disk-lies', 'fuzz', 'stalled-disk', 'stop', ...MISTAKES])
+const LINK_FAULTS: readonly FaultKind[] = ['narrow-link', 'distant', 'broken-link']
+const ON_REQUEST: ReadonlySet<FaultKind> = new Set([
+  'wipe',
+  'disk-lies',
+  'fuzz',
+  'stalled-disk',
+  'stop',
+  ...MISTAKES,
+  ...LINK_FAULTS,
+])
 const MAX_WEIGHT = 100
 /** Default mean gaps between faults, in ms. Some runs have many faults, others have time to recover. */
 const MEAN_GAPS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const
@@ -28,6 +38,10 @@ const MEAN_GAPS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const
 const DURATION_MS = [50, 5_000] as const
 /** A mistake lasts this much longer, so that its node has time to start and to join, in ms. */
 const MISTAKE_MS = 2_000
+/** Maximum duration of a slow or broken link, in ms. Such a fault is harmless only while it is shorter than all timeouts. */
+const MAX_LINK_FAULT_MS = 40_000
+const MEGABITS = [2, 10, 50] as const
+const ROUND_TRIPS_MS = [100, 280, 600] as const
 const MAX_DRIFT_PPM = 1_000
 const MAX_STEP_MS = 60_000
 const MAX_FRAMES = 100
@@ -89,6 +103,7 @@ class Swarm {
     if (kind === 'crash' || kind === 'wipe' || kind === 'upgrade' || kind === 'stop') return this.#maxDown > 0
     const { nodes, clients, procedures = [] } = this.#targets
     if (kind === 'procedure') return procedures.length > 0
+    if (LINK_FAULTS.includes(kind)) return nodes.length > 1
     return nodes.length + clients.length > 1 || !(kind === 'partition' || kind === 'clog' || kind === 'reset')
   }
 
@@ -120,6 +135,12 @@ class Swarm {
         return void this.#partition(atMs, random)
       case 'clog':
         return void this.#clog(atMs, random)
+      case 'narrow-link':
+        return void this.#shape(atMs, random, { bytesPerSecond: MEGABITS[random.below(MEGABITS.length)]! * 125_000 })
+      case 'distant':
+        return void this.#shape(atMs, random, { delayMs: ROUND_TRIPS_MS[random.below(ROUND_TRIPS_MS.length)]! / 2 })
+      case 'broken-link':
+        return void this.#breakLink(atMs, random)
       case 'fuzz':
         return void this.#fuzz(atMs, random)
       case 'reset': {
@@ -225,6 +246,42 @@ class Swarm {
     this.#until.set('', endMs)
     for (const action of drawPartition(random, this.#targets)) this.#add(atMs, action)
     this.#add(endMs, { op: 'heal' })
+  }
+
+  /** Slows down one link, the links of one node, or all links between nodes, in both directions. */
+  #shape(atMs: number, random: Random, shape: LinkShape): void {
+    const nodes = shuffled(random, this.#targets.nodes)
+    const all = nodes.flatMap((a, i) => nodes.slice(i + 1).map((b) => [a, b].sort() as [string, string]))
+    const count = [1, nodes.length - 1, all.length][random.below(3)]!
+    const endMs = atMs + 1 + random.below(MAX_LINK_FAULT_MS)
+    for (const [a, b] of all.slice(0, count)) {
+      if (!this.#isFree(`shape ${a} ${b}`, atMs)) continue
+      this.#until.set(`shape ${a} ${b}`, endMs)
+      for (const [from, to] of [
+        [a, b],
+        [b, a],
+      ] as const) {
+        this.#add(atMs, { op: 'shape', from, to, ...shape })
+        this.#add(endMs, { op: 'shape', from, to })
+      }
+    }
+  }
+
+  /** Only one link is broken at a time. The end of a partition repairs it too. */
+  #breakLink(atMs: number, random: Random): void {
+    if (!this.#isFree('broken link', atMs)) return
+    const [a, b] = shuffled(random, this.#targets.nodes) as [string, string]
+    const endMs = atMs + 1 + random.below(MAX_LINK_FAULT_MS)
+    this.#until.set('broken link', endMs)
+    for (const [from, to] of (
+      [
+        [a, b],
+        [b, a],
+      ] as const
+    ).slice(0, 1 + random.below(2))) {
+      this.#add(atMs, { op: 'cut', from, to })
+      this.#add(endMs, { op: 'restore', from, to })
+    }
   }
 
   /**

@@ -41,6 +41,13 @@ export interface WorldOptions {
   readonly runLimitMs?: number
 }
 
+/** Changes of the model of a link. */
+export interface LinkShape {
+  readonly bytesPerSecond?: number
+  /** Added to the latency, in ms. */
+  readonly delayMs?: number
+}
+
 /** @throws {UnknownOptionError | InvalidOptionError} */
 export function checkWorldOptions(options: WorldOptions): void {
   checkOptions('World', options, {

@@ -1,5 +1,5 @@
 import { type Clock, type Random, SeededRandom } from '@troupe/core'
-import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
+import { delayedBy, type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
 import type { HistoryEvent } from '../checkers/history.ts'
 import type { Mistake } from '../nemesis/fault-options.ts'
 import type { DiskModel } from './disk/disk-model.ts'
@@ -16,7 +16,7 @@ import type { RunServices } from './stand-ins.ts'
 import { Trace } from './trace.ts'
 import type { Violation } from './violation.ts'
 import { VirtualClock } from './virtual-clock.ts'
-import { checkWorldOptions, type WorldOptions } from './world-options.ts'
+import { checkWorldOptions, type LinkShape, type WorldOptions } from './world-options.ts'
 
 /** Calls that end the Node process. */
 const ENDS: ReadonlySet<string> = new Set(['process.exit()', 'process.abort()'])
@@ -207,6 +207,12 @@ export class World {
   /** Changes the given settings of the disk of a machine, up or down. */
   setDisk(name: string, changes: Partial<DiskModel>): void {
     this.#machine(name).disk.setModel(changes)
+  }
+
+  /** Slows down one direction of a link, compared with the option `network`. An empty shape restores it. */
+  shapeLink(from: string, to: string, { bytesPerSecond, delayMs = 0 }: LinkShape): void {
+    const model = delayedBy(this.#options.network ?? {}, delayMs)
+    this.network.setModel(bytesPerSecond === undefined ? model : { ...model, bytesPerSecond }, from, to)
   }
 
   /** Sets the duration of each turn on a machine, until its next start. 0 is the default. */
