@@ -1,4 +1,5 @@
 import { SeedSearch } from './cluster/discovery/seed-search.ts'
+import type { Member } from './cluster/membership/member.ts'
 import { type MembershipSettings, membershipRules } from './cluster/membership/options.ts'
 import { MEMBERSHIP_PATH, MembershipService } from './cluster/membership/service.ts'
 import { PLAIN } from './cluster/membership/stake.ts'
@@ -95,6 +96,17 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
       members?.misses(uid) !== true,
     get lastFailure() {
       return remoting.dialer.lastFailure
+    },
+    get lagMs() {
+      return remoting.lagMs
+    },
+    linkTrouble(uid?: string) {
+      // A member of a table is running while it renews its lease. With gossip, it is while any member reaches it.
+      const isRunning = ({ state, reachable }: Member): boolean =>
+        state !== 'down' && (reachable || members instanceof TableMembership)
+      return remoting.troubleWith(
+        (members?.members ?? []).filter((one) => isRunning(one) && (uid ?? one.uid) === one.uid),
+      )
     },
     stats: () => remoting.stats(),
     stakeChanged: () => (members instanceof MembershipService ? members.stakeChanged() : undefined),

@@ -20,6 +20,7 @@ import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
 import { ClientMemory } from './peers/association.ts'
+import { linkTrouble } from './peers/link-trouble.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
 import { RemoteRef } from './peers/remote-ref.ts'
 import { PeerRuns } from './peers/runs.ts'
@@ -144,6 +145,20 @@ export class Remoting {
   connectedPeer(uid: string): Peer | null {
     const known = this.runs.book.byUid(uid)
     return known?.connected ? known.peer : null
+  }
+
+  /** The largest lag of the links to other nodes. @see lagOf */
+  get lagMs(): number {
+    return this.runs.book.all.reduce((most, { link }) => Math.max(most, link?.lagMs ?? 0), 0)
+  }
+
+  /** @see linkTrouble */
+  troubleWith(nodes: readonly { readonly uid: string; readonly name: string }[]): string | null {
+    const peers = nodes.flatMap(({ uid, name }) => {
+      const association = this.runs.book.byUid(uid)
+      return association === null ? [] : [[name, association] as const]
+    })
+    return linkTrouble(this.node.name, peers, this.node.runtime.clock.now())
   }
 
   stats(): RemoteStats {

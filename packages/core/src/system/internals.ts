@@ -13,6 +13,8 @@ export type SystemInternals = Pick<
   | 'holdsData'
   | 'isOutsider'
   | 'isStopping'
+  | 'lagMs'
+  | 'linkTrouble'
   | 'missesSeeds'
   | 'requests'
   | 'runtime'

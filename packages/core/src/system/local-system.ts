@@ -56,6 +56,8 @@ interface Remote {
   isReachable(uid: string): boolean
   /** Why the last attempt to connect has failed; null after a success. */
   readonly lastFailure: string | null
+  readonly lagMs: number
+  linkTrouble(uid?: string): string | null
   stats(): RemoteStats
   stakeChanged(): void
   refTo(parts: RefParts): AnyRef
@@ -270,6 +272,16 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   isReachable(uid: string): boolean {
     return uid === this.uid || this.#remote?.isReachable(uid) === true
+  }
+
+  /** The part of the longest round trip to another node that constant waits do not allow for, in ms. O(peers). */
+  get lagMs(): number {
+    return this.#remote?.lagMs ?? 0
+  }
+
+  /** Names a broken or slow link that explains a timeout; null if there is none. @param uid the only member that matters */
+  linkTrouble(uid?: string): string | null {
+    return this.#remote?.linkTrouble(uid) ?? null
   }
 
   get isolation(): string | null {

@@ -103,9 +103,9 @@ export function joinKeyspace<V>(
   const growth = new Growth(common, system.clock)
   let refusal: Refusal | null = null
   const isHeld = (): boolean => holds.size > 0
-  const client = system.spawn(keyspaceClient({ ...common, pause, requests, growth, isHeld, refusal: () => refusal }), {
-    name: `keyspace-${name}`,
-  })
+  const linkTrouble = (): string | null => internalsOf(system).linkTrouble()
+  const parts = { pause, requests, growth, isHeld, linkTrouble, refusal: () => refusal }
+  const client = system.spawn(keyspaceClient({ ...common, ...parts }), { name: `keyspace-${name}` })
   const settings = {
     ...common,
     disk,

@@ -77,8 +77,10 @@ export function clockNotChecked(): KeyspaceUnavailableError {
   return new KeyspaceUnavailableError('not-sent', `${what}; try again after this node has joined the cluster`)
 }
 
-/** @param who a replica group that may have lost its quorum */
-export function noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
+/** @param who a replica group that may have lost its quorum @param trouble a broken or slow link, which is the likelier cause */
+export function noAnswer(who: string, cause?: unknown, trouble: string | null = null): KeyspaceUnavailableError {
+  if (trouble !== null)
+    return new KeyspaceUnavailableError('unknown', `${who} did not answer in time: ${trouble}`, cause)
   const what = `${who} did not answer in time and may have no quorum`
   return new KeyspaceUnavailableError(
     'unknown',

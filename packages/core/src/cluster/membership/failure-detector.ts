@@ -15,8 +15,8 @@ interface Probe {
   readonly beganMs: number
   /** When other members are asked to probe it, too. */
   readonly indirectMs: number
-  /** When it has failed. */
-  readonly endMs: number
+  /** When it has failed. A slow link puts that off. */
+  endMs: number
   askedOthers: boolean
   /** There were other members to ask. */
   hadHelpers: boolean
@@ -123,6 +123,7 @@ export class FailureDetector {
         probe.hadHelpers = helpers.length > 0
         for (const to of helpers) steps.push({ type: 'probe', to, number: probe.number, about: probe.uid })
       }
+      if (nowMs >= probe.endMs) this.#allowForLink(probe)
       if (nowMs >= probe.endMs) {
         this.#probe = null
         if (this.order.uids.includes(probe.uid)) {
@@ -134,6 +135,12 @@ export class FailureDetector {
     }
     if (nowMs >= this.#startMs) steps.push(...this.#begin(nowMs))
     return steps
+  }
+
+  #allowForLink(probe: Probe): void {
+    const { overdueMs, probePeriodMs } = this.#settings
+    probe.endMs = Math.max(probe.endMs, overdueMs?.(probe.uid, probe.beganMs, probePeriodMs) ?? 0)
+    this.#startMs = probe.endMs
   }
 
   #begin(nowMs: number): ProbeStep[] {

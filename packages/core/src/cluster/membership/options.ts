@@ -53,6 +53,8 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
   readonly table?: MemberTable
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
+  /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */
+  readonly overdueMs?: (uid: string, sinceMs: number, waitMs: number) => number
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */

@@ -1,6 +1,7 @@
 import { actor, urgent } from '../../actor/actor.ts'
 import type { Logger } from '../../actor/logger.ts'
 import { type Protocol, protocol } from '../../actor/protocol.ts'
+import { overdueMs } from '../../remoting/peers/patience.ts'
 import { FromPeer, type Peer, type PeerEvent } from '../../remoting/peers/peer.ts'
 import { Quarantine } from '../../remoting/peers/runs.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
@@ -84,7 +85,14 @@ export class MembershipService {
     const { uid, name, address, runtime } = this.#system
     const { roles, appVersion } = this.#settings
     const self = { uid, name, address, roles, appVersion }
-    return new Membership(self, this.#settings, runtime.random.stream('membership'), this.#nowMs, isAlone, quorum)
+    const settings: MembershipSettings = {
+      ...this.#settings,
+      overdueMs: (member, sinceMs, waitMs) => {
+        const peer = this.#remoting.connectedPeer(member)
+        return overdueMs(peer === null ? undefined : this.#remoting.serviceOf(peer, MEMBERSHIP_PATH), sinceMs, waitMs)
+      },
+    }
+    return new Membership(self, settings, runtime.random.stream('membership'), this.#nowMs, isAlone, quorum)
   }
 
   #newLease(machine: Membership): LeaseKeeper | null {

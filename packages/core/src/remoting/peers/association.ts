@@ -85,6 +85,11 @@ export class Association {
     return this.links.terms.dialler !== this.peer.uid || epoch === 0
   }
 
+  /** Whether the peer is being dialled, or has a link. Otherwise its link was closed as idle. */
+  get isWanted(): boolean {
+    return !this.#isIdle
+  }
+
   get isDown(): boolean {
     return this.#down
   }

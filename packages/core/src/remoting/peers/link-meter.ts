@@ -5,7 +5,7 @@ import { LARGE_PORTIONS, type Portions, SMALL_PORTIONS } from '../wire/dialect.t
 const USUAL_MS = 50
 /** A peer that is slower than this is treated like one that does not answer, in ms. */
 const MAX_LAG_MS = 5_000
-/** A link is assumed to carry 10 Mbit/s until it is measured. */
+/** A link is assumed to carry 10 Mbit/s until it is measured, up to a window of `WIDE_BYTES`. */
 const ASSUMED_BYTES_PER_MS = 1_250
 /** A window that has been unused for this long is out of date, in ms. */
 const IDLE_MS = 1_000
@@ -87,7 +87,7 @@ export class LinkMeter {
   }
 
   get #assumedWindow(): number {
-    return ASSUMED_BYTES_PER_MS * (this.roundTripMs + USUAL_MS)
+    return Math.min(WIDE_BYTES, ASSUMED_BYTES_PER_MS * (this.roundTripMs + USUAL_MS))
   }
 
   /** Whether another chunk may be sent. If not, a receipt is due. */

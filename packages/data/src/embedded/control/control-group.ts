@@ -1,4 +1,5 @@
-import type { Context, Ref } from '@troupe/core'
+import type { ActorSystem, AskOptions, Context, Ref } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
@@ -69,28 +70,35 @@ export class MapEditor {
   }
 }
 
-/** Longer than the control group takes to elect a new leader. */
+/** Longer than the control group takes to elect a new leader on fast links. */
 const TIMEOUT_MS = 1_500
 
 /** The view of one group, stored in the control group. */
 export class ControlledViews implements ViewStore {
+  readonly #system: ActorSystem
   readonly #group: number
   readonly #client: () => ControlClient | null
 
   /** @param client null until this node knows the control group */
-  constructor(group: number, client: () => ControlClient | null) {
+  constructor(system: ActorSystem, group: number, client: () => ControlClient | null) {
+    this.#system = system
     this.#group = group
     this.#client = client
   }
 
   async read(): Promise<GroupView | null> {
-    return (await this.#control.ask('read', this.#group, { timeoutMs: TIMEOUT_MS })) as GroupView | null
+    return (await this.#control.ask('read', this.#group, this.#options)) as GroupView | null
   }
 
   async replace(view: GroupView): Promise<GroupView> {
-    const valid = await this.#control.ask('write', { group: this.#group, view }, { timeoutMs: TIMEOUT_MS })
+    const valid = await this.#control.ask('write', { group: this.#group, view }, this.#options)
     if (valid === null) throw new Error(`group ${this.#group} has stopped`)
     return valid as GroupView
+  }
+
+  /** A request takes a round trip to the leader, and one from there to a quorum. */
+  get #options(): AskOptions {
+    return { timeoutMs: TIMEOUT_MS + 2 * internalsOf(this.#system).lagMs }
   }
 
   get #control(): ControlClient {

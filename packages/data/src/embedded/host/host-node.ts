@@ -49,7 +49,7 @@ export class HostNode {
       ctx,
       options,
       this.identity.folder,
-      (group) => new ControlledViews(group, () => this.editor.client),
+      (group) => new ControlledViews(system, group, () => this.editor.client),
       (shard) => this.feeds.changed(shard),
     )
     this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)

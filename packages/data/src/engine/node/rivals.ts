@@ -1,5 +1,5 @@
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { logRetry, nodeOf, withLag } from '@troupe/core/internal'
 import type { Named } from '../../rows/errors.ts'
 import { hostProtocolId, type Rival, refusalOf, type Storage } from '../../shards/storage.ts'
 import type { Lease } from './lease.ts'
@@ -17,7 +17,7 @@ interface Inner extends Rival {
   $rivals: (refs: readonly Ref<Rival>[]) => void
 }
 
-const ASK = { timeoutMs: 1_000 } as const
+const ANSWER_MS = 1_000
 const RETRY_MS = 1_000
 
 /**
@@ -45,11 +45,11 @@ export async function compareWithRivals(lease: Lease, space: Contender): Promise
   const ask = async (rival: Ref<Rival>): Promise<void> => {
     if (space.isRefused()) return
     try {
-      judge(await rival.ask('$storage', own, ASK))
+      judge(await rival.ask('$storage', own, { timeoutMs: withLag(rival, ANSWER_MS) }))
     } catch (error) {
       if (error instanceof AskError && error.reason === 'unhandled')
         return judge({ node: rival.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
-      system.log.debug('a node did not report which store it uses; retrying', error)
+      logRetry(system, error, { what: 'a node did not report which store it uses' })
       system.after(RETRY_MS, () => void (asked.has(rival.id) && ask(rival)))
     }
   }

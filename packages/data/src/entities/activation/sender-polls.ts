@@ -1,11 +1,12 @@
 /** Asks the senders of an entity which requests they may still retry, so that the entity can drop its other records. */
+import { withLag } from '@troupe/core/internal'
 import type { Deduplication, Session } from '../row/deduplication.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import type { Activation } from './activation.ts'
 
 /** The delay before a sender is polled again when its records are full and all still needed. */
 const POLL_MS = 20
-const POLL = { timeoutMs: 1_000 } as const
+const ANSWER_MS = 1_000
 
 export function pollIfDue(activation: Activation, sender: string): void {
   const session = activation.row.requests?.sessionOf(sender)
@@ -53,5 +54,7 @@ async function pendingOf(
 ): Promise<readonly number[] | null> {
   const region = type.router.regionOf(client)
   if (region === undefined || streams.isOld(client)) return null
-  return region.ask('$pending', numbers, POLL).catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
+  return region
+    .ask('$pending', numbers, { timeoutMs: withLag(region, ANSWER_MS) })
+    .catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
 }

@@ -15,6 +15,8 @@ export interface Region {
   $request: (request: PackedRequest) => unknown
   /** A long poll. Returns when the entity's answer to a message changes, or null after a while. */
   $follow: (poll: PackedPoll) => PackedShown | null
+  /** Keeps a slice of a large payload for its request. Returns false if an earlier one is missing. Regions of b66f6e00 lack it. */
+  $stage: (slice: PayloadSlice) => boolean
   $claimed: (claim: Claim) => void
   /** Makes the receiver send its claims to the caller. */
   $claims: (asker: Ref<Region>) => void
@@ -117,7 +119,18 @@ export interface EntityRequest extends Addressed {
   readonly trace: Uint8Array | undefined
   readonly mode: Mode
   readonly caller: Caller | null
+  /** The length of the encoded payload, if that has arrived in slices instead; otherwise null. */
+  readonly stagedBytes: number | null
 }
+
+/** A part of the encoded payload of a request. */
+export interface PayloadSlice extends Pick<EntityRequest, 'client' | 'number'> {
+  readonly offset: number
+  readonly bytes: Uint8Array
+}
+
+/** The message of the {@link MovedError} for a request whose slices are gone. */
+export const NOT_STAGED = 'the payload of the request is missing'
 
 /** The origin of a message: `ref.ask`, `ref.tell`, or an outbox. */
 export type Mode =
@@ -145,6 +158,7 @@ export type PackedRequest = readonly [
   settled?: number,
   mode?: PackedMode,
   caller?: Caller | null,
+  stagedBytes?: number | null,
 ]
 
 /** The id of an ask, 1 for a tell, or a source. */
@@ -167,6 +181,7 @@ export function packRequest(request: EntityRequest): PackedRequest {
     request.settled,
     packMode(request.mode),
     request.caller,
+    request.stagedBytes,
   ]
 }
 
@@ -187,6 +202,7 @@ export function unpackRequest(packed: PackedRequest): EntityRequest {
     settled: packed[12] ?? 0,
     mode: unpackMode(packed[13] ?? null),
     caller: packed[14] ?? null,
+    stagedBytes: packed[15] ?? null,
   }
 }
 

@@ -67,6 +67,25 @@ export function copyOf<T>(value: T): T {
   return typeof value === 'object' && value !== null ? new Copier().copy(value) : value
 }
 
+/** Whether the approximate memory of a value exceeds a limit. It looks no further than that, also in a circular value. */
+export function isLargerThan(value: unknown, limitBytes: number): boolean {
+  return bytesLeft(value, limitBytes, 0) < 0
+}
+
+function bytesLeft(value: unknown, bytes: number, depth: number): number {
+  let left = bytes - VALUE_BYTES
+  if (typeof value === 'string') return left - value.length
+  if (typeof value !== 'object' || value === null || depth > MAX_DEPTH) return left
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return left - value.byteLength
+  if (!isContainer(value)) return left
+  const isList = Array.isArray(value) || value instanceof Map || value instanceof Set
+  for (const item of isList ? value.values() : Object.values(value)) {
+    left = bytesLeft(item, left, depth + 1)
+    if (left < 0) break
+  }
+  return left
+}
+
 /** Whether a value references one mutable object twice, among its first 1,000 objects. Decoding turns it into two. */
 export function hasSharedObject(value: object): boolean {
   let seen: Set<object> | null = null

@@ -1,4 +1,5 @@
 import type { Ref } from '@troupe/core'
+import { withLag } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { Range } from '../../shards/shard-map.ts'
@@ -260,7 +261,7 @@ export class Claims implements ShardListener, ShardOwner {
       const region = this.#lent.get(number)
       if (region === undefined || this.#type.isStopping) return
       const runs = await region
-        .ask('$runs', number, { timeoutMs: CHECK_MS * 2 })
+        .ask('$runs', number, { timeoutMs: withLag(region, CHECK_MS * 2) })
         .catch((error) =>
           this.#type.retries(`reach the node that hosts shard ${number} on behalf of the shard leader`, error),
         )

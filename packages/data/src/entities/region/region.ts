@@ -33,6 +33,7 @@ import {
   entityAt,
   type IndexedQuery,
   MovedError,
+  NOT_STAGED,
   type OutboxQuery,
   type Region,
   regionProtocol,
@@ -55,6 +56,7 @@ import { Claims } from './claims.ts'
 import { type MemoryLimits, Residents } from './residents.ts'
 import { takeRestoreStep } from './restores.ts'
 import type { ShardEntities } from './shard-entities.ts'
+import { StagedPayloads } from './staged-payloads.ts'
 
 export interface RegionOptions extends MemoryLimits {
   /** Whether this node runs entities. */
@@ -80,6 +82,7 @@ export class RegionNode {
   readonly claims: Claims
   readonly residents: Residents
   readonly #runsEntities: boolean
+  readonly #staged: StagedPayloads
   #program: Program
   #ctx: Context<Inner> | null = null
   #followsRegions = false
@@ -88,6 +91,7 @@ export class RegionNode {
     this.type = type
     this.#program = programOf(type.definition)
     this.#runsEntities = options.runsEntities
+    this.#staged = new StagedPayloads(type.system)
     this.claims = new Claims(type, {
       spawn: (runner) => {
         const { definition, supervise } = this.#program
@@ -166,6 +170,7 @@ export class RegionNode {
       $delivered: answered((query, origin) => this.#delivered(unpackOutboxQuery(query), origin)),
       $restore: answered((step, origin) => this.#restore(step, origin)),
       $indexed: answered((query, origin) => this.#indexed(query, origin)),
+      $stage: (slice) => this.#staged.add(slice),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
       $borrow: (shard) => claims.borrow(shard),
@@ -213,20 +218,24 @@ export class RegionNode {
   }
 
   #request(request: EntityRequest, origin: Origin): void {
-    const { client, number, isRepeated, key, name, payload, trace, mode } = request
+    const { client, number, isRepeated, key, name, trace, mode, stagedBytes } = request
     const entities = this.#entitiesFor(request)
     const stream = entities?.shard.streams.of(client)
+    const held = isRepeated ? stream?.held.get(number) : undefined
+    // It must not take its place in the stream, or later requests to its entity would overtake it.
+    if (stagedBytes !== null && held === undefined && !this.#staged.has(client, number, stagedBytes))
+      return void origin.fail(new MovedError(NOT_STAGED), 'refused')
     if (entities === null || stream?.accepts(request.stream, request.place) !== true) {
       const why = 'the entity has moved to another node, or an earlier message to it was lost'
       return void origin.fail(new MovedError(why), 'refused')
     }
     stream.settled = request.settled
-    const held = isRepeated ? stream.held.get(number) : undefined
     if (held !== undefined) {
       // An earlier attempt is still in the entity, and will answer this one.
       held.origin = origin
       return
     }
+    const payload = stagedBytes === null ? request.payload : this.type.codec.decode(this.#staged.take(client, number))
     const address = new ReturnAddress(stream, number, origin)
     const activation = entities.activationOf(key)
     if (mode.kind === 'durable') {
@@ -236,7 +245,7 @@ export class RegionNode {
       return
     }
     const call = this.type.shards.hasOutbox === true ? callOf(request) : null
-    if (call !== null) return void arriveCall(activation, request, call, address)
+    if (call !== null) return void arriveCall(activation, { ...request, payload }, call, address)
     const { backlog } = entities.shard
     // A repeated request may have had its turn.
     const mayReject = backlog.isFull && !isRepeated && mode.kind === 'ask'

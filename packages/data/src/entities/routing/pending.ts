@@ -1,7 +1,7 @@
 import { type Caller, ReplyError } from '@troupe/core'
 import { type PendingAsk, RenewedMap, textsOf } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
-import { MOVED, type Mode } from '../format/region-protocol.ts'
+import { type Claim, MOVED, type Mode } from '../format/region-protocol.ts'
 
 /** The outbox that waits for a durable message. */
 export interface DeliveryListener {
@@ -23,6 +23,14 @@ export interface Outgoing {
   readonly listener: DeliveryListener | null
 }
 
+/** The transfer of a large payload ahead of its request. */
+export interface Stage {
+  readonly claim: Claim
+  isSending: boolean
+  /** The length of the encoded payload, once the region has all of it. Otherwise the request carries the payload. */
+  length: number | null
+}
+
 /** A message that is not answered yet. */
 export class Pending {
   readonly message: Outgoing
@@ -30,6 +38,8 @@ export class Pending {
   readonly number: number
   /** The shard of its position; null before the first shards exist. */
   shard: number | null = null
+  /** Null unless its payload is large. */
+  stage: Stage | null = null
   /** The number of times that it was sent. */
   attempts = 0
   /** The entity's outcome; null until there is one. */

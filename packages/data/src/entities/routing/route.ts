@@ -4,6 +4,7 @@ import { assert } from '../../rows/errors.ts'
 import type { Claim } from '../format/region-protocol.ts'
 import type { Pending } from './pending.ts'
 import type { Router } from './router.ts'
+import { Staging } from './staging.ts'
 import { UpdateWait } from './update-wait.ts'
 
 /** Failures further apart than this are not a series: the requests were waiting in their entities meanwhile. */
@@ -27,13 +28,18 @@ export class Route {
   pending: RenewedMap<number, Pending> = new RenewedMap()
   /** The retry timer, which runs while requests wait. */
   retry: Cancellable | null = null
+  /** Explains a timeout of a request that was sent. */
+  readonly whyLate: () => string | null
   readonly updateWait: UpdateWait
+  readonly staging: Staging
   #lastNumber = 0
   /** The first and the latest of a series of failures without an answer; null while the route works. */
   #stall: { readonly sinceMs: number; readonly untilMs: number } | null = null
 
   constructor(router: Router) {
+    this.whyLate = () => router.problem() ?? router.linkTrouble(this)
     this.updateWait = new UpdateWait(router, this)
+    this.staging = new Staging(router, (pending) => router.resume(this, pending))
   }
 
   add(pending: Pending): void {
@@ -74,5 +80,6 @@ export class Route {
     this.stream++
     this.place = 0
     this.updateWait.reset()
+    this.staging.reset()
   }
 }

@@ -4,19 +4,23 @@ import {
   type ActorRef,
   type Carrier,
   firstUidOf,
+  internalsOf,
   nodeOf,
   type Origin,
   type PendingAsk,
 } from '@troupe/core/internal'
+import { localData } from '../../local/local-data.ts'
 import { assert } from '../../rows/errors.ts'
 import { RequestMeter } from '../../shards/meters.ts'
 import { type Range, rangeAt } from '../../shards/shard-map.ts'
+import { EntityCodec } from '../format/codec.ts'
 import type { DurableMessage, Source } from '../format/durable-message.ts'
 import {
   ASK,
   type Claim,
   isUpdated,
   type Mode,
+  NOT_STAGED,
   packRequest,
   REPEATED_MS,
   type Region,
@@ -65,6 +69,7 @@ export class Router {
   readonly type: string
   /** Names this node in requests. It outlasts a rejoin, so that an entity recognizes a request that it has already handled. */
   readonly client: string
+  readonly codec: EntityCodec
   readonly tells: Tells = new Tells()
   readonly asks: RequestMeter
   /** The regions of other nodes. */
@@ -93,6 +98,7 @@ export class Router {
     this.asks = new RequestMeter(system.clock)
     this.#carrier = carrier
     this.#failures = new FailureReports(system, carrier, type)
+    this.codec = new EntityCodec(carrier)
     this.type = type
     this.client = firstUidOf(system.uid)
   }
@@ -154,6 +160,9 @@ export class Router {
   #send(route: Route, claim: Claim, pending: Pending): void {
     if (!isUpdated(claim) && route.updateWait.holds(pending.message)) return
     const { key, name, payload, trace, mode, caller, ask } = pending.message
+    ask?.explain(route.whyLate)
+    if (route.staging.holds(pending, claim)) return
+    const stagedBytes = pending.stage?.length ?? null
     const request = packRequest({
       shard: claim.shard,
       fence: claim.fence,
@@ -166,17 +175,37 @@ export class Router {
       isRepeated: pending.attempts > 0,
       key,
       name,
-      payload,
+      payload: stagedBytes === null ? payload : null,
       trace,
       mode,
       caller,
+      stagedBytes,
     })
     pending.attempts++
     pending.late = null
     ask?.markSent()
-    ask?.explain(this.problem)
     const region = claim.region as ActorRef<Region>
     region.deliver('$request', request, new Transmission(this, pending, route))
+  }
+
+  /** Sends a request that has waited for a large payload. */
+  resume(route: Route, pending: Pending): void {
+    if (!route.pending.has(pending.number)) return
+    // The retry then resends all requests, also this one.
+    if (route.retry !== null) route.unsent = null
+    else this.#send(route, route.claim!, pending)
+  }
+
+  isPending({ number }: Pending): boolean {
+    return this.#pending.has(number)
+  }
+
+  /** Names a broken or slow link to the owner of a shard, or else to a replica that this node waits for as the owner. */
+  linkTrouble({ claim }: Route): string | null {
+    const owner = claim === null ? this.system.uid : nodeOf(claim.region)
+    const isEmbedded = this.system.extension(localData).engine === null
+    if (owner !== this.system.uid) return internalsOf(this.system).linkTrouble(owner)
+    return isEmbedded || claim === null ? internalsOf(this.system).linkTrouble() : null
   }
 
   // The way back
@@ -204,6 +233,7 @@ export class Router {
     // An ask has its own deadline.
     if (ask !== null && reason === 'timeout' && cause === undefined) return
     if (listener !== null || !isFinal(failure)) {
+      if (pending.stage?.length === null || cause?.message.includes(NOT_STAGED)) pending.stage = null
       if (route.stream !== stream) return
       if (reason === 'outbound-full' && transmission.place === route.place - 1) this.#pause(route, pending)
       else this.#interrupt(route)
@@ -356,10 +386,10 @@ export class Router {
       if (route.pending.size > 0) this.askForClaims()
       const { unsent } = route
       route.unsent = null
-      this.#restart(route, unsent?.stream === route.stream ? unsent.number : null)
+      this.#restart(route, unsent?.stream === route.stream && !route.staging.isHolding ? unsent.number : null)
       const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
       if (!isDown) return
-      const why = (): string => `${NO_NODE}; ${this.problem() ?? this.stallReason}`
+      const why = (): string => `${NO_NODE}; ${route.whyLate() ?? this.stallReason}`
       for (const { message } of route.pending.values()) message.ask?.explain(why)
     })
   }

@@ -1,7 +1,7 @@
 import type { Clock } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import type { Batch } from '../../rows/operations.ts'
-import { bytesOfChange } from '../../shards/shards.ts'
+import { bytesOfChange, isLargeBatch } from '../../shards/shards.ts'
 import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
 import type { Failure } from '../format/outcome.ts'
 
@@ -30,6 +30,8 @@ export class Backlog {
   #cost = 0
   /** The speed of the storage since it was last idle; 0 while unknown. */
   #msPerCost = 0
+  /** Whether a large write is in progress that does not count. It travels in parts, and other writes pass between them. */
+  #hasLarge = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -44,6 +46,12 @@ export class Backlog {
   add(batches: readonly Batch[]): () => void {
     let cost = WRITE_BYTES * batches.length
     for (const batch of batches) for (const { key, value } of batch) cost += bytesOfChange(key, value?.length ?? 0)
+    if (!this.#hasLarge && cost > MEASURED_COST && batches.some(isLargeBatch)) {
+      this.#hasLarge = true
+      return () => {
+        this.#hasLarge = false
+      }
+    }
     this.#cost += cost
     const operation: Operation = { sinceMs: this.#clock.now(), cost, ahead: this.#cost }
     this.#operations.add(operation)

@@ -34,8 +34,11 @@ interface ShardClients {
 /** The size of an answer to `get`. */
 const MAX_READ_BYTES = 2 * 1024 * 1024
 
-/** A write that times out is resent as a new one, so a commit that takes longer than this would never be acknowledged. */
-const LONG_TIMEOUT = { timeoutMs: 30_000 } as const
+/**
+ * A request that times out is resent as a new one, so one that takes longer than this would never be answered. The Raft client
+ * retries meanwhile. The largest turn has this time on a link of 1 Mbit/s.
+ */
+const LONG_TIMEOUT = { timeoutMs: 600_000 } as const
 
 /** Shards as Raft groups on the nodes of the cluster. A shard is assigned to its leader. */
 export class ReplicatedShards implements Shards {
@@ -165,7 +168,7 @@ export class ReplicatedShards implements Shards {
       const found = (await nearest.ask('read', question)) as Found
       if ('rows' in found && (found.revision ?? -1) >= revision) return found
     }
-    return (await leader.ask('read', question)) as Found
+    return (await leader.ask('read', question, LONG_TIMEOUT)) as Found
   }
 
   async list(shard: number, listing: Listing, revision?: number): Promise<Page> {

@@ -27,6 +27,8 @@ export interface ClientOptions extends Named {
   readonly replicate: Pick<Replication, 'client' | 'handOver'>
   /** Explains a request without an answer, for a storage without replicas. */
   readonly whyUnavailable?: () => string
+  /** Names a broken or slow link to another node. Absent for a storage without replicas. */
+  readonly linkTrouble?: () => string | null
   /** The reason why this node cannot use the keyspace; null while it can. */
   readonly refusal?: () => Error | null
   /** Absent for a storage without replicas. */
@@ -93,7 +95,9 @@ export class Routing {
 
   noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
     const why = this.#options.whyUnavailable?.()
-    return why === undefined ? noAnswer(who, cause) : new KeyspaceUnavailableError('unknown', why, cause)
+    return why === undefined
+      ? noAnswer(who, cause, this.#options.linkTrouble?.())
+      : new KeyspaceUnavailableError('unknown', why, cause)
   }
 
   /** Room that the front of the partition may add to keys and values. */

@@ -1,5 +1,5 @@
 import type { Context, Ref } from '@troupe/core'
-import { backoffMs, nodeOf } from '@troupe/core/internal'
+import { backoffMs, nodeOf, patiently, withLag } from '@troupe/core/internal'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../../embedded/host/peers.ts'
 import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
 import { type Marks, revisionsBefore } from '../../embedded/replicas/revisions.ts'
@@ -9,7 +9,7 @@ import type { ShardMap } from '../../shards/shard-map.ts'
 const RETRY_MS = 10
 /** The retry delay doubles up to this while no host answers. */
 const MAX_RETRY_MS = 500
-const BRIEF = { timeoutMs: 1_000 } as const
+const BRIEF_MS = 1_000
 /** The rates of two nodes' monotonic clocks differ by less than this factor. */
 const DRIFT = 1.002
 
@@ -64,7 +64,9 @@ export class Sources {
 
   /** @returns null, after a delay, if there is no answer now */
   changes(request: FeedRequest): Promise<Changes | null> {
-    return this.#ask(request.shard, (host) => this.#ctx.ask(host, '$changes', request, { timeoutMs: ANSWER_MS }))
+    return this.#ask(request.shard, (host) =>
+      patiently(host, ANSWER_MS, (options) => this.#ctx.ask(host, '$changes', request, options)),
+    )
   }
 
   /** @returns null, after a delay, if there is no answer now */
@@ -102,7 +104,9 @@ export class Sources {
     if (all.length > 0 && hosts.length === 0) return 'now'
     const ask = async (host: KnownHost) => {
       const request = { shard, ageMs: clock.now() - callMs }
-      const marks: Marks | null = await this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$marks', request, BRIEF))
+      const marks: Marks | null = await this.#answerOf(host, (ref) =>
+        this.#ctx.ask(ref, '$marks', request, { timeoutMs: withLag(ref, BRIEF_MS) }),
+      )
       if (marks === null) return { host, isAnswered: false, applied: null, loaded: null }
       return { host, isAnswered: true, ...revisionsBefore(marks, DRIFT * (clock.now() - callMs), this.#isOwn(host)) }
     }
@@ -124,7 +128,8 @@ export class Sources {
 
   /** The source of a transfer, and the revision at which it gave up its span; null if no host reports it. */
   async sourceOf(transfer: number): Promise<{ readonly shard: number; readonly revision: number } | null> {
-    const ask = (host: KnownHost) => this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$sourceOf', transfer, BRIEF))
+    const ask = (host: KnownHost) =>
+      this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$sourceOf', transfer, { timeoutMs: withLag(ref, BRIEF_MS) }))
     return (await Promise.all(this.#hosts.filter(isUpdated).map(ask))).find((source) => source !== null) ?? null
   }
 

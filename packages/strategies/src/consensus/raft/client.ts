@@ -178,6 +178,12 @@ class Client {
     const known = new Set(this.#members.map(({ id }) => id))
     this.#members = refs
     if (this.#substitute >= refs.length) this.#substitute = 0
+    // The member on this node forwards a request and its answer without another hop.
+    if (known.size === 0)
+      this.#substitute = Math.max(
+        0,
+        refs.findIndex(({ address }) => address === this.#ctx.self.address),
+      )
     for (const id of this.#avoided.keys()) if (!refs.some((ref) => ref.id === id)) this.#avoided.delete(id)
     if (!refs.some(({ id }) => id === this.#leader?.member.id)) this.#leader = null
     for (const ref of refs) if (!known.has(ref.id)) ref.tell('$follow', this.#ctx.self)
@@ -224,9 +230,9 @@ class Client {
       const isAtLeader = member.id === leader?.id && needsLeader(kind)
       isLeaderLate ||= isAtLeader && nowMs - sinceMs >= CHECK_MS
       const heardMs = isAtLeader ? Math.max(sinceMs, this.#confirmedMs) : sinceMs
-      if (nowMs >= overdueMs(member, sinceMs, ATTEMPT_MS))
+      if (nowMs >= overdueMs(member, sinceMs, this.withLags(ATTEMPT_MS)))
         this.#noAnswer(`no reply from ${member} within ${Math.round(nowMs - sinceMs)} ms`)
-      if (nowMs < overdueMs(member, heardMs, isAtLeader ? ATTEMPT_MS : this.#withLags(ATTEMPT_MS))) continue
+      if (nowMs < overdueMs(member, heardMs, isAtLeader ? ATTEMPT_MS : this.withLags(ATTEMPT_MS))) continue
       request.overdue = [...request.overdue, attempt]
       request.attempt = null
       this.#avoid(member, kind)
@@ -282,6 +288,10 @@ class Client {
     }) as Promise<PartResult>
   }
 
+  get nowMs(): number {
+    return this.#ctx.clock.now()
+  }
+
   isOver(untilMs: number): boolean {
     return this.#ctx.signal.aborted || this.#ctx.clock.now() >= untilMs
   }
@@ -289,7 +299,7 @@ class Client {
   status(): Deferred<RaftGroupStatus> {
     const reply = this.#ctx.reply<RaftGroupStatus>()
     // Leaves a part of the caller's time for the answer.
-    const timeoutMs = Math.min(this.#withLags(ATTEMPT_MS), 0.8 * (this.#ctx.remainingMs ?? DEFAULT_MS))
+    const timeoutMs = Math.min(this.withLags(ATTEMPT_MS), 0.8 * (this.#ctx.remainingMs ?? DEFAULT_MS))
     const isStatus = (answer: RaftStatus | null): answer is RaftStatus => answer !== null
     const answers = this.#members.map((ref) => ref.ask('status', undefined, { timeoutMs }).catch(() => null))
     Promise.all(answers).then((all) => reply.resolve(groupStatus(all.filter(isStatus))), reply.reject)
@@ -364,7 +374,7 @@ class Client {
     this.#opening = attempt
     this.#openingName ??= `${this.#ctx.self.id} ${attempt.sinceMs}`
     const name = this.#openingName
-    patiently(member, this.#withLags(ATTEMPT_MS), (options) => member.ask('$open', name, options)).then(
+    patiently(member, this.withLags(ATTEMPT_MS), (options) => member.ask('$open', name, options)).then(
       (session) => {
         // An earlier attempt may have been answered meanwhile.
         if (this.#session !== null) return
@@ -384,7 +394,7 @@ class Client {
   }
 
   /** Lengthens a wait for a member by the time that it may need to reach a quorum. */
-  #withLags(waitMs: number): number {
+  withLags(waitMs: number): number {
     return Math.max(waitMs, ...this.#members.map((member) => withLag(member, waitMs)))
   }
 

@@ -28,9 +28,10 @@ interface Upload {
   readonly parts: Map<number, Uint8Array>
 }
 
-/** Other operations wait for at most `PARTS_IN_FLIGHT` parts of a client. */
 const PART_BYTES = 256 * 1024
-const PARTS_IN_FLIGHT = 4
+/** Other operations wait for the parts in flight. There are fewer of those if a part takes more than twice `PART_MS`. */
+const MAX_PARTS_IN_FLIGHT = 4
+const PART_MS = 500
 /** Each member holds the parts in memory. */
 const MAX_UPLOAD_BYTES = 64 * 1024 * 1024
 
@@ -91,6 +92,9 @@ interface PartSender {
   sendPart(part: Part, untilMs: number): Promise<PartResult>
   /** Whether a deadline has passed, in ms of the system's clock. */
   isOver(untilMs: number): boolean
+  readonly nowMs: number
+  /** Lengthens a wait by the lag of the links to the members. */
+  withLags(waitMs: number): number
 }
 
 /** Sends the large operations of a client, one at a time and in order. */
@@ -133,11 +137,24 @@ export class Uploader {
       const slice = bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES)
       return this.#client.sendPart({ upload, index, bytes: slice, isLast: index === last }, untilMs)
     }
-    let next = 0
-    const sendSome = async (): Promise<void> => {
-      while (next < last) await send(next++)
+    const inFlight: Promise<number>[] = []
+    let window = 1
+    for (let next = 0; next < last || inFlight.length > 0; ) {
+      while (next < last && inFlight.length < window) inFlight.push(this.#timed(send(next++)))
+      const tookMs = await inFlight.shift()!
+      const allowedMs = this.#client.withLags(PART_MS)
+      if (tookMs > 2 * allowedMs) window = Math.max(1, window - 1)
+      else if (tookMs < allowedMs) window = Math.min(MAX_PARTS_IN_FLIGHT, window + 1)
     }
-    await Promise.all(Array.from({ length: PARTS_IN_FLIGHT }, sendSome))
     return send(last)
+  }
+
+  /** @returns how long the part took, in ms */
+  #timed(sent: Promise<PartResult>): Promise<number> {
+    const sinceMs = this.#client.nowMs
+    const took = sent.then(() => this.#client.nowMs - sinceMs)
+    // The upload ends with the first failure, and awaits no later part.
+    took.catch(() => {})
+    return took
   }
 }

@@ -155,7 +155,7 @@ export class Views {
 
   /** Whether the state here is recent: the leader was heard a moment ago, and counts on this member. */
   isRecent(nowMs: number): boolean {
-    return this.#core.role === 'leader' || (this.#isVoter && this.#core.leader !== null && nowMs < this.#core.deadline)
+    return this.#core.role === 'leader' || (this.#isVoter && this.#core.hasJustHeardLeader(nowMs))
   }
 
   /** The leader has sent its view. */
@@ -329,10 +329,10 @@ export class Views {
     const needed = Math.max(this.#last.commit, this.#overdue)
     for (const [member, progress] of leadership!.progress) {
       if (member === id) continue
-      // A member whose link is still carrying the entries is as current as it was.
-      const isDelayed = this.#peers.carriedMs(member) > atMs && before.get(member)?.isCurrent === true
+      // Its answers may wait behind large messages.
+      const isDelayed = this.#peers.carriedMs(member) > atMs && before.get(member)?.isSilent === false
       const isSilent = progress.round < Math.max(1, round) && !isDelayed
-      this.#members.set(member, { isSilent, isCurrent: isDelayed || (!isSilent && progress.match >= needed) })
+      this.#members.set(member, { isSilent, isCurrent: !isSilent && progress.match >= needed })
       // A member that was silent may have missed the view.
       if (isSilent) this.#told.delete(member)
       else if (!this.#told.has(member)) this.#tell(member, view)

@@ -45,6 +45,10 @@ export class Voter {
     return isNeeded && !this.isResting ? this.#watch.deadline(this.#core.lagMs(this.leader)) : Infinity
   }
 
+  hasJustHeardLeader(nowMs: number): boolean {
+    return this.leader !== null && nowMs < this.#watch.deadline(0)
+  }
+
   // Rest
 
   get isResting(): boolean {

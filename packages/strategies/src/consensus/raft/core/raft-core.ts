@@ -178,6 +178,11 @@ export class RaftCore {
     else if (!this.#leadership.advance(nowMs)) this.#voter.follow(this.term, null, nowMs)
   }
 
+  /** Whether it has heard a leader within an election time. The lag of the link does not lengthen that time. */
+  hasJustHeardLeader(nowMs: number): boolean {
+    return this.#voter.hasJustHeardLeader(nowMs)
+  }
+
   /** Whether it needs no time to pass, as nothing happens in the group. */
   get isResting(): boolean {
     return this.#leadership?.isResting ?? this.#voter.isResting

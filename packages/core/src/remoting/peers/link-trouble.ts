@@ -1,0 +1,33 @@
+import type { Association } from './association.ts'
+
+/** A link that has been silent for this long explains a timeout, in ms. Heartbeats come at least twice as often. */
+const SILENT_MS = 2_500
+/** So does a link that has carried large messages within this time, or whose round trip is this long, in ms. */
+const BUSY_MS = 1_000
+const DISTANT_MS = 250
+
+/**
+ * Explains a timeout by the worst of the links to these peers.
+ *
+ * @param own the name of this node
+ * @param peers the running nodes that the request may depend on, each with its name
+ * @returns null if all links work well
+ */
+export function linkTrouble(
+  own: string,
+  peers: readonly (readonly [name: string, association: Association])[],
+  nowMs: number,
+): string | null {
+  const between = (name: string): string => `the link between "${own}" and "${name}"`
+  for (const [name, { link, isWanted }] of peers) {
+    const isBroken = link === null ? isWanted : nowMs - link.lastHeardMs >= SILENT_MS + 2 * link.lagMs
+    if (isBroken) return `${between(name)} is broken, unless "${name}" has just stopped; check the network`
+  }
+  for (const [name, { link }] of peers)
+    if (link?.meter != null && nowMs - link.meter.carriedMs < BUSY_MS)
+      return `${between(name)} is busy with large messages; raise timeoutMs, or send less at a time`
+  for (const [name, { link }] of peers)
+    if (link?.meter != null && link.meter.roundTripMs >= DISTANT_MS)
+      return `${between(name)} has a round trip of ${Math.round(link.meter.roundTripMs)} ms; raise timeoutMs`
+  return null
+}
