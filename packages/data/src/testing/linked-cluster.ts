@@ -15,18 +15,15 @@ import {
   type Replication,
   store,
   synchronous,
-  voting,
 } from '../index.ts'
 
 type LinkModel = NonNullable<WorldOptions['network']>
 
 export const STRATEGIES: Readonly<Record<string, () => Replication>> = {
   consensus: () => consensus(),
-  'consensus with leases': () => consensus({ reads: 'lease' }),
   primaryBackup: () => primaryBackup(),
   synchronous: () => synchronous({ copies: 3 }),
   asynchronous: () => asynchronous({ copies: 3 }),
-  voting: () => voting({ validate: () => true }),
   multiWriter: () => multiWriter(),
 }
 
@@ -38,7 +35,9 @@ export function link(roundTripMs: number, megabits = 1_000): LinkModel {
 interface Cell {
   add: () => number
   count: () => number
-  keep: (photo: Uint8Array) => void
+  /** Counts like `add`. */
+  keep: (photo: Uint8Array) => number
+  size: () => number
   photo: () => Uint8Array | null
 }
 
@@ -49,7 +48,9 @@ const cell = entity(protocol<Cell>('cell'), (ctx) => {
     count: query(() => state.count),
     keep: (photo) => {
       state.photo = photo
+      return ++state.count
     },
+    size: query(() => state.photo?.length ?? 0),
     photo: query(() => state.photo),
   }
 })

@@ -62,7 +62,7 @@ export class Receiver {
   }
 
   #receive(frame: Uint8Array, link: OpenLink): void {
-    link.heard()
+    link.heard(frame.length)
     this.#forgetTarget()
     for (const envelope of decodeBatch(frame, link.names.received, this.#acknowledged, link.isSure)) {
       // An envelope may end the link. Later ones are ignored.

@@ -15,6 +15,8 @@ const DRAIN_AFTER_MS = 2_000
 const NARROW_BYTES = 48 * 1024
 /** From this window on, chunks have their full size. */
 const WIDE_BYTES = 256 * 1024
+/** A smaller frame takes little time on any usable link. */
+const SUSPECT_BYTES = 4 * 1024
 const SMALL_CHUNK_BYTES = SMALL_PORTIONS.pieceBytes
 const SMALL_CHUNKS: Portions = { ...LARGE_PORTIONS, pieceBytes: SMALL_CHUNK_BYTES }
 
@@ -43,6 +45,9 @@ export class LinkMeter {
   /** The last two round trips. The shorter one counts, so that one pause of a process lengthens no wait. */
   #lastTripMs = 0
   #previousTripMs: number | null = null
+  /** A lower bound of the round trip of the oldest probe; 0 without one. It grows only while the peer is heard. */
+  #pendingTripMs = 0
+  #probedMs = Number.NEGATIVE_INFINITY
   /** The one-way delay without queues, plus the difference between the clocks. */
   #baseMs = Number.POSITIVE_INFINITY
   /** Offsets in the sent bytes: what has arrived, and the last probe. */
@@ -63,7 +68,7 @@ export class LinkMeter {
 
   /** The part of the round trip that constant waits do not allow for. It is 0 on a fast link. */
   get lagMs(): number {
-    return Math.min(MAX_LAG_MS, Math.max(0, this.roundTripMs - USUAL_MS))
+    return Math.min(MAX_LAG_MS, Math.max(0, Math.max(this.roundTripMs, this.#pendingTripMs) - USUAL_MS))
   }
 
   /** Whether the last round trip was much longer than the one before, so that only another probe can tell. */
@@ -88,6 +93,25 @@ export class LinkMeter {
 
   get #assumedWindow(): number {
     return Math.min(WIDE_BYTES, ASSUMED_BYTES_PER_MS * (this.roundTripMs + USUAL_MS))
+  }
+
+  /** Whether the last probe is old enough for another one behind a frame without a chunk. */
+  isDue(nowMs: number): boolean {
+    return nowMs - this.#probedMs >= USUAL_MS
+  }
+
+  /**
+   * A frame has arrived. A large one after a silence may have taken all that time, and more of them may be ahead of any answer. That
+   * counts as lag until a receipt disproves it, which takes a moment on a fast link.
+   *
+   * @returns whether it needs a probe
+   */
+  heard(nowMs: number, frameBytes: number, silentMs: number): boolean {
+    const isSuspect = frameBytes >= SUSPECT_BYTES && silentMs > 2 * USUAL_MS
+    if (isSuspect) this.#pendingTripMs = Math.max(this.#pendingTripMs, silentMs)
+    if (this.isIdle) return isSuspect
+    this.#pendingTripMs = Math.max(this.#pendingTripMs, nowMs - this.#probes.peek()!.sentMs)
+    return false
   }
 
   /** Whether another chunk may be sent. If not, a receipt is due. */
@@ -117,6 +141,7 @@ export class LinkMeter {
   probed(nowMs: number, sentBytes: number, frameBytes: number): void {
     if (this.isIdle) this.#arrivedBytes = sentBytes - frameBytes
     this.#probedBytes = sentBytes
+    this.#probedMs = nowMs
     this.#probes.push({ sentMs: nowMs, offset: sentBytes, aheadBytes: sentBytes - this.#arrivedBytes })
   }
 
@@ -129,6 +154,8 @@ export class LinkMeter {
     const delayMs = arrivedMs - sentMs
     this.#previousTripMs = this.#previousTripMs === null ? tripMs : this.#lastTripMs
     this.#lastTripMs = tripMs
+    // A long round trip counts until the probe after it is answered.
+    this.#pendingTripMs = this.isIdle && !this.isInDoubt ? 0 : tripMs
     this.#arrivedBytes = offset
     this.#baseMs = aheadBytes === 0 ? delayMs : Math.min(this.#baseMs, delayMs)
     if (aheadBytes >= SMALL_CHUNK_BYTES) {

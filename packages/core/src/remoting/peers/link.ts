@@ -16,7 +16,7 @@ const PING: Uint8Array = encodeBatch([[Kind.ping]], new SentNames())
 const PONG: Uint8Array = encodeBatch([[Kind.pong]], new SentNames())
 const PROBE: Uint8Array = encodeBatch([[Kind.probe]], new SentNames())
 /** A frame of this size shows whether a link is narrow. */
-const MEASURED_BYTES = 32 * 1024
+const MEASURED_BYTES = 16 * 1024
 
 /** The open link of an association, and what ends with it. */
 export class OpenLink implements Pulse {
@@ -135,7 +135,7 @@ export class OpenLink implements Pulse {
   send(frame: Uint8Array): void {
     this.#send(frame)
     this.lastMessageFrame = this.#sentFrames
-    if (frame.length >= MEASURED_BYTES) this.measure(frame.length)
+    if (frame.length >= MEASURED_BYTES && this.meter?.isDue(this.#nowMs) === true) this.measure(frame.length)
   }
 
   // Measuring
@@ -206,9 +206,11 @@ export class OpenLink implements Pulse {
     this.#send(PONG)
   }
 
-  heard(): void {
+  heard(frameBytes: number): void {
+    const beforeMs = this.lastHeardMs
     this.receivedFrames++
     this.#heartbeat.heard()
+    if (this.meter?.heard(this.lastHeardMs, frameBytes, this.lastHeardMs - beforeMs) === true) this.measure()
   }
 
   get lastHeardMs(): number {

@@ -1,5 +1,5 @@
 import { type Context, is, requireOptions } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { patiently } from '@troupe/core/internal'
 import { type Configuration, committedBy, type QuorumSizes } from './core/configuration.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
@@ -246,7 +246,7 @@ export class Views {
 
   async #poll(voters: readonly string[]): Promise<readonly RaftStatus[]> {
     const refs = voters.flatMap((voter) => this.#peers.get(voter) ?? [])
-    const asks = refs.map((ref) => ref.ask('status', undefined, { timeoutMs: withLag(ref, POLL_MS) }))
+    const asks = refs.map((ref) => patiently(ref, POLL_MS, (options) => ref.ask('status', undefined, options)))
     const answers = await Promise.all(asks.map((answer) => answer.catch(() => null)))
     return answers.filter((answer) => answer !== null)
   }
