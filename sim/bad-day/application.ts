@@ -16,6 +16,7 @@ import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
 import { resolving } from '../faults/addresses.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
 export interface Counter {
@@ -68,7 +69,7 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
     clientGraceMs: PAGE_GRACE_MS,
     expose: [entitiesOf(Counter, { messages: ['add', 'count', 'names'] })],
   })
-  store(system, engine !== null ? { engine } : isWorker ? {} : { disk: node.disk })
+  store(system, engine !== null ? { engine } : isWorker ? {} : { disk: node.disk, ...rowFilesOf(node, system) })
   const options = { shards: 2, runsEntities: !isWorker, ...(engine === null && spreadOf(node)) }
   const perform = (task: Task): Promise<void> => performOn(node, system, day, task)
   const errand = workflow(protocol<Errand>('errand'), (ctx, task) =>

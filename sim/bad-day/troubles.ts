@@ -51,6 +51,10 @@ const TROUBLES: Readonly<Record<string, (scene: Scene) => void | Promise<void>>>
     }
   },
 
+  largeWrites({ services: { notes }, random }) {
+    for (let i = 0; i < 3; i++) ignore(notes.put(`album ${i}`, 'x'.repeat(100_000 + random.below(900_000)), PATIENT))
+  },
+
   vanishingWorkers(scene) {
     const { world, day, random } = scene
     if (WORKERS.some((name) => day.services.has(name))) return

@@ -3,7 +3,7 @@ import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
 import { usePage } from '../bad-day/pages.ts'
 import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 
 /**
  * An application on the embedded store or an engine: blocked handlers, bursts, poison, vanishing workers, a slow database, pages that
@@ -18,7 +18,7 @@ export const badDay = storeScenario({
   convergeMs: RECOVERY_MS + 10_000,
   thinkMs: 1_000,
   faults: {
-    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk'],
+    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', ...BAD_LINKS],
     meanGapMs: 3_000,
     afterMs: CALM_MS,
   },

@@ -1,5 +1,5 @@
 import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
+import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
 import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
@@ -21,6 +21,7 @@ export const operatorMistakes = storeScenario({
     kinds: [
       ...(['crash', 'stop', 'partition', 'slow-disk', 'stalled-disk', 'wrong-clock', 'procedure'] as const),
       ...(['wipe', 'lost-files', 'old-folder', 'foreign-folder', 'wrong-options'] as const),
+      ...BAD_LINKS,
     ],
     maxDown: 3,
     afterMs: 2_000,
