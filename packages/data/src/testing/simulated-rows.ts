@@ -142,6 +142,11 @@ class SimulatedFile implements RowFile {
     return [...this.entries(start)][count]?.[0]
   }
 
+  verify(start: string): null {
+    for (const key of this.#entries.keys(start)) this.#check(key)
+    return null
+  }
+
   view(): FileView {
     const entries = this.#entries.clone()
     return { entries: (start) => this.#checked(entries.entries(start)), release: () => {} }

@@ -127,10 +127,7 @@ export class Folder {
   scrub(): Promise<boolean> {
     return this.#serial.run(async () => {
       if (this.#record === null) return false
-      const stored = await this.#file.read().catch((error: unknown) => {
-        if (error instanceof CorruptFolderError) return null
-        throw error
-      })
+      const stored = await this.#intactRecord()
       if (stored === null) await this.#file.write(this.#record)
       return stored === null
     })
@@ -253,9 +250,21 @@ export class Folder {
     return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
   }
 
-  /** The record, even if `open` has rejected the folder; null if it cannot be read. */
+  /** The record, even if `open` has rejected the folder; null if it is corrupt. */
   peek(): Promise<NodeRecord | null> {
-    return this.#serial.run(() => this.#file.read()).catch(() => null)
+    return this.#serial.run(() => this.#intactRecord())
+  }
+
+  #intactRecord(): Promise<NodeRecord | null> {
+    return this.#file.read().catch((error: unknown) => {
+      if (error instanceof CorruptFolderError) return null
+      throw error
+    })
+  }
+
+  /** Whether a corrupt record is that of a keyspace. */
+  mentions(id: string): Promise<boolean> {
+    return this.#serial.run(() => this.#file.mentions(id))
   }
 
   /** Reads the record without opening the folder. */

@@ -52,16 +52,26 @@ export class NodeRecordFile {
 
   /** @returns null if this node has never run */
   async read(): Promise<NodeRecord | null> {
+    const bytes = await this.#bytes()
+    if (bytes === null) return null
+    const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
+      throw new CorruptFolderError(`the file ${this.#name} is corrupt`)
+    const format = head.getUint32(4)
+    if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
+    return this.#codec.decode(bytes.subarray(HEAD_BYTES)) as NodeRecord
+  }
+
+  /** Whether the file, which may be corrupt, contains the id of a keyspace. That is the random uid of the process that created it. */
+  async mentions(id: string): Promise<boolean> {
+    return new TextDecoder().decode((await this.#bytes()) ?? new Uint8Array(0)).includes(id)
+  }
+
+  async #bytes(): Promise<Uint8Array | null> {
     if (!(await this.#disk.list()).includes(this.#name)) return null
     const file = await this.#disk.open(this.#name, { create: false })
     try {
-      const bytes = await file.read(0, file.sizeBytes)
-      const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-      if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
-        throw new CorruptFolderError(`the file ${this.#name} is corrupt`)
-      const format = head.getUint32(4)
-      if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
-      return this.#codec.decode(bytes.subarray(HEAD_BYTES)) as NodeRecord
+      return await file.read(0, file.sizeBytes)
     } finally {
       await file.close()
     }

@@ -1,5 +1,4 @@
-import { logRetry } from '@troupe/core/internal'
-import { CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../rows/errors.ts'
+import { CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError } from '../../rows/errors.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { refusalOf, type Storage } from '../../shards/storage.ts'
 import type { HostNode } from './host-node.ts'
@@ -49,35 +48,9 @@ export class Admission {
     ctx.after(RETRY_MS, '$load')
   }
 
-  /** Discards a corrupt folder once the other nodes work without it. If they cannot, this node is refused, and keeps its files. */
   async #repair(error: CorruptFolderError): Promise<void> {
-    const { ctx, system, identity, replicas, map, problems, options } = this.#node
-    const repair = new SelfRepair(this.#node)
-    const stored = await identity.inspect()
-    const isOwn = (latest: ShardMap): Promise<boolean> | boolean =>
-      stored === null ? replicas.files!.belongTo(latest).catch(() => false) : stored.id === latest.id
-    for (; identity.refusal === null; await ctx.sleep(RETRY_MS)) {
-      const { latest } = map
-      const isForeign = latest !== null && latest.shards.length > 0 && !(await isOwn(latest))
-      const isUnknown = latest === null && stored === null && system.members.length < 2
-      // Without its record, only other nodes can tell whether this node has peers.
-      if (isUnknown && system.members[0]?.state === 'joining' && !this.#isLate) continue
-      if (isForeign || isUnknown || !repair.isPossible(latest ?? stored)) return this.refuse(error)
-      problems.report(
-        `${error.what}; this node will rebuild its replicas when the other nodes have a quorum without it`,
-      )
-      try {
-        if (latest === null || !(await repair.isSafe(latest)) || identity.refusal !== null) continue
-        await identity.discard()
-        await replicas.removeRows([])
-        ctx.log.error(
-          `this node has discarded its corrupt files of ${titleOf(options)}, and rebuilds its replicas; check the disk`,
-        )
-        return this.load()
-      } catch (cause) {
-        logRetry(ctx, cause, { what: 'cannot discard the corrupt files of this node' })
-      }
-    }
+    if (await new SelfRepair(this.#node, error).run()) this.load()
+    else this.refuse(error)
   }
 
   /** Admits this node once the cluster has no rival keyspace, and refuses it if one appears. @returns whether this call has admitted it */

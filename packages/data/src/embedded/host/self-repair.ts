@@ -1,30 +1,87 @@
+import { logRetry } from '@troupe/core/internal'
+import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { type CorruptFolderError, titleOf } from '../../rows/errors.ts'
 import { type Group, groupName, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { HostNode } from './host-node.ts'
 
+const CHECK_MS = 1_000
+/** A node that has met no other one after this time counts as alone. */
+const ALONE_MS = 10_000
+
 /**
- * Decides whether a node may discard the corrupt files of a keyspace, and join it again as an empty node. That is safe once every group
- * works without this node, because its other replicas then have all that was acknowledged.
+ * Discards the corrupt files of a keyspace, so that this node joins it again as an empty one. That is safe once every group works without
+ * this node, because its other replicas then have all that was acknowledged.
  */
 export class SelfRepair {
   readonly #node: HostNode
+  readonly #damage: CorruptFolderError
+  readonly #startedMs: number
 
-  constructor(node: HostNode) {
+  constructor(node: HostNode, damage: CorruptFolderError) {
     this.#node = node
+    this.#damage = damage
+    this.#startedMs = node.ctx.clock.now()
   }
 
-  /** Whether a repair may become safe. @param map that of the cluster, or else that of the folder; null if neither is known */
-  isPossible(map: ShardMap | null): boolean {
-    const { system, options, identity } = this.#node
+  /** @returns true when the files are discarded, and false if they must be kept */
+  async run(): Promise<boolean> {
+    const { ctx, identity } = this.#node
+    for (; identity.refusal === null; await ctx.sleep(CHECK_MS)) {
+      const outcome = await this.#attempt().catch((error: unknown) => {
+        logRetry(ctx, error, { what: 'cannot check or discard the corrupt files of this node' })
+        return 'waiting'
+      })
+      if (outcome !== 'waiting') return outcome === 'discarded'
+    }
+    return false
+  }
+
+  async #attempt(): Promise<'discarded' | 'kept' | 'waiting'> {
+    const { ctx, system, options, identity, map, replicas, problems } = this.#node
     // With a handover, a replica may have acknowledged writes that no other one has.
-    if (system.members.length === 0 || options.replicate.handOver !== undefined) return false
-    const hasEnough = (group: Group): boolean =>
-      group.copies.filter(({ node }) => node !== identity.node).length >= this.#neededOf(group)
-    return map === null || groupsOf(map).every(hasEnough)
+    if (system.members.length === 0 || options.replicate.handOver !== undefined) return 'kept'
+    const stored = await identity.inspect()
+    const latest = map.hasShards ? map.latest : null
+    const known = latest ?? stored
+    if (known === null && system.members.length === 1) {
+      const mayMeetOthers = system.members[0]!.state === 'joining' && ctx.clock.now() - this.#startedMs < ALONE_MS
+      return mayMeetOthers ? 'waiting' : 'kept'
+    }
+    if (known !== null && !this.#hasEnoughPeers(known)) return 'kept'
+    if (latest !== null && !(await this.#isOwn(latest, stored))) return 'kept'
+    problems.report(
+      `${this.#damage.what}; this node will rebuild its replicas when the other nodes have a quorum without it`,
+    )
+    if (latest === null || !(await this.#worksWithoutThisNode(latest)) || identity.refusal !== null) return 'waiting'
+    await identity.discard()
+    await replicas.removeRows([])
+    ctx.log.error(
+      `this node has discarded its corrupt files of ${titleOf(options)}, and rebuilds its replicas; check the disk`,
+    )
+    return 'discarded'
+  }
+
+  /** Whether the folder belongs to the keyspace of the cluster. @param stored null if the record is corrupt */
+  async #isOwn(latest: ShardMap, stored: ShardMap | null): Promise<boolean> {
+    if (stored !== null) return stored.id === latest.id
+    const { identity, replicas } = this.#node
+    if (await identity.folder!.mentions(latest.id)) return true
+    return replicas.files!.belongTo(latest).catch((error: unknown) => {
+      if (error instanceof RaftStorageDamagedError) return false
+      throw error
+    })
+  }
+
+  #hasEnoughPeers(map: ShardMap): boolean {
+    const own = this.#node.identity.node
+    return groupsOf(map).every(
+      (group) => group.copies.filter(({ node }) => node !== own).length >= this.#neededOf(group),
+    )
   }
 
   /** Whether enough replicas of each group are current. No replica of this node runs, so none of them counts. */
-  async isSafe(map: ShardMap): Promise<boolean> {
+  async #worksWithoutThisNode(map: ShardMap): Promise<boolean> {
     const { system, options } = this.#node
     for (const group of groupsOf(map)) {
       const strategy = group.number === 0 ? CONTROL : options.replicate
@@ -32,7 +89,7 @@ export class SelfRepair {
       const answers = await Promise.all(group.copies.map(({ id }) => strategy.hasCaughtUp?.(system, name, id)))
       if (answers.filter((isCurrent) => isCurrent === true).length < this.#neededOf(group)) return false
     }
-    return map.shards.length > 0
+    return true
   }
 
   #neededOf({ number, copies }: Group): number {

@@ -104,6 +104,32 @@ for (const [what, pattern, remedy] of [
     t.is(await cluster.count('a'), ROWS)
   })
 
+slowTest('an idle single node rebuilds a row file with a corrupt row that nobody reads', async (t) => {
+  const { cluster, drives } = await inFiles('a')
+  await cluster.world.advance(15_000)
+  drives.a!.files[0]!.corrupt = new Set(['rk1'])
+  await cluster.world.advance(60_000)
+
+  t.regex(cluster.log.join('\n'), /the file is corrupt/)
+  t.true(drives.a!.files.every(({ corrupt }) => corrupt.size === 0))
+})
+
+slowTest('a node that finds its log corrupt after a failed sync rewrites it from memory', async (t) => {
+  const { cluster, drives, program, write, rot } = await inFiles('a')
+  t.true(rot('a', /groups\.\d+$/))
+  cluster.world.setDisk('a', { failedSyncPerMillion: 1_000_000 })
+  const written = cluster.on('a').put('last', VALUE, ASK)
+  await cluster.world.advance(100)
+  cluster.world.setDisk('a', { failedSyncPerMillion: 0 })
+  await cluster.during(written)
+  await write(ROWS, ROWS + 1)
+
+  cluster.world.crash('a')
+  drives.a!.files = []
+  await cluster.start('a', program)
+  t.is(await cluster.count('a'), ROWS + 2)
+})
+
 slowTest('a corrupt snapshot on the leader does not keep a new node from getting its replica', async (t) => {
   const { cluster, drives, program, rot } = await inFiles('ab')
   for (const node of 'ab') {
@@ -118,16 +144,17 @@ slowTest('a corrupt snapshot on the leader does not keep a new node from getting
   t.is(await cluster.count('c'), ROWS)
 })
 
-for (const [what, pattern] of [
+for (const [what, ...patterns] of [
   ['log', /groups\.\d+$/],
   ['record', /\.node$/],
+  ['log and record', /groups\.\d+$/, /\.node$/],
 ] as const)
   slowTest(
     `a node that starts with a corrupt ${what} keeps it until the others have a quorum, and then rebuilds`,
     async (t) => {
       const { cluster, program, rot } = await inFiles('abc')
       await cluster.stop('abc')
-      t.true(rot('a', pattern))
+      for (const pattern of patterns) t.true(rot('a', pattern))
       const files = cluster.world.files('a')
       await cluster.start('ab', program)
       await cluster.world.advance(30_000)

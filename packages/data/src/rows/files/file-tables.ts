@@ -49,6 +49,8 @@ const LARGE_BYTES = 1024 * 1024
 /** A file is rewritten when it has this many times the size of a new one. Deletes, splits of pages and long reads all leave gaps. */
 const MAX_GROWTH = { idle: 1.3, busy: 3 } as const
 const SPARE_BYTES = 1024 * 1024
+/** One step of a scrub takes about a millisecond. */
+const SCRUBBED_BYTES = 128 * 1024
 
 const codec = /* @__PURE__ */ new DataCodec()
 
@@ -246,6 +248,18 @@ export class FileTables implements RowTables, MachineFiles {
     const why = toError(error).message
     this.#node.log.warn(`cannot write the row file of replica ${this.#replica}, so its changes stay in memory: ${why}`)
     return false
+  }
+
+  /** A file that is corrupt where nobody reads could not replace a corrupt snapshot. */
+  *scrub(): Generator<number> {
+    for (let start: string | null = ''; start !== null && this.#file !== null && this.#closed === null; ) {
+      try {
+        start = this.#file.verify(start, SCRUBBED_BYTES)
+      } catch (error) {
+        return void this.#fail(error)
+      }
+      yield SCRUBBED_BYTES
+    }
   }
 
   // Starting and ending

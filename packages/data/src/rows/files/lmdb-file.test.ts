@@ -86,6 +86,7 @@ class Subject {
     )
     reads.push(['entries', () => [...this.file.entries('')], all])
     reads.push(['reversed', () => [...this.file.reversed('z')], all.toReversed()])
+    reads.push(['verify', () => this.file.verify('', Infinity), null])
     reads.push(['keyAfter', () => this.file.keyAfter('', 70), all[70]?.[0]])
     return reads.filter(([, read, expected]) => !this.#isRight(read, expected)).map(([what]) => what)
   }

@@ -135,6 +135,17 @@ export class LmdbFile implements RowFile {
     return cursor.move(count) ? cursor.key : undefined
   }
 
+  verify(start: string, bytes: number): string | null {
+    this.#pages.uncache()
+    const cursor = this.#cursorAt(start)
+    for (let left = bytes, isThere = cursor.move(0); isThere; isThere = cursor.move(1)) {
+      if (left <= 0) return cursor.key
+      const { leaf, node } = cursor
+      left -= leaf.overflow(node) === null ? leaf.endOf(node) - node : cursor.value.length
+    }
+    return null
+  }
+
   view(): FileView {
     const root = this.#committed.entries
     const view: FileView = {

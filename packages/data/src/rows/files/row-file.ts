@@ -40,6 +40,8 @@ export interface RowFile {
   reversed(end: string): Iterable<FileEntry>
   /** The key that is `count` places after the first one from `start` on. */
   keyAfter(start: string, count: number): string | undefined
+  /** Reads about `bytes` from a key on from the drive, and not from a cache of this process. @returns the next key; null at the end */
+  verify(start: string, bytes: number): string | null
   /** The present entries, which later changes do not affect. The file cannot reuse any space until the view is released. */
   view(): FileView
   /** Call it before `write`. Resolves when a crash can no longer leave the old seal. */

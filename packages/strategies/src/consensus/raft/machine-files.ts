@@ -17,6 +17,8 @@ export interface MachineFiles {
    * @returns false if that has failed; the state then stays in memory
    */
   checkpoint(mark: Uint8Array, isIdle: boolean): Promise<boolean>
+  /** Verifies the files in small steps, each of which yields the bytes that it has read. Corrupt files restart the member. */
+  scrub?(): Iterable<number>
   /** Called when a member starts to use this machine. */
   attach(owner: MachineOwner): void
   /** Null while there is memory for more operations. Otherwise a promise that resolves when there is. */

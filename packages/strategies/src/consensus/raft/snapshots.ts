@@ -89,7 +89,7 @@ export class Snapshots {
     const ctx = this.#ctx
     while (!ctx.signal.aborted) {
       try {
-        const { log, snapshot } = await this.#storage.scrub!((ms) => ctx.sleep(ms))
+        const { log, snapshot } = await this.#storage.scrub!((ms) => ctx.sleep(ms), this.#machine.files?.scrub?.())
         if (log !== null) ctx.log.warn(`${log}, so the log was rewritten from memory; check the disk`)
         if (snapshot === null || ctx.signal.aborted) continue
         ctx.log.warn(`${snapshot}, so a new snapshot replaces it; check the disk`)

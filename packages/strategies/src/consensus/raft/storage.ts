@@ -31,8 +31,12 @@ export interface RaftStorage {
   compact(index: number): Promise<void>
   /** Frees the room of compacted entries now, where that otherwise waits for further writes. */
   reclaim?(): Promise<void>
-  /** Waits for this member's turn, and verifies its stored data. Call it again when it has settled. */
-  scrub?(sleep: Sleep): Promise<Scrubbed>
+  /**
+   * Waits for this member's turn, and verifies its stored data. Call it again when it has settled.
+   *
+   * @param more further work for that turn, at the same pace. Each step yields the number of bytes that it has read
+   */
+  scrub?(sleep: Sleep, more?: Iterable<number>): Promise<Scrubbed>
   /** Used only for a machine with `files`. Without it, such a member frees the memory of its log by taking a snapshot. */
   readonly archive?: RaftArchive
   close(): Promise<void>

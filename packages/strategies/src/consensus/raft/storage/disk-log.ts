@@ -155,13 +155,14 @@ export class DiskStorage implements RaftStorage {
     if (this.#group !== '') await this.#opened.reclaim(false)
   }
 
-  scrub(sleep: Sleep): Promise<Scrubbed> {
+  scrub(sleep: Sleep, more: Iterable<number> = []): Promise<Scrubbed> {
     const { scrubber } = this.#log
     return scrubber.inTurn(this.#group, sleep, async (isFirst) => {
       // The log of a single member cannot be rewritten, because its format has no copies.
       const open = isFirst && this.#group !== '' ? this.#open : null
       const log = await scrubber.damageIn(open?.files ?? [], sleep)
       if (log !== null) await open?.reclaim(true)
+      for (const bytes of more) await scrubber.pay(bytes, sleep)
       return { log, snapshot: await scrubber.damageIn(this.#snapshots.files, sleep) }
     })
   }
@@ -195,6 +196,8 @@ export class DiskLog {
   readonly #users = new Set<string>()
   #lock: DiskLock | null = null
   #open: OpenLog | null = null
+  /** The last log that has read its files, even if it has failed since. Its memory has all that was acknowledged. */
+  #lastRead: OpenLog | null = null
   /** Counts calls that need no group. */
   #visits = 0
   /** The attempt to open it, which all share that ask meanwhile. */
@@ -224,7 +227,8 @@ export class DiskLog {
     this.#lock ??= (await this.#disk.lock?.(this.#names.log)) ?? null
     const open = new OpenLog(this.#disk, this.#names, this.#segmentBytes)
     this.#open = open
-    await open.read()
+    await open.read(this.#lastRead)
+    this.#lastRead = open
     return open
   }
 
@@ -233,6 +237,7 @@ export class DiskLog {
     return this.#serial.run(async () => {
       if (this.#users.size > 0) return
       await this.#close()
+      this.#lastRead = null
       const lock = this.#lock
       this.#lock = null
       await lock?.release()
@@ -344,20 +349,50 @@ class OpenLog {
 
   // Reading
 
-  /** Call it once, before everything else. @throws {RaftStorageDamagedError | NewerFormatError} */
-  read(): Promise<void> {
-    return this.#run(async () => {
+  /**
+   * Call it once, before everything else.
+   *
+   * @param failed the log that this one replaces. If the files are corrupt, they are rewritten from its memory
+   * @throws {RaftStorageDamagedError | NewerFormatError}
+   */
+  async read(failed: OpenLog | null): Promise<void> {
+    const isCorrupt = await this.#run(async () => {
       // The last process may have ended between a rename and its sync.
       await this.#disk.sync()
       const files = await this.#disk.list()
-      const { segments, groups, lastBytes } = await readLog(this.#disk, this.#names.log, files)
-      this.#segments.push(...segments)
-      for (const [group, log] of groups) {
-        if (log.isDropped) await this.#removeSnapshots(group, files)
-        else this.#groups.set(group, log.joined())
+      try {
+        await this.#read(files)
+        return false
+      } catch (error) {
+        // The format of a single member's log has no copies.
+        if (!(error instanceof RaftStorageDamagedError) || failed === null || failed.#groups.has('')) throw error
+        await this.#continue(failed, files)
+        return true
       }
-      if (segments.length > 0) await this.#rewrite(lastBytes)
     })
+    if (isCorrupt) await this.#copyUpTo(this.#segments.at(-1)!.number - 1)
+  }
+
+  async #read(files: readonly string[]): Promise<void> {
+    const { segments, groups, lastBytes } = await readLog(this.#disk, this.#names.log, files)
+    this.#segments.push(...segments)
+    for (const [group, log] of groups) {
+      if (log.isDropped) await this.#removeSnapshots(group, files)
+      else this.#groups.set(group, log.joined())
+    }
+    if (segments.length > 0) await this.#rewrite(lastBytes)
+  }
+
+  /** Takes the groups of another log as if they lay in the oldest file, so that all of them are copied to a new one. */
+  async #continue(failed: OpenLog, files: readonly string[]): Promise<void> {
+    const numbers = numbersOf(this.#names.log, files)
+    const [oldest] = numbers
+    for (const number of numbers) this.#segments.push({ number, sizeBytes: 0 })
+    for (const [group, { content, saved }] of failed.#groups) {
+      const runs = content.entries.length === 0 ? [] : [{ from: content.base.index + 1, file: oldest! }]
+      this.#groups.set(group, new GroupLog(content, runs, oldest, saved, oldest))
+    }
+    await this.#beginSegment()
   }
 
   /**
@@ -599,6 +634,10 @@ class OpenLog {
       await this.#beginSegment()
       return this.#segments.at(-2)!.number
     })
+    await this.#copyUpTo(last)
+  }
+
+  async #copyUpTo(last: number): Promise<void> {
     const isDone = (): boolean => (this.#segments[0]?.number ?? Infinity) > last
     while (!isDone()) await this.#run(() => (isDone() ? undefined : this.#copyOldest()))
   }

@@ -74,12 +74,13 @@ export class Scrubber {
       )
         return `is corrupt at byte ${at}`
       length = Math.max(CHUNK_BYTES, nextBytes)
-      await this.#pay(bytes.length, sleep)
+      await this.pay(bytes.length, sleep)
     }
     return null
   }
 
-  async #pay(bytes: number, sleep: Sleep): Promise<void> {
+  /** Waits as long as the bytes that were read cost. */
+  async pay(bytes: number, sleep: Sleep): Promise<void> {
     this.#passBytes += bytes
     this.#owedBytes += bytes
     if (this.#owedBytes < CHUNK_BYTES) return
