@@ -9,6 +9,8 @@ const BUDGETS = [2_000, 8_000, 64_000] as const
 /** The longest phases of a full drive, in ms. */
 const MAX_FULL_MS = 2_000
 const MAX_FREE_MS = 40_000
+/** How often the files of a process rot within `MAX_FREE_MS`. */
+const ROTS = 3
 
 interface Machine {
   readonly rows: SimulatedRows
@@ -23,7 +25,8 @@ const newRun = (): { hasFiles: boolean | null; readonly machines: Map<string, Ma
 
 /**
  * The option `rows` of a process. In half of the runs, the rows are in files under a tiny memory budget. Before a process starts,
- * its files may be deleted, unsealed, outdated, mixed up with those of another node, or corrupt without a trace.
+ * its files may be deleted, unsealed, outdated, mixed up with those of another node, or corrupt without a trace. While it runs,
+ * their rows rot, and their syncs fail for a while.
  */
 export function rowFilesOf(node: SimulatedNode, system: ActorSystem): { readonly rows?: RowStore | 'memory' } {
   const dice = node.random.stream('row files')
@@ -41,6 +44,12 @@ export function rowFilesOf(node: SimulatedNode, system: ActorSystem): { readonly
     rows.isFull = true
     system.after(dice.below(MAX_FULL_MS), () => (rows.isFull = false))
   })
+  rows.failsSyncs = false
+  system.after(dice.below(MAX_FREE_MS), () => {
+    rows.failsSyncs = true
+    system.after(dice.below(MAX_FULL_MS), () => (rows.failsSyncs = false))
+  })
+  for (let i = 0; i < ROTS; i++) system.after(dice.below(MAX_FREE_MS), () => rows.rot(dice))
   system.extension(rowStores).memoryBytes = BUDGETS[dice.below(BUDGETS.length)]
   return { rows: rows.mount(system) }
 }

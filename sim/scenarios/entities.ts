@@ -1,4 +1,5 @@
 import { storeScenario } from '../checks/true-status.ts'
+import { rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 import {
   drainOne,
@@ -10,7 +11,7 @@ import {
 } from '../workloads/entity-desk.ts'
 
 /**
- * Entities: crashes, pauses, partitions, disk errors and drained nodes. Each key behaves like one object, and no alarm
+ * Entities: crashes, pauses, partitions, disk errors, flipped bits and drained nodes. Each key behaves like one object, and no alarm
  * is lost.
  */
 export const entities = storeScenario({
@@ -29,6 +30,10 @@ export const entities = storeScenario({
   network: SITE,
   start: (node) => startEntities(node, node.disk),
   client: (client) => (client.random.below(300) === 0 ? drainOne(client) : useEntities(client)),
+  invariant(cluster) {
+    rotOneDisk(cluster, { name: 'cells', endMs: 12_000 })
+    return null
+  },
   converged: reachEntities,
   settle: readEntities,
   checkers: ENTITY_CHECKERS,

@@ -1,8 +1,9 @@
 import { storeScenario } from '../checks/true-status.ts'
+import { rotOneDisk } from '../faults/damage.ts'
 import { drainOne, ROWS_ON_DISKS, startDesk, useRows, writeLarge } from '../workloads/keyspace-desk.ts'
 
 /**
- * Keyspace on disks: crashes, partitions, disk errors, drained nodes and large values. Each key is linearizable, and each listing has
+ * Keyspace on disks: crashes, partitions, disk errors, flipped bits, drained nodes and large values. Each key is linearizable, and each listing has
  * each key once.
  */
 export const keyspace = storeScenario({
@@ -12,6 +13,10 @@ export const keyspace = storeScenario({
   // With more frequent faults the cluster would hardly start.
   faults: { ...ROWS_ON_DISKS.faults, meanGapMs: 1_500 },
   start: (node) => startDesk(node, node.disk),
+  invariant(cluster) {
+    rotOneDisk(cluster, { name: 'rows', endMs: 12_000 })
+    return null
+  },
   client(client) {
     const draw = client.random.below(600)
     if (draw < 2) return drainOne(client)

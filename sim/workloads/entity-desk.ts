@@ -12,6 +12,7 @@ import { type Entities, entities, entity } from '@troupe/data'
 import type { Checker, HistoryEvent, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { KEYSPACE_CHECKERS } from './keyspace-desk.ts'
 import { lastRead } from './last-read.ts'
 
@@ -85,7 +86,11 @@ export async function startEntities(node: SimulatedNode, disk: Disk | null): Pro
     common.idleMs = 50 + node.random.below(2_000)
   }
   const system = await join(node, {}, { runtime: withChangingLoad(node) })
-  const cells = entities(system, cell, { ...common, ...spreadOf(node), ...(disk !== null && { disk }) })
+  const cells = entities(system, cell, {
+    ...common,
+    ...spreadOf(node),
+    ...(disk !== null && { disk, ...rowFilesOf(node, system) }),
+  })
   system.register(Desk, system.spawn(desk(cells, node), { name: 'desk' }))
 }
 

@@ -97,7 +97,7 @@ export async function startDesk(
   node: SimulatedNode,
   disk: Disk | null,
   replicate?: Replication,
-  fixed: KeyspaceOptions = {},
+  { rows: ownRows, ...fixed }: KeyspaceOptions = {},
 ): Promise<void> {
   const common = node.outside(terms)
   common.options ??= {
@@ -112,7 +112,7 @@ export async function startDesk(
   const system = await join(node)
   const rows = keyspace<Value>(system, 'rows', {
     ...common.options,
-    ...(disk !== null && { disk, ...rowFilesOf(node, system) }),
+    ...(disk !== null && { disk, ...(ownRows === undefined ? rowFilesOf(node, system) : { rows: ownRows }) }),
   })
   system.register(Desk, system.spawn(desk(rows, node), { name: 'desk' }))
 }

@@ -1,0 +1,114 @@
+import type { Ref } from '@troupe/core'
+import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import type { Host } from '../../packages/data/src/embedded/host/protocol.ts'
+import { hostProtocolId } from '../../packages/data/src/shards/storage.ts'
+import { LyingRows } from '../../packages/data/src/testing/lying-rows.ts'
+
+const MAX_GAP_MS = 3_000
+const ASK = { timeoutMs: 500 } as const
+
+interface DamageOptions {
+  /** The name of the keyspace or entity type. */
+  readonly name: string
+  /** No damage is done after this time. */
+  readonly endMs: number
+}
+
+const begun = (): Set<unknown> => new Set()
+
+/** Starts a loop at the first call in a run. */
+function once(
+  cluster: SimulatedCluster,
+  loop: (cluster: SimulatedCluster, options: DamageOptions) => Promise<void>,
+  options: DamageOptions,
+): void {
+  const loops = [...cluster.nodes.values()][0]?.outside(begun)
+  if (loops === undefined || loops.has(loop)) return
+  loops.add(loop)
+  void loop(cluster, options)
+}
+
+/**
+ * In half of the runs, flips bits in the logs, snapshots, archives and the record of one node while it runs. Each shard needs three
+ * replicas in a strategy with one log. Call it from an invariant: the first call starts it. `rowFilesOf` damages the row files.
+ */
+export function rotOneDisk(cluster: SimulatedCluster, options: DamageOptions): void {
+  once(cluster, rot, options)
+}
+
+async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): Promise<void> {
+  const { world } = cluster
+  const random = world.random.stream('rot')
+  if (random.below(2) === 0) return
+  let victim: string | undefined
+  for (; cluster.nowMs < endMs; await cluster.sleep(1 + random.below(MAX_GAP_MS))) {
+    victim ??= [...cluster.nodes.keys()][random.below(Math.max(1, cluster.nodes.size))]
+    if (victim === undefined || !(await isWholeFor(cluster, victim, name))) continue
+    const files = [...world.files(victim).keys()].filter((file) => file.startsWith(`keyspace-${name}.`))
+    const file = files[random.below(Math.max(1, files.length))]
+    if (file !== undefined && world.rot(victim, file)) cluster.nodes.get(victim)?.note('rot', { file })
+  }
+}
+
+const liars = (): Map<string, LyingRows> => new Map()
+
+/** The option `rows` of a process, for `lieAndFailOver`. */
+export function lyingRowsOf(node: SimulatedNode): LyingRows {
+  const rows = new LyingRows()
+  node.outside(liars).set(node.name, rows)
+  return rows
+}
+
+/**
+ * Lets the table of a follower hide or change one row during a write, and a second later crashes the leader. It waits for recovery in
+ * between, and no other fault may take a node away: it takes two intact replicas to outvote a third. Call it from an invariant.
+ */
+export function lieAndFailOver(cluster: SimulatedCluster, options: DamageOptions): void {
+  once(cluster, lie, options)
+}
+
+async function lie(cluster: SimulatedCluster, { name, endMs }: DamageOptions): Promise<void> {
+  const { world } = cluster
+  const random = world.random.stream('lies')
+  for (; cluster.nowMs < endMs; await cluster.sleep(200)) {
+    const names = [...cluster.nodes.keys()]
+    const areWhole = await Promise.all(names.map((node) => isWholeFor(cluster, node, name)))
+    if (areWhole.includes(false)) continue
+    const leads = await Promise.all(
+      names.map(async (node) => (await hostOn(cluster, node, name)?.ask('leaders', undefined, ASK))?.length),
+    )
+    const followers = names.filter((_, i) => leads[i] === 0)
+    const leader = names.find((node) => !followers.includes(node))
+    if (leader === undefined || followers.length === 0) continue
+    const liar = cluster.nodes.get(followers[random.below(followers.length)]!)!
+    const rows = liar.outside(liars).get(liar.name)!
+    rows.next = random.below(2) === 0 ? 'hides' : 'changes'
+    await cluster.sleep(500)
+    if (rows.next === null) liar.note('lied', null)
+    rows.next = null
+    await cluster.sleep(1_000)
+    while (cluster.nowMs < endMs && !(await isWholeFor(cluster, liar.name, name))) await cluster.sleep(100)
+    if (cluster.nowMs >= endMs) return
+    world.crash(leader)
+    await cluster.sleep(1_500)
+    await world.boot(leader)
+  }
+}
+
+function hostOn(cluster: SimulatedCluster, node: string, name: string): Ref<Host> | undefined {
+  const system = cluster.nodes.get(node)?.system
+  return system?.findAll<Host>({ id: hostProtocolId(name) }).find(({ id }) => id.startsWith(system.uid))
+}
+
+/** Whether a node runs, has no problem, and sees all replicas in place. */
+function isWholeFor(cluster: SimulatedCluster, node: string, name: string): Promise<boolean> {
+  const isWhole = hostOn(cluster, node, name)
+    ?.ask('status', undefined, ASK)
+    .then(
+      ({ isReady, missing, moving, nodes }) =>
+        isReady && missing + moving === 0 && nodes.length >= 3 && nodes.every(({ problem }) => problem === null),
+      () => false,
+    )
+  // An ask of a node that crashes never settles.
+  return Promise.race([isWhole ?? false, cluster.sleep(2 * ASK.timeoutMs).then(() => false)])
+}
