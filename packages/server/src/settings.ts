@@ -192,7 +192,10 @@ export class Settings {
 
   /** @returns null without any setting of TLS */
   tlsFiles(): TlsFiles | null {
-    const [cert, key, ca, serverName] = ['CERT', 'KEY', 'CA', 'NAME'].map((part) => this.#read(`TROUPE_TLS_${part}`))
+    const cert = this.#read('TROUPE_TLS_CERT')
+    const key = this.#read('TROUPE_TLS_KEY')
+    const ca = this.#read('TROUPE_TLS_CA')
+    const serverName = this.#read('TROUPE_TLS_NAME')
     if (cert !== undefined && key !== undefined) return { cert, key, ca, serverName }
     if ((cert ?? key ?? ca ?? serverName) === undefined) return null
     const missing = cert === undefined ? 'TROUPE_TLS_CERT' : 'TROUPE_TLS_KEY'
