@@ -135,7 +135,9 @@ function failingRequests({ name: node, parts }: NodeHealth): readonly Fault[] {
       .flatMap(({ failing }) => failing ?? [])
       .sort((a, b) => b.forMs - a.forMs)
     if (failing === undefined || failing.forMs < OUTAGE_MS) return []
-    const { forMs, isTotal, cause } = failing
+    const { allForMs, cause } = failing
+    const isTotal = allForMs >= OUTAGE_MS
+    const forMs = isTotal ? allForMs : failing.forMs
     const what = `${isTotal ? 'all' : 'some'} requests on ${node} to ${part.kind} ${part.name}`
     const why = cause ?? 'the entities did not answer in time; check their handlers, and the load of their nodes'
     const text = explained(`${what} have failed for ${Math.round(forMs / 1_000)} s: ${why}`, `see the log of ${node}`)

@@ -34,6 +34,8 @@ async function start(names, open) {
 }
 
 const rows = (system) => keyspace(system, 'rows', { shards: 1 })
+const bell = entity(protocol('bell'), (ctx) => ({ wait: () => ctx.reply(), ping: () => 'pong' }))
+const bells = (system) => entities(system, bell, { shards: 1 })
 const kindsOf = (faults) => faults.map(({ severity, kind }) => `${severity} ${kind}`)
 
 test('a whole cluster has no fault, and a lost node is named until it is back', async (t) => {
@@ -92,8 +94,7 @@ test('requests that keep failing are a critical fault, until they succeed again'
 })
 
 test('asks that a program lets time out are a notice, and aborted ones are nothing', async (t) => {
-  const bell = entity(protocol('bell'), (ctx) => ({ wait: () => ctx.reply(), ping: () => 'pong' }))
-  const { world, on, faults, keepAsking } = await start([...'abc'], (system) => entities(system, bell, { shards: 1 }))
+  const { world, on, faults, keepAsking } = await start([...'abc'], bells)
   await keepAsking(15, () => {
     const controller = new AbortController()
     world.at(world.nowMs + 500, () => controller.abort())
@@ -102,6 +103,21 @@ test('asks that a program lets time out are a notice, and aborted ones are nothi
   t.deepEqual(await faults('b'), [])
   await keepAsking(15, () => Promise.all([on.a.get('door').ask('wait'), on.a.get('gate').ask('ping')]))
   t.deepEqual(kindsOf(await faults('b')), ['notice requests-failing'])
+})
+
+test('one long ask that times out among answered ones is a notice', async (t) => {
+  const { world, on, faults, keepAsking } = await start([...'abc'], bells)
+  const waited = t.throwsAsync(on.a.get('door').ask('wait', undefined, { timeoutMs: 20_500 }))
+  await keepAsking(20, () => on.a.get('gate').ask('ping'))
+  await world.during(waited)
+  t.deepEqual(kindsOf(await faults('b')), ['notice requests-failing'])
+})
+
+test('failures of some asks become critical once no ask is answered', async (t) => {
+  const { on, faults, keepAsking } = await start([...'abc'], bells)
+  await keepAsking(15, () => Promise.all([on.a.get('door').ask('wait'), on.a.get('gate').ask('ping')]))
+  await keepAsking(15, () => on.a.get('door').ask('wait'))
+  t.like(await faults('b'), [{ severity: 'critical', kind: 'requests-failing' }])
 })
 
 test('blocked runs are a fault, also on a node that has not opened their workflow', async (t) => {

@@ -15,10 +15,6 @@ export class Histogram {
     this.#sumMs += ms
   }
 
-  get count(): number {
-    return this.#counts.reduce((sum, count) => sum + count)
-  }
-
   get view(): Durations {
     return { boundsMs: BOUNDS_MS, counts: [...this.#counts], sumMs: this.#sumMs }
   }
@@ -30,21 +26,26 @@ const OUTAGE_GAP_MS = 10_000
 interface Outage {
   /** The start of its first request. */
   readonly sinceMs: number
-  /** The number of answered requests at its first failure. */
-  readonly answered: number
   lastMs: number
   cause: string | null
 }
 
 /** Counts the requests of one kind, and notices when they keep failing. */
 export class RequestMeter {
-  readonly answered: Histogram = new Histogram()
+  readonly #durations = new Histogram()
   readonly #clock: Clock
   readonly #failures: Record<'not-sent' | 'unknown', number> = { 'not-sent': 0, unknown: 0 }
   #outage: Outage | null = null
+  #answeredMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  /** @param sinceMs the start of the request */
+  answered(sinceMs: number, nowMs: number): void {
+    this.#durations.add(nowMs - sinceMs)
+    this.#answeredMs = nowMs
   }
 
   /** Counts a request that its caller has withdrawn. */
@@ -57,17 +58,18 @@ export class RequestMeter {
     this.#failures[outcome]++
     const lastMs = this.#clock.now()
     if (this.#outage === null || sinceMs - this.#outage.lastMs > OUTAGE_GAP_MS)
-      this.#outage = { sinceMs, answered: this.answered.count, lastMs, cause }
+      this.#outage = { sinceMs, lastMs, cause }
     this.#outage.lastMs = lastMs
     this.#outage.cause = cause
   }
 
   get view(): RequestCounts {
-    const counts = { durations: this.answered.view, failures: { ...this.#failures } }
+    const counts = { durations: this.#durations.view, failures: { ...this.#failures } }
     const outage = this.#outage
     if (outage === null || this.#clock.now() - outage.lastMs > OUTAGE_GAP_MS) return counts
-    const { sinceMs, lastMs, answered, cause } = outage
-    return { ...counts, failing: { forMs: lastMs - sinceMs, isTotal: answered === this.answered.count, cause } }
+    const { sinceMs, lastMs, cause } = outage
+    const allForMs = Math.max(0, lastMs - Math.max(sinceMs, this.#answeredMs))
+    return { ...counts, failing: { forMs: lastMs - sinceMs, allForMs, cause } }
   }
 }
 

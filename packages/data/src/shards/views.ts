@@ -115,8 +115,8 @@ export interface RequestCounts {
   readonly failing?: {
     /** The time from the start of the first failed request to the last failure. */
     readonly forMs: number
-    /** Whether no request was answered meanwhile. */
-    readonly isTotal: boolean
+    /** The part of that time after the last answer. */
+    readonly allForMs: number
     /** That of the last failure; null if an entity got the request, and did not answer in time. */
     readonly cause: string | null
   }

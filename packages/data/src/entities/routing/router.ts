@@ -253,7 +253,7 @@ export class Router {
     ask.atEnd(() => {
       this.#remove(pending)
       const outcome = pending.outcome ?? (ask.sent ? 'unknown' : 'not-sent')
-      if (outcome === 'answered' || outcome === 'failed') this.asks.answered.add(clock.now() - sinceMs)
+      if (outcome === 'answered' || outcome === 'failed') this.asks.answered(sinceMs, clock.now())
       else if (this.#refusal === null && clock.now() + 1 < sinceMs + ask.timeoutMs) this.asks.aborted(outcome)
       else this.asks.failed(outcome, sinceMs, this.#causeOfTimeout(pending))
     })

@@ -111,7 +111,7 @@ export class Reads {
             if ('elsewhere' in found) this.#routing.later(request, this.#reads)
             else if (i >= found.rows.length) this.#reads.push(request)
             else {
-              this.#options.requests.read.answered.add(nowMs - request.sinceMs)
+              this.#options.requests.read.answered(request.sinceMs, nowMs)
               request.reply.resolve(this.#versioned(found.rows[i]!))
             }
           }
@@ -150,7 +150,7 @@ export class Reads {
           const found = this.#versioned(row)
           if (found !== undefined) rows.push({ key, value: found.value, revision: found.revision })
         }
-        meter.answered.add(this.#ctx.clock.now() - sinceMs)
+        meter.answered(sinceMs, this.#ctx.clock.now())
         return reply.resolve({ rows, next: page.next })
       }
       throw this.#routing.map?.shards.length ? this.#routing.noAnswer('a shard') : this.#routing.notInitialized

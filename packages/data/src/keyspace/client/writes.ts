@@ -200,7 +200,7 @@ export class Writes {
 
   #written(request: WriteRequest, result: BatchResult, nowMs: number): void {
     if ('elsewhere' in result) return void this.#routing.later(request, this.#writes)
-    this.#options.requests.write.answered.add(nowMs - request.sinceMs)
+    this.#options.requests.write.answered(request.sinceMs, nowMs)
     if ('conflict' in result)
       request.reply.reject(new RevisionConflictError(result.conflict.key, result.conflict.revision))
     else if ('rejected' in result) request.reply.reject(new WriteRejectedError(result.rejected))
