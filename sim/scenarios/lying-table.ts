@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { lieAndFailOver, lyingRowsOf } from '../faults/damage.ts'
 import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
 
@@ -8,7 +8,7 @@ const DURATION_MS = 15_000
  * Keyspace on disks: the table of a follower hides or changes a row, and then the leader crashes. The replica is rebuilt before it can
  * lead, so each key stays linearizable.
  */
-export const lyingTable = scenario({
+export const lyingTable = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'lying-table',
   nodes: { min: 3, max: 3 },
