@@ -228,10 +228,12 @@ test('a node that does not respond fails status, and keeps its name from meaning
   const { url } = await served(t)
   const view = await new ConsoleClient({ url }, { env: {} }).cluster()
   const silent = [HOSTILE, 'frozen'].map((name, i) => ({ uid: `uid-${i}`, name }))
-  const env = { TROUPE_CONSOLE: await mock(t, (_, response) => response.end(JSON.stringify({ ...view, silent }))) }
+  // As a console of 0.1.0, it sends no verdict.
+  const body = JSON.stringify({ ...view, silent, verdict: undefined })
+  const env = { TROUPE_CONSOLE: await mock(t, (_, response) => response.end(body)) }
 
   const { status, out } = await called(['status'], { env })
-  t.deepEqual([status, out.split('\n').at(-1)], [1, 'frozen is unreachable'])
+  t.deepEqual([status, out.split('\n').at(-2)], [1, 'frozen is unreachable'])
   t.regex((await called(['drain', 'frozen'], { env })).err, /^The node "frozen" does not respond/)
   t.regex((await called(['drain', HOSTILE], { env })).err, /^2 nodes are named/)
 })

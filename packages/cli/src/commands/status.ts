@@ -25,7 +25,7 @@ export async function status(options: NodeOptions & { readonly json?: boolean },
     for (const line of [...linesOf(view), ...queues]) terminal.out(line)
     for (const { severity, cause, remedy } of verdict) {
       terminal.out(coloured(terminal, COLOURS[severity], plain(cause)))
-      terminal.out(`  [${severity}] ${plain(remedy)}`)
+      terminal.out(`  ${plain(`[${severity}] ${remedy}`)}`)
     }
   }
   return isHealthy(verdict) ? DONE : FAILED
