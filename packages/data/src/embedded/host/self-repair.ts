@@ -1,8 +1,9 @@
 import { logRetry } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import { type CorruptFolderError, titleOf } from '../../rows/errors.ts'
-import { type Group, groupName, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
+import { type Group, groupName, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import { CONTROL } from '../control/control-group.ts'
+import { successorsOf } from '../control/hosts.ts'
 import type { HostNode } from './host-node.ts'
 
 const CHECK_MS = 1_000
@@ -74,10 +75,11 @@ export class SelfRepair {
   }
 
   #hasEnoughPeers(map: ShardMap): boolean {
-    const own = this.#node.identity.node
-    return groupsOf(map).every(
-      (group) => group.copies.filter(({ node }) => node !== own).length >= this.#neededOf(group),
-    )
+    const { identity, system } = this.#node
+    // A corrupt record has lost the id of this node, so only the name identifies its replicas.
+    const formerIds = successorsOf(map, [{ node: identity.node, name: system.name, holdsCopies: true }])
+    const isOnPeer = ({ node }: Replica): boolean => node !== identity.node && !formerIds.has(node)
+    return groupsOf(map).every((group) => group.copies.filter(isOnPeer).length >= this.#neededOf(group))
   }
 
   /** Whether enough replicas of each group are current. No replica of this node runs, so none of them counts. */

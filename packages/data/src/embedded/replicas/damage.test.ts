@@ -192,6 +192,16 @@ for (const [names, replicate] of [
     },
   )
 
+slowTest('a node with a corrupt record fails, instead of waiting, if a quorum needs it', async (t) => {
+  const { cluster, program, rot } = await inFiles('ab')
+  await cluster.stop('a')
+  t.true(rot('a', /\.node$/))
+  await cluster.start('a', program)
+  await cluster.world.advance(30_000)
+
+  await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message: /corrupt/ })
+})
+
 async function withLyingRows(names: string, replicate: Replication) {
   const tables = Object.fromEntries([...names].map((name) => [name, new LyingRows()]))
   const program: Program = { keyspaces: { rows: { replicate } }, store: (name) => ({ rows: tables[name]! }) }
