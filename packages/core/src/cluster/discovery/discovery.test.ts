@@ -150,6 +150,7 @@ test('a look-up that fails, throws or never ends keeps the earlier result, and i
     },
   }
   const b = await world.node('b', { seeds })
+  await world.time.advance(20_000)
   await world.until('a link', () => b.system.peers.length === 1)
 
   t.is(looks.length, 4)
