@@ -1,10 +1,12 @@
 import type { KeyspaceView, RequestCounts } from '@troupe/data/internal'
 import type { NodeHealth } from '../report.ts'
-import { counted, explained, type Fault } from './fault.ts'
+import { counted, explained, type Fault, type Severity } from './fault.ts'
 import { keyspacesOf, keyspacesOn, type Survey } from './survey.ts'
 
 /** A failover may fail requests for less than this time. */
 const OUTAGE_MS = 8_000
+/** Fewer failures may be chance. */
+const SERIES = 3
 /** A move with an error counts as stuck after this time. */
 const STUCK_MS = 30_000
 
@@ -141,8 +143,13 @@ function failingRequests({ name: node, parts }: NodeHealth): readonly Fault[] {
     const what = `${isTotal ? 'all' : 'some'} requests on ${node} to ${part.kind} ${part.name}`
     const why = cause ?? 'the entities did not answer in time; check their handlers, and the load of their nodes'
     const text = explained(`${what} have failed for ${Math.round(forMs / 1_000)} s: ${why}`, `see the log of ${node}`)
-    // A program may let some asks time out on purpose, such as those that wait for an event.
-    const severity = isTotal || cause !== null ? 'critical' : 'notice'
-    return [{ severity, kind: 'requests-failing', subject: node, ...text }]
+    return [{ severity: severityOf(failing), kind: 'requests-failing', subject: node, ...text }]
   })
+}
+
+/** A program may let some asks time out on purpose, such as those that wait for an event. Such a failure has no `cause`. */
+function severityOf({ allForMs, count, cause }: NonNullable<RequestCounts['failing']>): Severity {
+  const isSeries = count >= SERIES
+  if (allForMs >= OUTAGE_MS) return isSeries || cause !== null ? 'critical' : 'notice'
+  return isSeries && cause !== null ? 'warning' : 'notice'
 }

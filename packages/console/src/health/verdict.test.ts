@@ -113,6 +113,12 @@ test('one long ask that times out among answered ones is a notice', async (t) =>
   t.deepEqual(kindsOf(await faults('b')), ['notice requests-failing'])
 })
 
+test('one long ask that times out on an idle entity type is a notice', async (t) => {
+  const { world, on, faults } = await start([...'abc'], bells)
+  await world.during(t.throwsAsync(on.a.get('door').ask('wait', undefined, { timeoutMs: 20_000 })))
+  t.deepEqual(kindsOf(await faults('b')), ['notice requests-failing'])
+})
+
 test('failures of some asks become critical once no ask is answered', async (t) => {
   const { on, faults, keepAsking } = await start([...'abc'], bells)
   await keepAsking(15, () => Promise.all([on.a.get('door').ask('wait'), on.a.get('gate').ask('ping')]))

@@ -27,6 +27,7 @@ interface Outage {
   /** The start of its first request. */
   readonly sinceMs: number
   lastMs: number
+  count: number
   cause: string | null
 }
 
@@ -58,8 +59,9 @@ export class RequestMeter {
     this.#failures[outcome]++
     const lastMs = this.#clock.now()
     if (this.#outage === null || sinceMs - this.#outage.lastMs > OUTAGE_GAP_MS)
-      this.#outage = { sinceMs, lastMs, cause }
+      this.#outage = { sinceMs, lastMs, count: 0, cause }
     this.#outage.lastMs = lastMs
+    this.#outage.count++
     this.#outage.cause = cause
   }
 
@@ -67,9 +69,9 @@ export class RequestMeter {
     const counts = { durations: this.#durations.view, failures: { ...this.#failures } }
     const outage = this.#outage
     if (outage === null || this.#clock.now() - outage.lastMs > OUTAGE_GAP_MS) return counts
-    const { sinceMs, lastMs, cause } = outage
+    const { sinceMs, lastMs, count, cause } = outage
     const allForMs = Math.max(0, lastMs - Math.max(sinceMs, this.#answeredMs))
-    return { ...counts, failing: { forMs: lastMs - sinceMs, allForMs, cause } }
+    return { ...counts, failing: { forMs: lastMs - sinceMs, allForMs, count, cause } }
   }
 }
 

@@ -117,6 +117,8 @@ export interface RequestCounts {
     readonly forMs: number
     /** The part of that time after the last answer. */
     readonly allForMs: number
+    /** The number of failures. */
+    readonly count: number
     /** That of the last failure; null if an entity got the request, and did not answer in time. */
     readonly cause: string | null
   }

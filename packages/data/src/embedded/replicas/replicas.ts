@@ -431,7 +431,8 @@ export class Replicas {
       if (progress !== null) lag.observe(progress, system.clock.now())
     }
     // A leader that does not answer keeps its last result.
-    await Promise.allSettled(groupsOf(map).map(check))
+    const failed = (error: unknown): void => logRetry(this.#ctx, error, { what: 'cannot measure the lag of replicas' })
+    await Promise.all(groupsOf(map).map((group) => check(group).catch(failed)))
   }
 
   /**

@@ -261,9 +261,9 @@ export class Router {
 
   /** @returns null if the request has reached its entity, as far as this node knows */
   #causeOfTimeout({ shard }: Pending): string | null {
-    const { claim, stalledMs } = this.#routeTo(shard)
-    const isStalled = claim === null || stalledMs > EXPLAIN_MS
-    return this.#refusal?.message ?? this.problem() ?? (isStalled ? `${NO_NODE}; ${this.stallReason}` : null)
+    const route = this.#routeTo(shard)
+    const isStalled = route.claim === null || route.stalledMs > EXPLAIN_MS
+    return this.#refusal?.message ?? route.whyLate() ?? (isStalled ? `${NO_NODE}; ${this.stallReason}` : null)
   }
 
   /** @returns false if the request had already ended */

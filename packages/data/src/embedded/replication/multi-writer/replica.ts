@@ -290,7 +290,9 @@ class Exchange {
 
   /** Sends the last changes before this replica stops, because its node may be about to end. */
   async flush(): Promise<void> {
-    await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(() => {})))
+    // The changes stay in the log, from which a restart or the handover sends them.
+    const failed = (error: unknown): void => this.#ctx.log.debug('cannot send the last changes to a replica', error)
+    await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(failed)))
   }
 
   async #finish(peer: Peer): Promise<void> {
