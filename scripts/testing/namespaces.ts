@@ -34,6 +34,11 @@ export class Namespaces implements Place {
     return { wrapper: ['ip', 'netns', 'exec', this.#name(number)], host: addressOf(number), port: PORT }
   }
 
+  /** The command that starts a process beside the switches. The port of a member is `p` and its number, and the first switch is `here`. */
+  get hubWrapper(): readonly string[] {
+    return ['ip', 'netns', 'exec', this.#hub]
+  }
+
   /** Puts these members on a switch of their own, which leads nowhere else. */
   part(members: readonly number[]): void {
     for (const number of members) this.#plug(number, 'there')

@@ -6,7 +6,7 @@ import type { Place } from '../../scripts/testing/namespaces.ts'
 import type { Ended, NodeOptions, Operation } from './node.ts'
 
 /** A node that is started again whenever its process ends, as a service manager would. */
-export class ChaosNode {
+export class ChaosNode<O extends object = Operation> {
   readonly name: string
   readonly #start: () => ChildProcess
   readonly #asked = new Map<number, (ended: Ended) => void>()
@@ -45,7 +45,7 @@ export class ChaosNode {
     return this.#isReady
   }
 
-  do(operation: Operation): Promise<Ended> {
+  do(operation: O): Promise<Ended> {
     const id = ++this.#lastId
     return new Promise((resolve) => {
       this.#asked.set(id, resolve)
@@ -68,7 +68,12 @@ export class ChaosNode {
 }
 
 /** Starts `size` nodes, each with a folder of its own below `folder`. @param program path of node.ts as plain JavaScript */
-export function startNodes(size: number, place: Place, folder: string, program: string): ChaosNode[] {
+export function startNodes<O extends object = Operation>(
+  size: number,
+  place: Place,
+  folder: string,
+  program: string,
+): ChaosNode<O>[] {
   const names = Array.from({ length: size }, (_, i) => `n${i + 1}`)
   const places = names.map((_, i) => place.at(i))
   const seeds = places.map(({ host, port }) => `ws://${host}:${port}`)
@@ -77,6 +82,6 @@ export function startNodes(size: number, place: Place, folder: string, program: 
     const options: NodeOptions = { name, names, folder: join(folder, name), host, port, seeds }
     mkdirSync(options.folder)
     const [command, ...args] = [...wrapper, process.execPath, program, JSON.stringify(options)]
-    return new ChaosNode(name, () => spawn(command!, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }))
+    return new ChaosNode<O>(name, () => spawn(command!, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }))
   })
 }
