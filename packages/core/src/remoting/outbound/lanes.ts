@@ -200,9 +200,9 @@ export class Lane {
     return first !== undefined && (first.isNotice || this.hasCredit)
   }
 
-  /** No more messages may wait. */
+  /** No more messages may wait. Behind a large message they wait for the link, not for the actor, so only the queue limits them. */
   get isFull(): boolean {
-    return this.#parkedMessages >= MAX_PARKED || this.#parkedBytes >= MAX_PARKED_BYTES
+    return !this.isBusy && (this.#parkedMessages >= MAX_PARKED || this.#parkedBytes >= MAX_PARKED_BYTES)
   }
 
   /** The lane can be removed. */

@@ -40,6 +40,8 @@ export class Sender {
   #link: OpenLink | null = null
   #portions = LARGE_PORTIONS
   #isFlushing = false
+  /** Whether chunks wait for the meter of the link. */
+  #isPaced = true
   /**
    * A goodbye goes with the last waiting messages. So an actor that gets the notice of an end in them cannot ask this
    * node any more.
@@ -218,11 +220,20 @@ export class Sender {
   /** @returns false if the message is a dead letter */
   #push(message: OutgoingMessage): boolean {
     const { isDown } = this.#association
-    const isQueued = !isDown && !this.#offers.comeFirst && this.#queue.push(message)
+    const isQueued = !isDown && !this.#offers.comeFirst && (this.#queue.push(message) || this.#pushUnpaced(message))
     if (isQueued) this.#flushOrLater()
     else this.#association.undelivered(isDown ? 'node-down' : 'outbound-full', message)
     if (!isDown) this.#association.queuedMore()
     return isQueued
+  }
+
+  /** A late heartbeat is better than a lost message, so chunks fill the buffer of the link before the queue rejects one. */
+  #pushUnpaced(message: OutgoingMessage): boolean {
+    if (!this.#queue.hasChunks) return false
+    this.#isPaced = false
+    this.#flush()
+    this.#isPaced = true
+    return this.#queue.push(message)
   }
 
   // Answers
@@ -399,7 +410,7 @@ export class Sender {
 
   /** Whether a chunk can be sent now. A node that leaves waits for no receipts. */
   get #hasChunk(): boolean {
-    return this.#queue.hasChunks && (this.#isLeaving || this.#link!.takesChunk)
+    return this.#queue.hasChunks && (this.#isLeaving || !this.#isPaced || this.#link!.takesChunk)
   }
 
   #sendNext(): void {

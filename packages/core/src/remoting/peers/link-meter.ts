@@ -55,6 +55,9 @@ export class LinkMeter {
   #probedBytes = 0
   /** Maximum bytes in flight before a chunk; null before the first measurement. */
   #windowBytes: number | null = null
+  /** The rate of arrival in the last completed interval, in bytes per ms, and the start of the next one, on the peer's clock. */
+  #rate = 0
+  #rateSince = { arrivedMs: Number.NEGATIVE_INFINITY, offset: 0 }
   /** Since when chunks have found a queue; null while they find none. */
   #queuedSinceMs: number | null = null
   #isDraining = false
@@ -121,7 +124,9 @@ export class LinkMeter {
 
   /** Whether a probe must follow the chunk that was just sent. */
   needsProbe(sentBytes: number): boolean {
-    return sentBytes - this.#probedBytes >= this.#window / 4 || !this.hasRoom(sentBytes)
+    // Each receipt releases a burst of chunks, which must not form a queue by itself.
+    const burstBytes = (this.#window * Math.min(1, USUAL_MS / this.roundTripMs)) / 4
+    return sentBytes - this.#probedBytes >= burstBytes || !this.hasRoom(sentBytes)
   }
 
   /** A chunk is about to be sent. */
@@ -158,6 +163,7 @@ export class LinkMeter {
     this.#pendingTripMs = this.isIdle && !this.isInDoubt ? 0 : tripMs
     this.#arrivedBytes = offset
     this.#baseMs = aheadBytes === 0 ? delayMs : Math.min(this.#baseMs, delayMs)
+    this.#timeArrival(arrivedMs, offset)
     if (aheadBytes >= SMALL_CHUNK_BYTES) {
       this.carried(nowMs, false)
       this.#resize(nowMs, aheadBytes, tripMs, Math.min(tripMs, delayMs - this.#baseMs))
@@ -169,14 +175,22 @@ export class LinkMeter {
     return true
   }
 
+  #timeArrival(arrivedMs: number, offset: number): void {
+    const tookMs = arrivedMs - this.#rateSince.arrivedMs
+    if (tookMs < USUAL_MS) return
+    this.#rate = (offset - this.#rateSince.offset) / tookMs
+    this.#rateSince = { arrivedMs, offset }
+  }
+
   #resize(nowMs: number, aheadBytes: number, tripMs: number, queueMs: number): void {
     if (queueMs < USUAL_MS / 2) {
       this.#windowBytes = Math.max(this.#window, 2 * aheadBytes)
       this.#queuedSinceMs = null
       return
     }
-    // By Little's law, the link carries `aheadBytes` in `tripMs`.
-    const fittingBytes = (aheadBytes / tripMs) * (tripMs - queueMs + USUAL_MS) + SMALL_CHUNK_BYTES
+    // Both rates are lower bounds of the bandwidth, because the link may have been idle for a part of their time.
+    const rate = Math.max(this.#rate, aheadBytes / tripMs)
+    const fittingBytes = rate * (tripMs - queueMs + USUAL_MS) + SMALL_CHUNK_BYTES
     this.#windowBytes = queueMs > USUAL_MS ? fittingBytes : Math.max(this.#window, fittingBytes)
     this.#queuedSinceMs = queueMs > 2 * USUAL_MS ? (this.#queuedSinceMs ?? nowMs) : null
     if (nowMs - (this.#queuedSinceMs ?? nowMs) > DRAIN_AFTER_MS + 4 * tripMs) this.#isDraining = true

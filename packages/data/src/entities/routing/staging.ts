@@ -8,10 +8,10 @@ import type { Router } from './router.ts'
 const LARGE_BYTES = 1024 * 1024
 /** A larger payload may not fit in a message. It is sent with its request, whose error says so. */
 const MAX_BYTES = 16 * 1024 * 1024 - 64 * 1024
-/** Other requests wait for the slices in flight: one, and one more for each `SLICE_LAG_MS` of the link's lag. */
-const SLICE_BYTES = 256 * 1024
-const MAX_SLICES_IN_FLIGHT = 4
-const SLICE_LAG_MS = 150
+/** Other requests wait for the slices in flight: two, and one more for each `SLICE_LAG_MS` of the link's lag. */
+const SLICE_BYTES = 160 * 1024
+const MAX_SLICES_IN_FLIGHT = 8
+const SLICE_LAG_MS = 100
 const ANSWER_MS = 5_000
 
 /**
@@ -91,13 +91,16 @@ export class Staging {
     if (encoded.length > MAX_BYTES) return null
     const send = (offset: number): Promise<boolean> => {
       const slice = { client: router.client, number, offset, bytes: encoded.subarray(offset, offset + SLICE_BYTES) }
-      return patiently(region, ANSWER_MS, (options) => region.ask('$stage', slice, options))
+      const answer = patiently(region, ANSWER_MS, (options) => region.ask('$stage', slice, options))
+      // The transfer ends with the first failure, and awaits no later slice.
+      answer.catch(() => {})
+      return answer
     }
-    for (let offset = 0; offset < encoded.length; ) {
-      const window = Math.min(MAX_SLICES_IN_FLIGHT, 1 + Math.floor(lagOf(region) / SLICE_LAG_MS))
-      const answers: Promise<boolean>[] = []
+    const answers: Promise<boolean>[] = []
+    for (let offset = 0; offset < encoded.length || answers.length > 0; ) {
+      const window = Math.min(MAX_SLICES_IN_FLIGHT, 2 + Math.floor(lagOf(region) / SLICE_LAG_MS))
       for (; answers.length < window && offset < encoded.length; offset += SLICE_BYTES) answers.push(send(offset))
-      if ((await Promise.all(answers)).includes(false) || !isWanted()) return null
+      if (!(await answers.shift()) || !isWanted()) return null
     }
     return encoded.length
   }
