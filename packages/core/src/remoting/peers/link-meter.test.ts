@@ -36,7 +36,12 @@ function saturate(bytesPerMs: number, tripMsAt: (nowMs: number) => number) {
   return { share: lateBytes / (10_000 * bytesPerMs), queueMs }
 }
 
-for (const [megabits, tripMs, maxQueueMs] of [[2, 10, 250], [10, 10, 150], [50, 100, 250], [10, 600, 800]] as const)
+for (const [megabits, tripMs, maxQueueMs] of [
+  [2, 10, 250],
+  [10, 10, 150],
+  [50, 100, 250],
+  [10, 600, 800],
+] as const)
   test(`chunks fill a link of ${megabits} Mbit/s and ${tripMs} ms, and queue for less than ${maxQueueMs} ms`, (t) => {
     const { share, queueMs } = saturate(megabits * 125, () => tripMs)
 

@@ -11,8 +11,8 @@ const ASSUMED_BYTES_PER_MS = 1_250
 const IDLE_MS = 1_000
 /** A queue that has lasted this long is left to drain, because a longer route looks the same, in ms. */
 const DRAIN_AFTER_MS = 2_000
-/** Below this window, a message of ordinary size would delay heartbeats. */
-const NARROW_BYTES = 48 * 1024
+/** Below 5 Mbit/s, a message of ordinary size would delay heartbeats. */
+const NARROW_BYTES_PER_MS = 625
 /** From this window on, chunks have their full size. */
 const WIDE_BYTES = 256 * 1024
 /** A smaller frame takes little time on any usable link. */
@@ -61,6 +61,7 @@ export class LinkMeter {
   /** Since when chunks have found a queue; null while they find none. */
   #queuedSinceMs: number | null = null
   #isDraining = false
+  #isNarrow = false
   /** The first and the latest chunk of the current transfer. */
   #transferSinceMs = 0
   #chunkMs = Number.NEGATIVE_INFINITY
@@ -85,9 +86,8 @@ export class LinkMeter {
   }
 
   get portions(): Portions {
-    const window = this.#window
-    if (window < NARROW_BYTES) return SMALL_PORTIONS
-    return window < WIDE_BYTES ? SMALL_CHUNKS : LARGE_PORTIONS
+    if (this.#isNarrow) return SMALL_PORTIONS
+    return this.#window < WIDE_BYTES ? SMALL_CHUNKS : LARGE_PORTIONS
   }
 
   get #window(): number {
@@ -185,11 +185,13 @@ export class LinkMeter {
   #resize(nowMs: number, aheadBytes: number, tripMs: number, queueMs: number): void {
     if (queueMs < USUAL_MS / 2) {
       this.#windowBytes = Math.max(this.#window, 2 * aheadBytes)
+      this.#isNarrow = false
       this.#queuedSinceMs = null
       return
     }
     // Both rates are lower bounds of the bandwidth, because the link may have been idle for a part of their time.
     const rate = Math.max(this.#rate, aheadBytes / tripMs)
+    if (queueMs > USUAL_MS) this.#isNarrow = rate < NARROW_BYTES_PER_MS
     const fittingBytes = rate * (tripMs - queueMs + USUAL_MS) + SMALL_CHUNK_BYTES
     this.#windowBytes = queueMs > USUAL_MS ? fittingBytes : Math.max(this.#window, fittingBytes)
     this.#queuedSinceMs = queueMs > 2 * USUAL_MS ? (this.#queuedSinceMs ?? nowMs) : null
