@@ -1,5 +1,5 @@
 import { type Context, is, requireOptions } from '@troupe/core'
-import { patiently } from '@troupe/core/internal'
+import { patiently, tellAhead } from '@troupe/core/internal'
 import { type Configuration, committedBy, type QuorumSizes } from './core/configuration.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
@@ -289,8 +289,8 @@ export class Views {
     })
     if (this.#ctx.signal.aborted || this.#core.role !== 'leader' || this.#core.term !== term) return
     // Others may have a new leader by now. A leader without enough voters had better tell its followers.
-    if (valid === null ? !this.#hasQuorum : valid.term !== term) return this.#core.abdicate(this.#ctx.clock.now())
-    if (valid === null) return
+    if (valid === null) return this.#hasQuorum ? undefined : this.#unconfirmed()
+    if (valid.term !== term) return this.#core.abdicate(this.#ctx.clock.now())
     const old = this.#view!
     this.#view = valid
     this.#next = null
@@ -304,9 +304,28 @@ export class Views {
   /** Gives up the lead unless the arbiter confirms it. */
   async #confirm(): Promise<void> {
     const { term } = this.#core
-    const valid = await this.#arbiter.views.read().catch(() => null)
+    const valid = await this.#arbiter.views.read().catch(() => undefined)
     const isLeader = !this.#ctx.signal.aborted && this.#core.role === 'leader' && this.#core.term === term
-    if (isLeader && valid?.term !== term) this.#core.abdicate(this.#ctx.clock.now())
+    if (!isLeader) return
+    if (valid === undefined) this.#unconfirmed()
+    else if (valid?.term !== term) this.#core.abdicate(this.#ctx.clock.now())
+  }
+
+  /**
+   * The arbiter does not answer, and too few voters are current. If all of them still follow this leader, their links are only slow,
+   * and another leader would lack acknowledged entries. The voters that are behind then stop answering reads.
+   */
+  #unconfirmed(): void {
+    const view = this.#view!
+    const behind = view.voters.filter((id) => !this.#isFit(id))
+    const isFollowed = behind.every((id) => this.#members.get(id)?.isSilent === false)
+    if (this.#arbiter.acks !== 0 || !isFollowed) return void this.#core.abdicate(this.#ctx.clock.now())
+    const without = { ...view, voters: view.voters.filter((id) => !behind.includes(id)) }
+    for (const id of behind) {
+      const ref = this.#peers.get(id)
+      if (ref !== undefined && !tellAhead(ref, '$view', without)) ref.tell('$view', without)
+      this.#told.delete(id)
+    }
   }
 
   get #hasQuorum(): boolean {
@@ -335,7 +354,8 @@ export class Views {
       this.#members.set(member, { isSilent, isCurrent: !isSilent && progress.match >= needed })
       // A member that was silent may have missed the view.
       if (isSilent) this.#told.delete(member)
-      else if (!this.#told.has(member)) this.#tell(member, view)
+      else if (!this.#told.has(member) && (this.#isFit(member) || !view.voters.includes(member)))
+        this.#tell(member, view)
     }
     this.#last = { atMs: nowMs, round: leadership!.round, commit: log.committed }
   }
