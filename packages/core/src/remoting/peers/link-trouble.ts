@@ -19,10 +19,15 @@ export function linkTrouble(
   nowMs: number,
 ): string | null {
   const between = (name: string): string => `the link between "${own}" and "${name}"`
-  for (const [name, { link, isWanted }] of peers) {
-    const isBroken = link === null ? isWanted : nowMs - link.lastHeardMs >= SILENT_MS + 2 * link.lagMs
-    if (isBroken) return `${between(name)} is broken, unless "${name}" has just stopped; check the network`
-  }
+  const silent = peers
+    .filter(([, { link, isWanted }]) =>
+      link === null ? isWanted : nowMs - link.lastHeardMs >= SILENT_MS + 2 * link.lagMs,
+    )
+    .map(([name]) => name)
+  // Several silent links are more likely to be lost nodes.
+  if (silent.length > 1)
+    return `"${own}" cannot reach "${silent.join('", "')}", so it may have no quorum; check these nodes and the network`
+  for (const name of silent) return `${between(name)} is broken, unless "${name}" has just stopped; check the network`
   for (const [name, { link }] of peers)
     if (link?.meter != null && nowMs - link.meter.carriedMs < BUSY_MS)
       return `${between(name)} is busy with large messages; raise timeoutMs, or send less at a time`
