@@ -4,7 +4,7 @@ export { type ClusterView, faultsOf } from './cluster-view.ts'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
 export type { Fault, FaultKind, Severity } from './health/fault.ts'
 export { type Explanation, explain } from './manual.ts'
-export type { PartRow } from './parts.ts'
+export type { CertificateView, PartRow } from './parts.ts'
 export type { CheckResult, ReadinessCheck } from './readiness.ts'
 export type {
   ActorRow,

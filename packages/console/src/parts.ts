@@ -4,6 +4,13 @@ import type { BackupsView, EntitiesView, KeyspaceView, OutboxView } from '@troup
 import type { QueueView, WorkflowsView } from '@troupe/workflows/internal'
 import { within } from './time-limit.ts'
 
+/** The certificate of a node. The times are by the wall clock. */
+export interface CertificateView {
+  readonly fromMs: number
+  readonly untilMs: number
+  readonly nowMs: number
+}
+
 /** The view of each kind of part. */
 interface Views {
   readonly keyspace: KeyspaceView
@@ -12,6 +19,7 @@ interface Views {
   readonly queue: QueueView
   readonly backups: BackupsView
   readonly outbox: OutboxView
+  readonly certificate: CertificateView
 }
 
 /** A part of a kind that the console can show. */

@@ -1,7 +1,9 @@
+import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
+import type { CertificateView } from '@troupe/console'
 import type { ActorSystem } from '@troupe/core'
-import { toError, warnLimited } from '@troupe/core/internal'
+import { statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { TlsOptions, WebSocketTransport } from '@troupe/transport-ws'
 import type { Settings, TlsFiles } from './settings.ts'
 
@@ -26,7 +28,10 @@ export async function nodeTlsOf(settings: Settings, given: TlsOptions | undefine
   return { options: { ...pems, requestClientCert: ca !== undefined, ...(serverName && { serverName }) }, files }
 }
 
-/** Gives the transport the new certificates whenever the files change, as they do with cert-manager or certbot. */
+/**
+ * Gives the transport the new certificates whenever the files change, as they do with cert-manager or certbot. It also reports the
+ * certificate in the status, because open connections outlast its expiry.
+ */
 export function followTlsFiles(
   system: ActorSystem,
   settings: Settings,
@@ -34,8 +39,10 @@ export function followTlsFiles(
   transport: WebSocketTransport,
 ): void {
   const { files, options } = tls
-  if (files === null) return
   let current: Pems = options
+  if (options.cert !== undefined)
+    system.extension(statusParts).add({ kind: 'certificate', name: 'tls', read: () => viewOf(current.cert!, system) })
+  if (files === null) return
   const reload = async (): Promise<void> => {
     try {
       const pems = await pemsOf(settings, files)
@@ -44,12 +51,20 @@ export function followTlsFiles(
       current = pems
       system.log.info('the certificates are reloaded')
     } catch (error) {
-      warnLimited(system, `this node keeps its certificates, because it cannot use the new files: ${toError(error).message}`)
+      warnLimited(
+        system,
+        `this node keeps its certificates, because it cannot use the new files: ${toError(error).message}`,
+      )
     } finally {
       system.after(RELOAD_MS, () => void reload())
     }
   }
   system.after(RELOAD_MS, () => void reload())
+}
+
+function viewOf(cert: string | Uint8Array, { clock }: ActorSystem): CertificateView {
+  const { validFrom, validTo } = new X509Certificate(cert)
+  return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo), nowMs: clock.wall() }
 }
 
 async function pemsOf(settings: Settings, { cert, key, ca }: TlsFiles): Promise<Pems> {
@@ -62,9 +77,13 @@ async function pemsOf(settings: Settings, { cert, key, ca }: TlsFiles): Promise<
         path.includes('-----') ? 'PEM data' : path,
       )
     })
-  return {
+  const pems = {
     cert: await read('TROUPE_TLS_CERT', cert),
     key: await read('TROUPE_TLS_KEY', key),
     ...(ca !== undefined && { ca: await read('TROUPE_TLS_CA', ca) }),
   }
+  // Node skips whatever is no certificate, and then trusts nobody.
+  if (pems.ca?.includes('CERTIFICATE-----') === false)
+    throw settings.invalid('TROUPE_TLS_CA', 'the path of a PEM file with the certificate of an authority', ca!)
+  return pems
 }

@@ -158,7 +158,7 @@ const CLIENT_USAGES: readonly string[] = ['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']
 /** The cause of an error of a TLS connection, if its text does not name it. @param code of the error of Node */
 export function explained(code: string, tls: TlsOptions | null, address: string): string | null {
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID' && tls?.serverName === undefined && hasIp(address))
-    return 'to connect by IP address to a node whose certificate has a host name, set tls.serverName to that name'
+    return 'to connect by IP address to a node whose certificate has a host name, set tls.serverName to that name (TROUPE_TLS_NAME for startServer)'
   if (code === 'INVALID_PURPOSE') return "the remote node's certificate is not valid for server authentication"
   const cert = tls === null ? undefined : toDial(tls).cert
   // A server that rejects a certificate ends the connection without a reason.

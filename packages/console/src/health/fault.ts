@@ -22,6 +22,7 @@ export type FaultKind =
   | 'node-not-ready'
   | 'node-problem'
   | 'link-broken'
+  | 'certificate-expiry'
   | 'keyspace-not-ready'
   | 'no-quorum'
   | 'replicas-missing'

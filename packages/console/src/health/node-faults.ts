@@ -4,7 +4,13 @@ import { isRehearsing, keyspacesOf, keyspacesOn, NO_LEASE, nodesOf, type Survey,
 
 /** The faults of nodes, and of the links between them. */
 export function nodeFaults(survey: Survey): readonly Fault[] {
-  return [...unreachableNodes(survey), ...brokenLinks(survey), ...unreadyNodes(survey), ...mixedRehearsal(survey)]
+  return [
+    ...unreachableNodes(survey),
+    ...brokenLinks(survey),
+    ...unreadyNodes(survey),
+    ...survey.nodes.flatMap(expiringCertificates),
+    ...mixedRehearsal(survey),
+  ]
 }
 
 function unreachableNodes(survey: Survey): readonly Fault[] {
@@ -43,7 +49,8 @@ function brokenLinks(survey: Survey): readonly Fault[] {
         kind: 'link-broken',
         subject: ends.join(', '),
         cause: `the link between ${ends.join(' and ')} is broken${effect}`,
-        remedy: 'check the firewall, the routes and the names between these two',
+        remedy:
+          'check the firewall, the routes, the names and the certificates of these two; their logs have the error',
       })
     }
   return [...faults.values()]
@@ -75,6 +82,24 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
       ),
     })),
   )
+}
+
+/** A certificate is a notice in the last tenth of its life. */
+function expiringCertificates({ name, parts }: NodeHealth): readonly Fault[] {
+  return parts.flatMap(({ kind, status }) => {
+    if (kind !== 'certificate') return []
+    const { fromMs, untilMs, nowMs } = status
+    if (untilMs - nowMs > (untilMs - fromMs) / 10) return []
+    const hasExpired = nowMs > untilMs
+    const date = new Date(untilMs).toISOString()
+    return {
+      severity: hasExpired ? 'warning' : 'notice',
+      kind: 'certificate-expiry',
+      subject: name,
+      cause: `the certificate of ${name} ${hasExpired ? `expired on ${date}, so its new connections fail` : `expires on ${date}`}`,
+      remedy: 'renew it before you restart any node',
+    }
+  })
 }
 
 function mixedRehearsal({ nodes }: Survey): readonly Fault[] {

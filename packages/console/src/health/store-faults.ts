@@ -27,14 +27,18 @@ function lackOfReplicas(survey: Survey, subject: string, status: KeyspaceView): 
   const { isReady, missing, waiting, engine } = status
   if (!isReady) {
     const cause = `keyspace ${subject} is not ready${waiting ? `: ${waiting}` : ''}`
-    const remedy = engine === undefined ? 'start a majority of its nodes, and see their logs' : `check ${engine}`
+    const remedy =
+      engine === undefined
+        ? 'check that a majority of its nodes run and reach each other; see their logs'
+        : `check ${engine}`
     return [{ severity: 'critical', kind: 'keyspace-not-ready', subject, cause, remedy }]
   }
   if (missing === 0) return []
-  const { offline, bare, lagging } = absenteesOf(survey, subject, status)
+  const { offline, bare, unavailable, lagging } = absenteesOf(survey, subject, status)
   const reasons = [
     ...(offline.length === 0 ? [] : [`${offline.join(', ')} ${offline.length === 1 ? 'is' : 'are'} offline`]),
     ...bare.map((name) => `${name} is running, but has not opened the keyspace`),
+    ...unavailable.map((name) => `${name} is not available`),
     ...lagging.map((name) => `${name} lags by more than 5 s`),
   ]
   const lack = `keyspace ${subject} is missing ${counted(missing, 'replica')}`
@@ -42,17 +46,19 @@ function lackOfReplicas(survey: Survey, subject: string, status: KeyspaceView): 
   let remedy = 'wait until they have caught up, and stop no node meanwhile'
   if (lagging.length > 0)
     remedy = `check the link and the disk of ${lagging.join(', ')}, and stop no other node meanwhile`
+  if (unavailable.length > 0)
+    remedy = `check that ${unavailable.join(', ')} is running, and stop no other node meanwhile`
   if (bare.length > 0) remedy = 'deploy a program that opens the keyspace, or use "troupe remove"'
   if (offline.length > 0) remedy = 'start the offline nodes, or use "troupe remove" for one that is lost'
   return [{ severity: 'warning', kind: 'replicas-missing', subject, cause, remedy }]
 }
 
-/** The names of the nodes whose replicas do not count. A `bare` node runs without the keyspace. */
+/** The names of the nodes whose replicas do not count. A `bare` node runs without the keyspace, and an `unavailable` one is still a member. */
 function absenteesOf(
   survey: Survey,
   keyspace: string,
   { nodes = [] }: KeyspaceView,
-): Readonly<Record<'offline' | 'bare' | 'lagging', readonly string[]>> {
+): Readonly<Record<'offline' | 'bare' | 'unavailable' | 'lagging', readonly string[]>> {
   // A node that has come back with an empty folder has its old name. `troupe remove` then needs the old id.
   const isReused = (lastName: string): boolean => nodes.some(({ name }) => name === lastName)
   const without = survey.nodes
@@ -64,6 +70,9 @@ function absenteesOf(
   return {
     offline: away.filter((name) => !without.includes(name)),
     bare: without.filter((name) => away.includes(name)),
+    unavailable: nodes.flatMap(({ name, copies, holdsCopies }) =>
+      name !== null && copies > 0 && holdsCopies === false ? name : [],
+    ),
     lagging: nodes.flatMap(({ name, lagging = 0 }) => (name !== null && lagging > 0 ? name : [])),
   }
 }

@@ -1,4 +1,5 @@
 import { protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import { workflow, workflows } from '@troupe/workflows'
@@ -42,6 +43,8 @@ test('a whole cluster has no fault, and a lost node is named until it is back', 
   const { world, faults } = await start([...'abc'], rows)
   t.deepEqual(await faults('a'), [])
   world.crash('c')
+  await world.advance(500)
+  t.regex((await faults('a')).find(({ kind }) => kind === 'replicas-missing').cause, /: c is (not available|offline)$/)
   await world.advance(30_000)
   t.like(await faults('a'), [{ kind: 'replicas-missing', cause: 'keyspace rows is missing 2 replicas: c is offline' }])
   await world.during(world.boot('c'))
@@ -135,6 +138,34 @@ test('blocked runs are a fault, also on a node that has not opened their workflo
   await world.advance(2_000)
   for (const name of 'ac')
     t.is((await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause, 'workflow order has 2 blocked runs')
+})
+
+test('a certificate is a notice near its end, and a warning with its date afterwards', async (t) => {
+  const { world, faults } = await start(['a'], () => null)
+  const status = { fromMs: 0, untilMs: 86_400_000, nowMs: 0 }
+  world.nodes
+    .get('a')
+    .system.extension(statusParts)
+    .add({ kind: 'certificate', name: 'tls', read: () => status })
+  t.deepEqual(await faults('a'), [])
+  status.nowMs = 80_000_000
+  t.deepEqual(kindsOf(await faults('a')), ['notice certificate-expiry'])
+  status.nowMs = 86_400_001
+  t.like(await faults('a'), [{ severity: 'warning' }])
+  t.regex((await faults('a'))[0].cause, /^the certificate of a expired on 1970-01-02T/)
+})
+
+test('a node whose log is corrupt counts for no quorum, also while no request arrives', async (t) => {
+  const { world, on, faults } = await start([...'abc'], rows)
+  await world.during(on.a.put('k', 1))
+  await world.during(world.stop('c'))
+  world.crash('b')
+  const files = new Map(world.files('b'))
+  for (const [name, bytes] of files) if (name.includes('.groups.')) files.set(name, bytes.slice().fill(7, 100, 400))
+  world.setFiles('b', files)
+  await world.during(world.boot('b'))
+  await world.advance(20_000)
+  t.true(kindsOf(await faults('a')).includes('critical no-quorum'))
 })
 
 test('the way out of a problem becomes the remedy', (t) => {

@@ -13,6 +13,12 @@ export function nemesisWords(operation: NemesisOperation): string {
       return `fuzz ${operation.node} with ${operation.frames} frames`
     case 'partition':
       return `partition ${operation.groups.map((group) => group.join(' ')).join(operation.oneWay === true ? ' > ' : ' | ')}`
+    case 'shape': {
+      const { from, to, bytesPerSecond, delayMs } = operation
+      const rate = bytesPerSecond === undefined ? [] : [`${bytesPerSecond / 125_000} Mbit/s`]
+      const delay = delayMs === undefined ? [] : [`+${delayMs} ms`]
+      return `link ${from} > ${to} ${[...rate, ...delay].join(' ') || 'as before'}`
+    }
     case 'clock': {
       const { stepMs, driftPpm } = operation
       const step = stepMs === undefined ? '' : ` ${signed(stepMs)} ms`

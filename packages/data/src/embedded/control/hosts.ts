@@ -51,6 +51,8 @@ export interface HostFacts {
   readonly isStopping?: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
+  /** The numbers of the groups whose replica on that node has stopped itself. Absent in 0.1.0. */
+  readonly broken?: readonly number[]
   /** The replicas on other nodes that lag behind its leaders. Absent in 0.1.0. */
   readonly lagging?: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */

@@ -123,7 +123,7 @@ slowTest('an updated node stays ready while the next one restarts and the keyspa
   t.true((await cluster.world.during(cluster.on('a', 'new').status())).isReady)
 })
 
-slowTest('a keyspace in memory is created once, although two updated nodes cannot reach each other', async (t) => {
+slowTest('a keyspace in memory is created once, although the link between two updated nodes is broken', async (t) => {
   const names = [...THREE, 'd', 'e']
   const cluster = await started(names, { keyspaces: [] })
   const { world } = cluster
@@ -132,13 +132,7 @@ slowTest('a keyspace in memory is created once, although two updated nodes canno
   await world.during(cluster.on('a', 'new').put('k', 1, { timeoutMs: 20_000 }))
   world.network.cut('a', 'b')
   await cluster.start('b', updated)
-  const read = await world.during(
-    cluster
-      .on('b', 'new')
-      .get('k', { timeoutMs: 8_000 })
-      .catch(() => 'waits'),
-  )
-  t.is(read, 'waits')
+  t.is((await world.during(cluster.on('b', 'new').get('k', { timeoutMs: 20_000 })))?.value, 1)
 })
 
 test('a majority of updated nodes that hold no replicas is ready', async (t) => {

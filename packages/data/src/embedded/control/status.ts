@@ -1,7 +1,7 @@
 import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus, SlowMove, ZoneStatus } from '../../shards/status.ts'
 import type { Replication } from '../replication/replication.ts'
-import { type HostFacts, type LaggingReplica, successorsOf } from './hosts.ts'
+import { type HostFacts, type LaggingReplica, type Standing, successorsOf } from './hosts.ts'
 import { controlReplicas } from './placement.ts'
 import { Topology } from './topology.ts'
 
@@ -12,6 +12,8 @@ export interface LiveNode {
   readonly isStarting?: boolean
   readonly isDisconnected?: boolean
   readonly isStalled?: boolean
+  readonly standing?: Standing
+  readonly broken?: readonly number[]
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
   readonly lagging?: readonly LaggingReplica[]
@@ -35,20 +37,27 @@ export function statusOf(
     const host = present.get(node)
     return host !== undefined && !host.isDisconnected && !host.isStalled
   }
+  /** A node that cannot load its folder is online, but runs no replica. */
+  const runs = ({ number }: Group, node: string): boolean => {
+    const host = present.get(node)
+    return isPresent(node) && host?.standing !== 'loading' && !host?.broken?.includes(number)
+  }
+  const lacksQuorum = (group: Group): boolean => hasTooFew(group, neededCopies, (node) => runs(group, node))
   // The report of a leader that is offline is outdated.
   const lagging = new Set(
     [...present].flatMap(([node, host]) => (isPresent(node) ? (host.lagging ?? []) : []).map(([, id]) => id)),
   )
   /** Whether the replica of a group on a node is online, and has the data. */
-  const isCurrent = ({ number, copies }: Group, node: string): boolean => {
+  const isCurrent = (group: Group, node: string): boolean => {
+    const { number, copies } = group
     const host = present.get(node)
     const hasData = copies.some((replica) => replica.node === node && !replica.isJoining && !lagging.has(replica.id))
-    return hasData && isPresent(node) && !host?.isStarting && !host?.behind?.includes(number)
+    return hasData && runs(group, node) && !host?.isStarting && !host?.behind?.includes(number)
   }
   const isGood = (group: Group, { node, isLeaving }: Replica): boolean => !isLeaving && isCurrent(group, node)
   const isUnreplicated = (group: Group): boolean => group.copies.filter(({ node }) => isCurrent(group, node)).length < 2
   const isAtRisk = (group: Group): boolean =>
-    !hasTooFew(group, neededCopies, isPresent) &&
+    !lacksQuorum(group) &&
     group.copies.some(({ node: lost }) =>
       hasTooFew(group, neededCopies, (node) => node !== lost && isCurrent(group, node)),
     )
@@ -105,7 +114,7 @@ export function statusOf(
     waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],
     moving: groups.flatMap((group) => group.copies).filter(({ isLeaving }) => isLeaving).length,
     moves: [...present].flatMap(([node, { moves = [] }]) => (isPresent(node) ? moves : [])),
-    withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
+    withoutMajority: map?.shards.filter(lacksQuorum).length ?? 0,
     atRisk: map?.shards.filter(isAtRisk).length ?? 0,
     unreplicated: map?.shards.filter(isUnreplicated).length ?? 0,
     zones: [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort().map(zoneStatusOf),

@@ -49,6 +49,7 @@ export class HostReport {
       isStarting: replicas.isStarting || !isAdmitted,
       isStopping: shutdown !== null,
       behind: replicas.behind,
+      broken: replicas.broken,
       lagging: replicas.lagging,
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,
