@@ -178,7 +178,7 @@ slowTest('members report a new leader, a snapshot, and a member that is behind u
 })
 
 slowTest(
-  'a leader logs once that its snapshot is damaged, and a member that is far behind gets the next one',
+  'a leader logs each damaged snapshot once, and a member that is far behind gets the next one',
   async (t) => {
     const errors: string[] = []
     const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
@@ -191,7 +191,8 @@ slowTest(
     world.setDisk(id, { corruptedReadPerMillion: 1_000_000 })
     await world.during(world.boot(late))
     await world.advance(3_000)
-    t.is(errors.length, 1)
+    // The disk damages the replacement too.
+    t.is(new Set(errors.map((line) => /list\.snapshot\.\d+/.exec(line)![0])).size, errors.length)
     t.regex(errors[0]!, /cannot read the stored snapshot.* is corrupt at byte/)
 
     world.setDisk(id, { corruptedReadPerMillion: 0 })
