@@ -648,7 +648,7 @@ async function leased(seed: number): Promise<{
 const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-answer-is-kept', 'backups-not-waited-for']
 /** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
 const FIRST_SEEDS = {
-  'old-fence': 29,
+  'old-fence': 42,
   'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 52,
   'sorted-indexes-are-not-saved': 11,
@@ -656,7 +656,7 @@ const FIRST_SEEDS = {
   'stream-outlives-forget': 8,
   'followers-stay': 8,
   'step-before-the-save': 3,
-  'clocks-are-not-compared': 29,
+  'clocks-are-not-compared': 59,
 }
 
 test('scenarios find the bugs planted for them', async (t) => {
