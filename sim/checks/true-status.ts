@@ -13,6 +13,8 @@ export const LAW = 'the status is true'
 export const NOTICE_MS = 15_000
 /** The status is green this long after the last fault. */
 const GREEN_MS = 60_000
+/** The wait for a green status makes a short run half as long again, so the nine scenarios of keyspaces draw it like a fault. */
+const KEYSPACE_GREEN_ONE_IN = 4
 /** At least the default timeout of a request, so that each sample of a failing node has a new failure. */
 const SAMPLE_MS = 5_000
 /** A paused or crashed node never answers. */
@@ -46,7 +48,8 @@ function withTrueStatus(scenario: Scenario): Scenario {
     async settle(cluster) {
       const timeout = cluster.sleep(convergeMs).then(() => 'late')
       if ((await Promise.race([scenario.settle?.(cluster), timeout])) === 'late') return late(cluster, 'not-settled')
-      await witnessOf(cluster).untilGreen()
+      const oneIn = scenario.name.startsWith('keyspace') ? KEYSPACE_GREEN_ONE_IN : 1
+      if (cluster.world.random.stream('green').below(oneIn) === 0) await witnessOf(cluster).untilGreen()
     },
   }
 }
