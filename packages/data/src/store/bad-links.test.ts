@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { LinkedCluster, link, STRATEGIES } from '../testing/linked-cluster.ts'
 
 const PATIENT = { timeoutMs: 300_000 }
@@ -29,7 +29,8 @@ test('sixteen values of 1 MB cross links of 50 Mbit/s in at most 1.2 times the b
   t.deepEqual(harmOf(cluster), [])
 })
 
-for (const name of ['consensus', 'primaryBackup', 'multiWriter'])
+// CI runs the first ones, and `npm run test:slow` all.
+for (const name of ['consensus', 'primaryBackup', 'multiWriter'].slice(0, times(1, 3)))
   slowTest(`${name}: a write of 15 MB at 10 Mbit/s causes no election, and no other request fails`, async (t) => {
     const cluster = await new LinkedCluster({ replicate: STRATEGIES[name], shards: 1 }).start(5_000)
     cluster.setLinks(link(10, 10))
@@ -130,7 +131,7 @@ const BROKEN = [
   ['an engine', { storage: 'engine', shards: 3 }, ['ab']],
   ['an engine that lists the members', { storage: 'table', shards: 3 }, ['ab', 'ba']],
 ]
-for (const [name, options, cuts] of BROKEN)
+for (const [name, options, cuts] of BROKEN.slice(0, times(2, BROKEN.length)))
   slowTest(`${name}: all nodes serve while the link ${cuts.join(' and ')} is broken, and after it`, async (t) => {
     const cluster = await new LinkedCluster(options).start(5_000)
     const { world, nodes } = cluster

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   asynchronous,
   consensus,
@@ -46,7 +46,8 @@ const STRATEGIES = {
   multiWriter: multiWriter(),
 }
 
-for (const [name, replicate] of Object.entries(STRATEGIES))
+// CI runs the first ones, and `npm run test:slow` all.
+for (const [name, replicate] of Object.entries(STRATEGIES).slice(0, times(2, 6)))
   slowTest(`with ${name}, a corrupt row on any one replica changes no read and no conditional write`, async (t) => {
     const { cluster, drives } = await inFiles('abc', replicate)
     for (const node of 'abc') {
@@ -210,7 +211,7 @@ async function withLyingRows(names: string, replicate: Replication) {
   return { cluster, tables }
 }
 
-for (const name of ['consensus', 'voting', 'primaryBackup'] as const)
+for (const name of (['consensus', 'voting', 'primaryBackup'] as const).slice(0, times(1, 3)))
   slowTest(`with ${name}, a replica whose table hides a row is rebuilt, and no later write is lost`, async (t) => {
     const { cluster, tables } = await withLyingRows('abc', STRATEGIES[name])
     const rows = cluster.on('a')

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { asynchronous, consensus, counters, multiWriter, primaryBackup, synchronous, voting } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { ASK } from '../../testing/simulated.ts'
@@ -63,7 +63,8 @@ async function until(cluster, isSo) {
 
 const statusOn = (cluster, node) => cluster.during(cluster.store(node).status())
 
-for (const [name, replicate] of Object.entries(STRATEGIES))
+// CI runs the first ones, and `npm run test:slow` all.
+for (const [name, replicate] of Object.entries(STRATEGIES).slice(0, times(2, 6)))
   for (const hasDisk of [true, false]) {
     const check = ['consensus', 'multiWriter'].includes(name) && hasDisk ? test : slowTest
     const program = programOf(replicate(), hasDisk)

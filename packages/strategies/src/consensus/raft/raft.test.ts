@@ -177,30 +177,27 @@ slowTest('members report a new leader, a snapshot, and a member that is behind u
   t.is((await world.during(client.ask('status'))).term, term)
 })
 
-slowTest(
-  'a leader logs each damaged snapshot once, and a member that is far behind gets the next one',
-  async (t) => {
-    const errors: string[] = []
-    const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
-    const { world, client, refs, leader } = await group({ snapshotEvery: 10 }, log)
-    const id = await leader()
-    const late = MEMBERS.find((member) => member !== id)!
-    world.crash(late)
-    for (let i = 1; i <= 40; i++) await world.during(client.ask('write', i))
+slowTest('a leader logs each damaged snapshot once, and a member that is far behind gets the next one', async (t) => {
+  const errors: string[] = []
+  const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
+  const { world, client, refs, leader } = await group({ snapshotEvery: 10 }, log)
+  const id = await leader()
+  const late = MEMBERS.find((member) => member !== id)!
+  world.crash(late)
+  for (let i = 1; i <= 40; i++) await world.during(client.ask('write', i))
 
-    world.setDisk(id, { corruptedReadPerMillion: 1_000_000 })
-    await world.during(world.boot(late))
-    await world.advance(3_000)
-    // The disk damages the replacement too.
-    t.is(new Set(errors.map((line) => /list\.snapshot\.\d+/.exec(line)![0])).size, errors.length)
-    t.regex(errors[0]!, /cannot read the stored snapshot.* is corrupt at byte/)
+  world.setDisk(id, { corruptedReadPerMillion: 1_000_000 })
+  await world.during(world.boot(late))
+  await world.advance(3_000)
+  // The disk damages the replacement too.
+  t.is(new Set(errors.map((line) => /list\.snapshot\.\d+/.exec(line)![0])).size, errors.length)
+  t.regex(errors[0]!, /cannot read the stored snapshot.* is corrupt at byte/)
 
-    world.setDisk(id, { corruptedReadPerMillion: 0 })
-    for (let i = 41; i <= 60; i++) await world.during(client.ask('write', i))
-    await world.advance(3_000)
-    t.is(((await world.during(refs.get(late)!.ask('staleRead', null))) as number[]).at(-1), 60)
-  },
-)
+  world.setDisk(id, { corruptedReadPerMillion: 0 })
+  for (let i = 41; i <= 60; i++) await world.during(client.ask('write', i))
+  await world.advance(3_000)
+  t.is(((await world.during(refs.get(late)!.ask('staleRead', null))) as number[]).at(-1), 60)
+})
 
 slowTest('a follower answers followerRead with every operation acknowledged before', async (t) => {
   const { world, client, refs, leader } = await group()
