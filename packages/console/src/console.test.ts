@@ -26,7 +26,14 @@ import type { EntityRow, EntityView } from './entities.ts'
 import { files } from './files.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
 import { History } from './history.ts'
-import { appearInConsole, type CheckResult, type ClusterView, type ConsoleOptions, faultsOf, serveConsole } from './index.ts'
+import {
+  appearInConsole,
+  type CheckResult,
+  type ClusterView,
+  type ConsoleOptions,
+  faultsOf,
+  serveConsole,
+} from './index.ts'
 
 const ASK = { timeoutMs: 60_000 } as const
 

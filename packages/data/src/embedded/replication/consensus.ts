@@ -151,7 +151,12 @@ async function isCurrentNow(
   leader: RaftStatus,
   member: Ref<AnyMember>,
 ): Promise<boolean> {
-  return isCurrent(system, group, leader, await member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) }))
+  return isCurrent(
+    system,
+    group,
+    leader,
+    await member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) }),
+  )
 }
 
 /** A new leader may not know yet what is committed, but a member with an entry of its term has stored all earlier entries. */
