@@ -211,7 +211,7 @@ test.serial('the first page shows the faults of the verdict, with their text as 
   const refuse = () => Promise.reject(new Error('the key <b>of the bucket</b> has expired'))
   const calls = ['listObjects', 'getObjectResponse', 'getMultipartUploadId', 'uploadPart', 'completeMultipartUpload']
   const to = Object.fromEntries([...calls, 'abortMultipartUpload', 'deleteObject'].map((name) => [name, refuse]))
-  await store(a).scheduleBackups({ to, cron: '* * * * * *' })
+  await store(a).scheduleBackups({ to: to as never, cron: '* * * * * *', keep: 2 })
   await health.getByText('the key <b>of the bucket</b> has expired').waitFor(PATIENCE)
   t.is(await health.locator('li.warning').count(), 1)
   t.true(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth))
