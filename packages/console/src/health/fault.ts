@@ -9,9 +9,9 @@ export interface Fault {
   readonly kind: FaultKind
   /** The name of the node, keyspace, entity type, workflow or backup schedule. */
   readonly subject: string
-  /** What is wrong, as a sentence that names the subject. It may contain text of users. */
+  /** The cause, as a sentence that names the subject. It may contain text of users. */
   readonly cause: string
-  /** What an operator can do. */
+  /** The next step for an operator. */
   readonly remedy: string
 }
 

@@ -138,7 +138,7 @@ function problemsOfNodes(survey: Survey): readonly Fault[] {
   })
 }
 
-/** What the callers on a node see, whatever the reason is. It also covers the causes that nothing else detects. */
+/** The requests that keep failing on a node. This fault also covers the causes that no other one detects. */
 function failingRequests({ name: node, parts }: NodeHealth): readonly Fault[] {
   return parts.flatMap((part): readonly Fault[] => {
     if (part.kind !== 'keyspace' && part.kind !== 'entities') return []
