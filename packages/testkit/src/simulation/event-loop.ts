@@ -8,9 +8,9 @@ import { LIVELOCK } from './violation.ts'
 
 /**
  * Maximum time between two turns of the host's event loop, in ms of real time. It needs them for progress, timeouts and
- * Ctrl-C.
+ * Ctrl-C. Each burst starts and joins a thread for its time limit, which takes a millisecond on a busy machine.
  */
-const HOST_TURN_MS = 5
+const HOST_TURN_MS = 50
 /** Maximum number of steps between two checks of the host's clock. */
 const MAX_STEPS_PER_CHECK = 64
 /** If the steps between two checks take longer than this, in ms, the clock is checked after each step. */
@@ -153,7 +153,7 @@ export class EventLoop {
   #burst(untilUs: number, isOver: () => boolean): boolean {
     const host = this.#host
     let checkedMs = host.nowMs()
-    const endMs = checkedMs + HOST_TURN_MS
+    const endMs = checkedMs + Math.min(HOST_TURN_MS, this.#turnLimitMs / 10)
     for (let steps = 1; ; steps++) {
       if (this.#awaited > 0) return false
       if (this.#deferredAt < this.#deferred.length) this.#runDeferred()

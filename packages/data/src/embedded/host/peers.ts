@@ -58,7 +58,7 @@ export class Peers {
       const member = members.find(({ uid }) => uid === host.uid)
       const isStaying = host === own || member?.state === 'joining' || member?.state === 'up'
       const isAvailable = host.holdsCopies && host.isStopping !== true && isStaying
-      return { ...host, isConnected, isReachable: host === own || member?.reachable === true, isAvailable }
+      return { isConnected, isReachable: host === own || member?.reachable === true, isAvailable, ...host }
     }
     return [viewOf(own, true), ...this.known.map((host) => viewOf(host, this.#connected.has(host.ref.id)))]
   }

@@ -36,7 +36,6 @@ export class HostReport {
     const { identity, replicas, controller, map, shutdown } = this.#parts
     const isAdmitted = this.#isAdmitted
     return {
-      ...identity.facts,
       uid,
       name,
       holdsCopies: holdsCopies && isAdmitted,
@@ -60,6 +59,8 @@ export class HostReport {
       cpu: cpuLoadOf(this.#system),
       needsSpread: replicas.leads(0) ? controller.needsSpread : null,
       version: versionOf(map.saved),
+      // Last, because V8 is slow to add properties to a spread object.
+      ...identity.facts,
     }
   }
 

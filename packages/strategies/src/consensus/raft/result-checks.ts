@@ -76,7 +76,7 @@ export class ResultChecks {
     const { index, term } = this.#last
     const after = Math.max(this.#first, this.#report?.[1] ?? 0)
     if (index > after) this.#report = [after, index, term, this.#sumOf(after, index)]
-    return this.#report === null ? reply : { ...reply, results: this.#report }
+    return this.#report === null ? reply : { results: this.#report, ...reply }
   }
 
   #sumOf(after: number, last: number): number {
