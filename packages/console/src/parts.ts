@@ -57,5 +57,8 @@ export async function countBlockedRuns(
   }>
   const blocked = counts.then(({ blocked = 0 }) => blocked)
   // The faults of its keyspace name the cause.
-  return within(system, timeoutMs, blocked, () => null).catch(() => null)
+  return within(system, timeoutMs, blocked, () => null).catch((error: unknown) => {
+    system.log.debug(`cannot count the blocked runs of workflow "${workflow}"`, error)
+    return null
+  })
 }

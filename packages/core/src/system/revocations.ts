@@ -4,6 +4,7 @@ import type { Ref } from '../actor/ref.ts'
 import { InvalidOptionError } from '../errors.ts'
 import { isId, type Revoked } from '../remoting/clients/admission.ts'
 import type { LocalSystem } from './local-system.ts'
+import { logRetry } from './retry.ts'
 
 /** The actor of each node that admits callers. */
 interface Sessions {
@@ -114,7 +115,7 @@ export class Revocations {
         )
         return true
       } catch (error) {
-        system.log.debug(`${ref.address} has not confirmed a revocation; retrying`, error)
+        logRetry(system, error, { what: `${ref.address} has not confirmed a revocation` })
       }
       if (!system.stopped) await this.#pause()
     }

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
-import { Attempt, internalsOf, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
+import { Attempt, internalsOf, logRetry, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import { type Entities, type EntityRef, store } from '@troupe/data'
 import { codec } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
@@ -261,7 +261,8 @@ export class Worker {
 
   #retry(what: string, error: unknown, next: () => void): void {
     const { system, name, workers } = this.#queue
-    if (workers.has(this)) warnLimited(system, `a worker of queue "${name}" cannot ${what}; retrying`, error)
+    if (workers.has(this))
+      logRetry(system, error, { what: `a worker of queue "${name}" cannot ${what}`, isExpected: () => false })
     system.after(RETRY_MS, next)
   }
 

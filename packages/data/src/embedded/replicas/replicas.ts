@@ -325,9 +325,7 @@ export class Replicas {
       this.#memoryLogs.delete(file)
       this.#handing.delete(file)
     } catch (error) {
-      this.#ctx.log.warn(
-        `cannot delete the data of a replica that has moved to another node, retrying: ${String(error)}`,
-      )
+      logRetry(this.#ctx, error, { what: 'cannot delete the data of a replica that has moved to another node' })
       this.#ctx.after(RETRY_MS, '$ended', replica)
     }
   }

@@ -1,5 +1,5 @@
 import { AskError, type TerminationReason } from '@troupe/core'
-import type { Watcher } from '@troupe/core/internal'
+import { logRetry, type Watcher } from '@troupe/core/internal'
 import { pause } from '../../time/sleep.ts'
 import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
 import { isUpdated, pathOf } from '../format/region-protocol.ts'
@@ -46,6 +46,7 @@ export class LongPolls {
         // An unknown outcome is no reason to stop following, because the message is read-only.
         if (outcome !== 'unknown' && isFinal({ outcome, reason, cause }))
           throw new AskError(pathOf(router.type, key), String(name), outcome, reason, why, { cause })
+        logRetry(system, thrown, { what: 'cannot poll a followed entity' })
       }
       if (!router.isStopped) router.askForClaims()
       await pause(system, RETRY_MS)

@@ -1,4 +1,5 @@
 import type { Caller, Cancellable } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import { sleep } from '../../time/sleep.ts'
 import { packReport, ROSTER_LEASE_MS, type RosterChange, unpackSizes } from '../format/following.ts'
 import { type Claim, isUpdated } from '../format/region-protocol.ts'
@@ -138,7 +139,8 @@ class Roster {
       const { own, all } = unpackSizes(await claim.region.ask('$roster', report, REPORT))
       if (this.#changed.size === 0 && own < this.#present.size) this.#changeAll()
       return changes.length === MAX_CHANGES ? 0 : all * PAUSE_MS
-    } catch {
+    } catch (error) {
+      logRetry(this.#router.system, error, { what: 'cannot report the followers of an entity' })
       // The entity has moved, or is unreachable. An empty report is repeated too, because it renews the lease.
       for (const { id } of changes) this.#changed.add(id)
       if (changes.length === 0) this.#changeAll()
