@@ -3,6 +3,7 @@ import { watchServices } from '@troupe/core/cluster'
 import { consensus, type Replication } from '@troupe/data'
 import { PrimaryBackup } from '@troupe/strategies/replication'
 import { linearizable, registerModel } from '@troupe/testkit'
+import { PROGRAMS } from '../entity-programs/scenario.ts'
 import { activePassive } from '../scenarios/active-passive.ts'
 import { asks } from '../scenarios/asks.ts'
 import { balancers } from '../scenarios/balancers.ts'
@@ -10,7 +11,6 @@ import { delivery } from '../scenarios/delivery.ts'
 import { discovery } from '../scenarios/discovery.ts'
 import { distributedCaches } from '../scenarios/distributed-caches.ts'
 import { endings } from '../scenarios/endings.ts'
-import { entityPrograms } from '../scenarios/entity-programs.ts'
 import { hostileFrames } from '../scenarios/hostile-frames.ts'
 import { keyspaceMemory } from '../scenarios/keyspace-memory.ts'
 import { mailboxes } from '../scenarios/mailboxes.ts'
@@ -307,30 +307,30 @@ export const catalogue: readonly Mutant[] = [
     planted: { ...keyspaceMemory, start: (node) => startDesk(node, null, hasty) },
   },
   // Entities: an answer leaves only after the save of its turn.
-  mutant('reply-before-the-save', entityPrograms, earlyAcknowledgements),
+  mutant('reply-before-the-save', PROGRAMS, earlyAcknowledgements),
   // Entities: only the latest owner of a shard can save.
-  mutant('old-fence', entityPrograms, ignoredFences),
+  mutant('old-fence', PROGRAMS, ignoredFences),
   // Entities: a message of `ctx.tell` takes effect once.
-  mutant('outbox-delivers-twice', entityPrograms, restampedMessages),
+  mutant('outbox-delivers-twice', PROGRAMS, restampedMessages),
   // Entities: rows are saved with their turn.
-  mutant('rows-are-not-saved', entityPrograms, skippedRows('r')),
+  mutant('rows-are-not-saved', PROGRAMS, skippedRows('r')),
   // Entities: a listing by an index reflects all answered turns.
-  mutant('indexes-are-not-saved', entityPrograms, skippedRows('i')),
-  mutant('sorted-indexes-are-not-saved', entityPrograms, skippedRows('o')),
+  mutant('indexes-are-not-saved', PROGRAMS, skippedRows('i')),
+  mutant('sorted-indexes-are-not-saved', PROGRAMS, skippedRows('o')),
   // Entities: a stream yields each row.
   mutant(
     'stream-skips-rows',
-    entityPrograms,
+    PROGRAMS,
     faultyStreams((poll) => poll.with(4, Number(poll[4]) + 1)),
   ),
   // Entities: `forget` ends a stream. A poll without a caller looks like one of bd99a459, which gets no generation.
   mutant(
     'stream-outlives-forget',
-    entityPrograms,
+    PROGRAMS,
     faultyStreams((poll) => poll.slice(0, 6)),
   ),
   // Entities: `ctx.followers` has the open subscriptions.
-  mutant('followers-stay', entityPrograms, stayingFollowers),
+  mutant('followers-stay', PROGRAMS, stayingFollowers),
   // Workflows: the result of a step is saved before the next step starts.
   mutant('step-before-the-save', workflows, earlyAcknowledgements),
   // Queues: a job runs until it is completed or is a dead letter (Q1).

@@ -1,10 +1,10 @@
-import { scenario } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { startEngineNode } from '../entity-programs/director.ts'
-import { entityPrograms } from './entity-programs.ts'
+import { PROGRAMS } from '../entity-programs/scenario.ts'
 
 /** The programs of `entity-programs` on the engine in memory, which also has outages, loses answers and delays queries. */
-export const entityProgramsEngine = scenario({
-  ...entityPrograms,
+export const entityProgramsEngine = storeScenario({
+  ...PROGRAMS,
   name: 'entity-programs-engine',
   start: startEngineNode,
 })

@@ -9,7 +9,8 @@ import {
   memoryEngine,
   store,
 } from '@troupe/data'
-import { type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedNode } from '@troupe/testkit'
+import { storeScenario } from '../checks/true-status.ts'
 import { faultyEngine } from '../faults/engine.ts'
 
 interface List {
@@ -45,7 +46,7 @@ const ledgerOf = (): Ledger => new Ledger()
  * The engine in memory is rewound under load, as in a failover to an asynchronous standby. Only saves from the lost period are missing
  * afterwards, none is doubled, the entities have their stored states, and each watch shows the stored rows.
  */
-export const rewindEngine = scenario({
+export const rewindEngine = storeScenario({
   name: 'rewind-engine',
   nodes: { min: 1, max: 4 },
   durationMs: DURATION_MS,
