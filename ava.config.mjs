@@ -13,7 +13,7 @@ const stripsTypes = Boolean(process.features.typescript)
  * files come last, so that no core is idle at the end.
  */
 const ORDER = [
-  /\/(suites\/(data|examples)|sim\/(laws|scenarios))\./,
+  /\/(suites\/(data|examples)|sim\/(keyspaces|laws|scenarios))\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/sim|suites\/strategies|scripts\/(docs|guides))\./,

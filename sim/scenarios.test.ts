@@ -1,20 +1,10 @@
 import { SeededRandom } from '@troupe/core'
-import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
 import { isSlow, slowTest } from '../scripts/testing/slow-suite.ts'
 import { drawProgram } from './entity-programs/generator.ts'
 import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
-
-/** The scenarios of data, workflows and queues. */
-const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|workflows)/
-
-/** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
-function seedsOf(name: string): number {
-  if (!isSlow) return 1
-  return WITH_STORE.test(name) ? 20 : 3
-}
+import { isOfKeyspaces, passes, seedsOf } from './scenario-test.ts'
 
 /** Promises, each with the scenario that checks it. A scenario needs no line here: the slow suite runs all files. */
 const laws: readonly (readonly [promise: string, scenario: string])[] = [
@@ -66,10 +56,6 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
     'distributed-caches',
   ],
   ['a distributed cache with failover answers no value older than an acknowledged change', 'cache-failover'],
-  ['each key of a keyspace is linearizable from any node, under crashes and partitions', 'keyspace'],
-  ['a keyspace in memory loses no write while its nodes restart one after the other', 'keyspace-memory'],
-  ['a keyspace with asynchronous copies loses only writes around a failure', 'keyspace-asynchronous'],
-  ['a keyspace with several writers loses no write while its copies move', 'keyspace-multi-writer'],
   ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', 'entities'],
   ['generated programs of entities agree with a reference model (laws E1 to E15)', 'entity-programs'],
   ['workflows keep their laws through crashes in their steps, and changes of their code (laws W1 to W6)', 'workflows'],
@@ -96,10 +82,6 @@ const slowOnly = new Set([
   'changed-sides',
   'discovery',
   'entities',
-  'keyspace',
-  'keyspace-asynchronous',
-  'keyspace-memory',
-  'keyspace-multi-writer',
   'queues',
   'outbox',
   'operator-mistakes',
@@ -128,7 +110,7 @@ for (const [i, [promise, name]] of laws.entries()) {
 }
 
 for (const name of scenarioNames()) {
-  if (laws.some(([, scenario]) => scenario === name)) continue
+  if (isOfKeyspaces(name) || laws.some(([, scenario]) => scenario === name)) continue
   slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, seedsOf(name)))
 }
 
@@ -141,16 +123,3 @@ test('generated programs use each member of ctx, hanging handlers, the page and 
     [],
   )
 })
-
-/**
- * @param from names the seeds, as `npm run sim -- NAME --from` does
- * @param recheckOneIn one seed in so many runs twice, to check that only the seed decides
- */
-async function passes(t: ExecutionContext, name: string, from: string, recheckOneIn: number): Promise<void> {
-  const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
-  if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
-
-  const exploration = await explore(scenario, { seeds: seedsOf(name), from, recheckOneIn })
-
-  t.notThrows(() => assertNoViolations(exploration))
-}

@@ -1,0 +1,32 @@
+/** Runs a scenario as a test. */
+import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
+import type { ExecutionContext } from 'ava'
+import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
+import { isSlow } from '../scripts/testing/slow-suite.ts'
+
+/** The scenarios of data, workflows and queues. */
+const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|workflows)/
+
+/** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
+export function seedsOf(name: string): number {
+  if (!isSlow) return 1
+  return WITH_STORE.test(name) ? 20 : 3
+}
+
+/** These scenarios take half of the time, so keyspaces.test.ts runs them in a thread of their own. */
+export function isOfKeyspaces(name: string): boolean {
+  return name.startsWith('keyspace') || name === 'quiet-failures'
+}
+
+/**
+ * @param from names the seeds, as `npm run sim -- NAME --from` does
+ * @param recheckOneIn one seed in so many runs twice, to check that only the seed decides
+ */
+export async function passes(t: ExecutionContext, name: string, from: string, recheckOneIn: number): Promise<void> {
+  const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
+  if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
+
+  const exploration = await explore(scenario, { seeds: seedsOf(name), from, recheckOneIn })
+
+  t.notThrows(() => assertNoViolations(exploration))
+}
