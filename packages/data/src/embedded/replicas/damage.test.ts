@@ -124,6 +124,8 @@ slowTest('a node that finds its log corrupt after a failed sync rewrites it from
   cluster.world.setDisk('a', { failedSyncPerMillion: 0 })
   await cluster.during(written)
   await write(ROWS, ROWS + 1)
+  await cluster.world.advance(25_000)
+  t.regex(cluster.log.join('\n'), /was corrupt when it was reopened .* check the disk/)
 
   cluster.world.crash('a')
   drives.a!.files = []

@@ -36,7 +36,7 @@ interface Inner extends RaftClient<unknown, unknown, unknown, unknown>, LeaderLi
   $check: () => void
 }
 
-/** One ask to a member. It lasts until the deadline of its request, so that an answer counts however long it takes. */
+/** One ask to a member. It stays open until the deadline of its request, so that an answer counts however long it takes. */
 interface Attempt {
   readonly member: MemberRef
   /** Since when the client waits for this member, in ms of the system's clock. */

@@ -13,7 +13,7 @@ type Report = readonly [after: number, last: number, term: number, sum: number]
 /** Members of 0.1.0 send no report, and ignore one. */
 type Reply = (AppendReply | HeartbeatReply) & { readonly results?: Report }
 
-/** What the leader knows of another member. */
+/** The leader's comparison with one member. */
 interface Compared {
   /** The last entry of a report that has matched. */
   agreedIndex: number

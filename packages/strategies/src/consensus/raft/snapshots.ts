@@ -308,7 +308,10 @@ export class Snapshots {
   #cannotRead({ index }: SnapshotId, error: unknown): void {
     if (this.#ctx.signal.aborted) return
     if (index !== this.#unreadable)
-      this.#ctx.log.error(`cannot read the stored snapshot, so a new one replaces it: ${String(error)}`, error)
+      this.#ctx.log.error(
+        `cannot read the stored snapshot, so a new one replaces it: ${String(error)}; check the disk`,
+        error,
+      )
     this.#unreadable = index
     this.takeSoon()
   }

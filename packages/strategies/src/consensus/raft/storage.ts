@@ -45,7 +45,7 @@ export interface RaftStorage {
 /** Waits on the clock of a member. It rejects when that member stops. */
 export type Sleep = (ms: number) => Promise<unknown>
 
-/** Descriptions of the damage that a scrub has found; null for none. */
+/** Descriptions of the corruption that a scrub has found; null for none. */
 export interface Scrubbed {
   /** The storage has rewritten the log from memory. */
   readonly log: string | null

@@ -312,7 +312,7 @@ export class Views {
   }
 
   /**
-   * The arbiter does not answer, and too few voters are current. If all of them still follow this leader, their links are only slow,
+   * The arbiter does not answer, and too few voters are current. If all lagging voters still follow this leader, their links are only slow,
    * and another leader would lack acknowledged entries. The voters that are behind then stop answering reads.
    */
   #unconfirmed(): void {

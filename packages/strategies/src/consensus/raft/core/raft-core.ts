@@ -64,7 +64,7 @@ export interface RaftCoreOptions {
   readonly links?: Links
 }
 
-/** What the host knows of its links to other members. */
+/** The host's measurements of its links to other members. */
 export interface Links {
   /** The part of the round trip that `electionMs` does not allow for, in ms; 0 on a fast link, and without a link. */
   lagMs(id: string): number

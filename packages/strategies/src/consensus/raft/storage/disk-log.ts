@@ -159,11 +159,12 @@ export class DiskStorage implements RaftStorage {
     const { scrubber } = this.#log
     return scrubber.inTurn(this.#group, sleep, async (isFirst) => {
       // The log of a single member cannot be rewritten, because its format has no copies.
-      const open = isFirst && this.#group !== '' ? this.#open : null
-      const log = await scrubber.damageIn(open?.files ?? [], sleep)
-      if (log !== null) await open?.reclaim(true)
+      const open = isFirst && this.#group !== '' ? this.#log.current : null
+      const found = await scrubber.corruptionIn(open?.files ?? [], sleep)
+      if (found !== null) await open?.reclaim(true)
+      const log = found ?? open?.takeRepair() ?? null
       for (const bytes of more) await scrubber.pay(bytes, sleep)
-      return { log, snapshot: await scrubber.damageIn(this.#snapshots.files, sleep) }
+      return { log, snapshot: await scrubber.corruptionIn(this.#snapshots.files, sleep) }
     })
   }
 
@@ -207,6 +208,11 @@ export class DiskLog {
     this.#disk = disk
     this.#names = names
     this.#segmentBytes = segmentBytes
+  }
+
+  /** The latest log that has read its files. An idle group still has the one before it, if that has failed. */
+  get current(): OpenLog | null {
+    return this.#lastRead
   }
 
   /** @throws {FileInUseError | RaftStorageDamagedError | NewerFormatError} */
@@ -332,6 +338,8 @@ class OpenLog {
   /** Why nothing can be written: the log is closed, or a write has failed and nothing may follow the gap. */
   #failure: unknown = null
   #isCleaning = false
+  /** Describes the corruption that `read` has repaired, until a scrub reports it. */
+  #repair: string | null = null
 
   constructor(disk: Disk, names: LogNames, segmentBytes: number) {
     this.#disk = disk
@@ -367,10 +375,17 @@ class OpenLog {
         // The format of a single member's log has no copies.
         if (!(error instanceof RaftStorageDamagedError) || failed === null || failed.#groups.has('')) throw error
         await this.#continue(failed, files)
+        this.#repair = `the log "${this.#names.log}" was corrupt when it was reopened after a failed write`
         return true
       }
     })
     if (isCorrupt) await this.#copyUpTo(this.#segments.at(-1)!.number - 1)
+  }
+
+  takeRepair(): string | null {
+    const repair = this.#repair
+    this.#repair = null
+    return repair
   }
 
   async #read(files: readonly string[]): Promise<void> {

@@ -46,8 +46,8 @@ export class Scrubber {
     })
   }
 
-  /** @returns a description of the first damage; null if there is none. Rejects if the process lacks the resources to read */
-  async damageIn(files: readonly ScrubbedFile[], sleep: Sleep): Promise<string | null> {
+  /** @returns a description of the first corruption; null if there is none. Rejects if the process lacks the resources to read */
+  async corruptionIn(files: readonly ScrubbedFile[], sleep: Sleep): Promise<string | null> {
     for (const file of files) {
       const what = await this.#check(file, sleep).catch((error: unknown) => {
         if (error instanceof FileNotFoundError) return 'is missing'
