@@ -1,5 +1,2 @@
-// What tells a corrupt row file from a process that lacks descriptors, memory or a permission.
-export { isShortage } from '@troupe/core/internal'
-
 /** A row file may differ from what was written to it, and is discarded. After any other error, such as `EMFILE`, the file is kept. */
 export class CorruptFileError extends Error {}

@@ -7,7 +7,7 @@ import type { RowTables } from '../table.ts'
 import { BufferedTable, type Flush, type SharedFile } from './buffered-table.ts'
 import { CHANGED, EXPIRIES, HISTORY, ROWS } from './encodings.ts'
 import type { Account, MemoryBudget } from './memory-budget.ts'
-import type { Change, FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
+import type { Change, Doubt, FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
 
 /** The resources that the replicas of a node share. */
 export interface FileNode {
@@ -71,6 +71,8 @@ export class FileTables implements RowTables, MachineFiles {
   readonly #closeEarlier: () => Promise<void>
   readonly #account: Account = { release: () => this.#release() }
   #file: RowFile | null = null
+  /** Set from a start without a usable file until the member has loaded its snapshot. */
+  #doubt: Doubt | null = null
   /** Null unless a Raft member decides when checkpoints are written. */
   #owner: MachineOwner | null = null
   /** The size of a new file for each byte of data. */
@@ -153,6 +155,8 @@ export class FileTables implements RowTables, MachineFiles {
 
   attach(owner: MachineOwner): void {
     this.#owner = owner
+    void this.#doubt?.rebuilt?.()
+    this.#doubt = null
   }
 
   // Checkpoints
@@ -250,7 +254,7 @@ export class FileTables implements RowTables, MachineFiles {
     return false
   }
 
-  /** A file that is corrupt where nobody reads could not replace a corrupt snapshot. */
+  /** Verifies unread rows too, because a new snapshot needs all of them. */
   *scrub(): Generator<number> {
     for (let start: string | null = ''; start !== null && this.#file !== null && this.#closed === null; ) {
       try {
@@ -274,6 +278,7 @@ export class FileTables implements RowTables, MachineFiles {
     if (found === null) return false
     if ('doubt' in found) {
       this.#node.log.info(`rebuilding the rows of replica ${this.#replica} from its snapshot: ${found.doubt}`)
+      this.#doubt = found
       return false
     }
     this.#file = found

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { checksum, DataCodec } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
 import { anyCharacter } from '../../../../../scripts/testing/any-character.ts'
@@ -151,6 +152,23 @@ for (const [what, [harm, reason]] of Object.entries(DOUBTS))
     t.regex(next.lines[0]!, reason)
     t.deepEqual(readdirSync(path), [])
   })
+
+slowTest('a row file of 0.1.0 is kept until its replica has loaded the snapshot', async (t) => {
+  const { path, file } = await stopped()
+  const codec = new DataCodec()
+  const { checksums, freeSum, ...old } = codec.decode(readFileSync(`${file()}-seal`).subarray(6))
+  const seal = Buffer.concat([Buffer.alloc(6), codec.encode(old)])
+  seal.writeUint32BE(checksum(seal))
+  writeFileSync(`${file()}-seal`, seal)
+  const names = readdirSync(path)
+  const { files } = node(path).machine()
+
+  t.false(await files!.reopen(() => true))
+  t.deepEqual(readdirSync(path), names)
+
+  files!.attach({ logBytes: 0 })
+  while (readdirSync(path).length > 0) await new Promise(setImmediate)
+})
 
 slowTest(
   'a row file is not used if a crash has interrupted a checkpoint, but a corrupt lock is harmless',

@@ -1,5 +1,6 @@
+import { isShortage } from '@troupe/core/internal'
 import type * as lmdb from 'lmdb'
-import { CorruptFileError, isShortage } from '../corrupt-file.ts'
+import { CorruptFileError } from '../corrupt-file.ts'
 import { CheckedCommit, type Committed, EMPTY } from './pages/checked-commit.ts'
 import { CheckedPages } from './pages/checked-pages.ts'
 import { Cursor, lookUp } from './pages/cursor.ts'
@@ -104,7 +105,7 @@ export class LmdbFile implements RowFile {
       } catch (cause) {
         throw isShortage(cause) ? cause : new CorruptFileError((cause as Error).message, { cause })
       }
-      if (count === 0) throw new CorruptFileError('it was cut')
+      if (count === 0) throw new CorruptFileError('it is truncated')
       at += count
     }
   }
@@ -219,7 +220,7 @@ export class LmdbFile implements RowFile {
   #checkPath(): void {
     const found = fs().statSync(this.name, { throwIfNoEntry: false, bigint: true })
     if (found?.ino !== fs().fstatSync(this.#descriptor, { bigint: true }).ino || found.size < this.sizeBytes)
-      throw new CorruptFileError('it was cut, replaced or deleted')
+      throw new CorruptFileError('it was truncated, replaced or deleted')
   }
 
   #open(): Environment {

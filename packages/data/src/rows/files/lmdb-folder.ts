@@ -1,8 +1,8 @@
 import { checksum, DataCodec, DiskFailedError, DiskFullError } from '@troupe/core'
-import { isShortage } from '../corrupt-file.ts'
+import { isShortage } from '@troupe/core/internal'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'
-import type { RowFile, RowFolder } from './row-file.ts'
+import type { Doubt, RowFile, RowFolder } from './row-file.ts'
 
 /** `KEYSPACE.REPLICA.NUMBER.mdb`, with its lock and its seal. */
 const FILE = /^(?<keyspace>[\w-]+)\.(?<replica>.+)\.(?<number>\d+)\.mdb(?:-lock|-seal)?$/
@@ -13,6 +13,9 @@ const SCRATCH_FILE = /^rows\.[\da-f]+\.mdb(-lock)?$/
 const ROOM_BYTES = 256 * 1024
 /** `checksum` skips this many bytes. */
 const CHECK_BYTES = 6
+
+/** Such a file outlives the rebuild. If the snapshot turns out to be corrupt, that version can still read the only intact rows. */
+const EARLIER_VERSION = 'its file was written by an earlier version'
 
 /** The contents of a seal. */
 interface Seal extends Stamp {
@@ -70,21 +73,23 @@ export class LmdbFolder implements RowFolder {
     if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new DiskFullError(path, 'open')
   }
 
-  async reopen(
-    replica: string,
-    accepts: (note: Uint8Array) => boolean,
-  ): Promise<RowFile | { readonly doubt: string } | null> {
-    // Without a listing the rows are rebuilt, and the first checkpoint reports the problem.
-    const numbers = numbersOf(replica, await this.#list().catch(() => []))
-    let found: RowFile | { readonly doubt: string } | null = null
-    for (const number of numbers) {
-      const isNeeded: boolean = found === null || 'doubt' in found
-      const path = this.#pathOf(replica, number)
-      if (isNeeded) found = await this.#reopen(path, accepts).catch((error: Error) => doubtOf(path, error))
-      // A file that cannot be deleted only costs space, and the next start checks it again.
-      if (!isNeeded || 'doubt' in found!) await LmdbFile.remove(path).catch(() => {})
+  async reopen(replica: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile | Doubt | null> {
+    const names = await this.#list().catch((error: Error) => doubtOf(this.#path, error))
+    if ('doubt' in names) return names
+    let doubt: string | null = null
+    const paths = numbersOf(replica, names).map((number) => this.#pathOf(replica, number))
+    const earlier: string[] = []
+    for (const path of paths) {
+      const found = await this.#reopen(path, accepts).catch((error: Error) => doubtOf(path, error))
+      if (!('doubt' in found)) {
+        await discard(paths.filter((other) => other !== path))
+        return found
+      }
+      doubt = found.doubt
+      if (doubt === EARLIER_VERSION) earlier.push(path)
+      else await discard([path])
     }
-    return found
+    return doubt === null ? null : { doubt, rebuilt: () => discard(earlier) }
   }
 
   async #reopen(path: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile> {
@@ -94,8 +99,8 @@ export class LmdbFolder implements RowFolder {
     ])
     if (bytes === null || bytes.length === 0) throw new Error('its file was being written when the node ended')
     const seal = sealIn(bytes)
-    if (seal === null) throw new Error('the seal of its file is corrupt')
-    if (!('checksums' in seal)) throw new Error('its file was written by an earlier version')
+    if (seal === null) throw new Error('the seal of its file is corrupt; check the disk')
+    if (!('checksums' in seal)) throw new Error(EARLIER_VERSION)
     if (found?.sizeBytes !== seal.sizeBytes || found.modified !== seal.modified)
       throw new Error('its file was changed, or copied, while the node was not running')
     if (!accepts(seal.note)) throw new Error('its file does not belong to its log')
@@ -128,6 +133,11 @@ export class LmdbFolder implements RowFolder {
   }
 }
 
+/** A file that cannot be deleted only costs space, and the next start checks it again. */
+async function discard(paths: readonly string[]): Promise<void> {
+  await Promise.allSettled(paths.map(LmdbFile.remove))
+}
+
 function numbersOf(replica: string, names: readonly string[]): readonly number[] {
   const prefix = `${nameOf(replica)}.`
   const own = names.filter((name) => name.startsWith(prefix))
@@ -155,7 +165,7 @@ function sealIn(read: Uint8Array): Seal | null {
 }
 
 /** @throws {DiskFailedError} for an error that says nothing about the file */
-function doubtOf(path: string, error: Error): { readonly doubt: string } {
+function doubtOf(path: string, error: Error): Doubt {
   if (isShortage(error)) throw new DiskFailedError(path, 'open', error.message, { cause: error })
   return { doubt: error.message }
 }

@@ -3,6 +3,13 @@ export type FileEntry = readonly [key: string, bytes: Uint8Array]
 /** A key and its new bytes; null deletes it. */
 export type Change = readonly [key: string, bytes: Uint8Array | null]
 
+/** The reason why a replica rebuilds its rows, although it has files. */
+export interface Doubt {
+  readonly doubt: string
+  /** Deletes the files that were kept in case the rebuild fails. It never rejects. */
+  rebuilt?(): Promise<void>
+}
+
 /** The row files of a node. */
 export interface RowFolder {
   /** Resolves to the reason why the engine cannot be used; null if it can. */
@@ -16,7 +23,7 @@ export interface RowFolder {
    * @returns the file, or why none is used; null if the replica has no files. Rejects, and keeps the files, if the process lacks a
    *   resource or a permission to read them
    */
-  reopen(replica: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile | { readonly doubt: string } | null>
+  reopen(replica: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile | Doubt | null>
   /** Deletes the files of some replicas. */
   remove(isRemoved: (replica: string) => boolean): Promise<void>
 }
@@ -40,7 +47,7 @@ export interface RowFile {
   reversed(end: string): Iterable<FileEntry>
   /** The key that is `count` places after the first one from `start` on. */
   keyAfter(start: string, count: number): string | undefined
-  /** Reads about `bytes` from a key on from the drive, and not from a cache of this process. @returns the next key; null at the end */
+  /** Verifies about `bytes` from a key on, bypassing the cache of this process. @returns the next key; null at the end */
   verify(start: string, bytes: number): string | null
   /** The present entries, which later changes do not affect. The file cannot reuse any space until the view is released. */
   view(): FileView

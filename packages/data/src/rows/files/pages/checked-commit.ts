@@ -105,7 +105,7 @@ export class CheckedCommit {
     if (entries.depth > 0) this.#recordTree(entries.page, entries.depth, entries.transaction)
     if (old.depth > 0) this.#subtractReplaced(old.page, old.depth)
     if (this.#balance !== 0 || this.#kept.size > 0)
-      throw new CorruptFileError('a write has left other entries than it should')
+      throw new CorruptFileError('the entries after a write do not match its changes')
     for (const border of this.#newKeys) this.#checkBorder(entries, border)
     return { entries, freeSum: this.#freeSumOf(meta) }
   }
