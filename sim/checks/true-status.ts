@@ -7,6 +7,7 @@ import type { Fault } from '../../packages/console/src/health/fault.ts'
 import { isHealthy } from '../../packages/console/src/health/verdict.ts'
 import { partsOf, readPart } from '../../packages/console/src/parts.ts'
 import { localData } from '../../packages/data/src/local/local-data.ts'
+import { lastRowFaultMs } from '../faults/row-files.ts'
 
 export const LAW = 'the status is true'
 /** The status must tell of a trouble that has lasted this long. */
@@ -30,7 +31,7 @@ function withTrueStatus(scenario: Scenario): Scenario {
     void world.violations.push({ kind: 'liveness', name, message: `${convergeMs} ms have passed`, atMs: world.nowMs })
   return {
     ...scenario,
-    convergeMs: convergeMs + GREEN_MS + 2 * ANSWER_MS,
+    convergeMs: convergeMs + 2 * GREEN_MS + 2 * ANSWER_MS,
     async start(node) {
       await scenario.start(node)
       systemOf(node)?.extension(nodeAgent)
@@ -117,7 +118,7 @@ class Witness {
         const system = node === undefined ? null : systemOf(node)
         const faults = system === null ? [] : await verdictOn(cluster, system)
         if (faults !== null && isHealthy(faults)) break
-        if (cluster.nowMs < this.healedMs! + GREEN_MS) continue
+        if (cluster.nowMs < Math.max(this.healedMs!, node ? lastRowFaultMs(node) : 0) + GREEN_MS) continue
         return this.#violate(`a minute after the last fault, ${name} reports ${faults ? describe(faults) : 'nothing'}`)
       }
   }

@@ -1,4 +1,4 @@
-import type { ActorSystem, Random } from '@troupe/core'
+import type { ActorSystem, Clock, Random } from '@troupe/core'
 import type { RowStore } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { rowStores } from '../../packages/data/src/embedded/replicas/row-stores.ts'
@@ -18,10 +18,19 @@ interface Machine {
   earlier: ReturnType<SimulatedRows['copy']>
 }
 
-const newRun = (): { hasFiles: boolean | null; readonly machines: Map<string, Machine> } => ({
-  hasFiles: null,
-  machines: new Map(),
-})
+interface Run {
+  readonly clock: Clock
+  readonly machines: Map<string, Machine>
+  hasFiles: boolean | null
+  lastFaultMs: number
+}
+
+const newRun = (clock: Clock): Run => ({ clock, machines: new Map(), hasFiles: null, lastFaultMs: 0 })
+
+/** The time of the latest fault of a row file. These faults continue after those of the nemesis have ended. */
+export function lastRowFaultMs(node: SimulatedNode): number {
+  return node.outside(newRun).lastFaultMs
+}
 
 /**
  * The option `rows` of a process. In half of the runs, the rows are in files under a tiny memory budget. Before a process starts,
@@ -39,17 +48,22 @@ export function rowFilesOf(node: SimulatedNode, system: ActorSystem): { readonly
   harm(machine, [...run.machines.values()], dice)
   if (dice.below(12) === 0) return { rows: 'memory' }
   rows.lacksEngine = dice.below(12) === 0
+  const inject = (delayMs: number, fault: () => void): void =>
+    void system.after(delayMs, () => {
+      run.lastFaultMs = run.clock.now()
+      fault()
+    })
   rows.isFull = false
-  system.after(dice.below(MAX_FREE_MS), () => {
+  inject(dice.below(MAX_FREE_MS), () => {
     rows.isFull = true
-    system.after(dice.below(MAX_FULL_MS), () => (rows.isFull = false))
+    inject(dice.below(MAX_FULL_MS), () => (rows.isFull = false))
   })
   rows.failsSyncs = false
-  system.after(dice.below(MAX_FREE_MS), () => {
+  inject(dice.below(MAX_FREE_MS), () => {
     rows.failsSyncs = true
-    system.after(dice.below(MAX_FULL_MS), () => (rows.failsSyncs = false))
+    inject(dice.below(MAX_FULL_MS), () => (rows.failsSyncs = false))
   })
-  for (let i = 0; i < ROTS; i++) system.after(dice.below(MAX_FREE_MS), () => rows.rot(dice))
+  for (let i = 0; i < ROTS; i++) inject(dice.below(MAX_FREE_MS), () => rows.rot(dice))
   system.extension(rowStores).memoryBytes = BUDGETS[dice.below(BUDGETS.length)]
   return { rows: rows.mount(system) }
 }

@@ -82,7 +82,7 @@ async function pemsOf(settings: Settings, { cert, key, ca }: TlsFiles): Promise<
     key: await read('TROUPE_TLS_KEY', key),
     ...(ca !== undefined && { ca: await read('TROUPE_TLS_CA', ca) }),
   }
-  // Node skips whatever is no certificate, and then trusts nobody.
+  // Node ignores invalid PEM data, and then rejects every peer.
   if (pems.ca?.includes('CERTIFICATE-----') === false)
     throw settings.invalid('TROUPE_TLS_CA', 'the path of a PEM file with the certificate of an authority', ca!)
   return pems

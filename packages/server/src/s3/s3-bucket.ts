@@ -117,7 +117,7 @@ class S3Bucket implements Bucket {
     return this.getObjectRange(key, 0, null)
   }
 
-  getObjectRange(key: string, from: number, to: number | null): Promise<ObjectResponse> {
+  getObjectRange(key: string, from: number, to: number | null): Promise<Required<ObjectResponse>> {
     const headers = { range: `bytes=${from}-${to === null ? '' : to - 1}` }
     return this.#requests.send({ method: 'GET', path: this.#pathOf(key), headers })
   }

@@ -81,6 +81,13 @@ test('a download skips the bytes that it has, if the bucket sends no ranges', as
   t.true(isDeepStrictEqual(await download(), OBJECT))
 })
 
+test('a range without a status is an error, and not the whole backup', async (t) => {
+  const { respond } = serverOf(() => {})
+  const getObjectRange = async (_, from, to) => ({ body: (await respond(from, to)).body })
+  const { download } = await archiveOf(t, { getObjectRange })
+  await t.throwsAsync(download(), { code: 'BACKUP_FAILED', message: /getObjectRange .* must return the status/ })
+})
+
 test('a download waits longer for a bucket that needs 25 s for each answer', async (t) => {
   const { system, bucket, download } = await archiveOf(t)
   bucket.objects.set('x', [OBJECT])

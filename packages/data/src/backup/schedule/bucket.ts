@@ -10,8 +10,11 @@ export interface Bucket {
   /** @returns null if the bucket does not exist */
   listObjects(delimiter: string, prefix: string): Promise<readonly { readonly Key: string }[] | null>
   getObjectResponse(key: string): Promise<ObjectResponse | null>
-  /** Reads from an offset up to another one, or to the end. Without it, a download that resumes reads its start again. */
-  getObjectRange?(key: string, from: number, to: number | null): Promise<ObjectResponse | null>
+  /**
+   * Reads from an offset up to another one, or to the end. Without it, a download that resumes reads its start again. The status
+   * and the headers tell a range from the whole object.
+   */
+  getObjectRange?(key: string, from: number, to: number | null): Promise<Required<ObjectResponse> | null>
   getMultipartUploadId(key: string): Promise<string>
   uploadPart(key: string, uploadId: string, data: Uint8Array<ArrayBuffer>, partNumber: number): Promise<UploadedPart>
   completeMultipartUpload(key: string, uploadId: string, parts: UploadedPart[]): Promise<unknown>

@@ -75,6 +75,13 @@ export class Download {
     })
     if (response?.body == null) throw this.#missing(undefined)
     const transfer = { chunks: chunksOf(response.body), ...extentOf(response) }
+    if (this.#bucket.getObjectRange !== undefined && response.status === undefined) {
+      transfer.chunks.cancel()
+      throw new BackupError(
+        'bucket',
+        'getObjectRange of the bucket must return the status and the headers of its response',
+      )
+    }
     const hasNextByte = transfer.offset <= this.#offset && (transfer.isLast || transfer.end! > this.#offset)
     if (hasNextByte) return transfer
     transfer.chunks.cancel()

@@ -55,6 +55,8 @@ const NAME = /^[A-Za-z0-9][\w-]{0,63}$/
 const NAME_RULE = '1 to 64 characters of A-Z, a-z, 0-9, _ and -, of which the first is a letter or digit'
 /** The archive is listed at least this often. */
 const CHECK_MS = 60_000
+/** After a failure. The status is then green within a minute of the end of its cause. */
+const MAX_PAUSE_MS = 30_000
 const POLL_MS = 200
 const STANDBY_MS = 5_000
 
@@ -252,7 +254,12 @@ class Schedule {
       })
     const what = `the scheduled backups "${this.#name}" have failed`
     for (;;) {
-      const wait = await retry(system, check, { what, delayMs: 5_000, maxDelayMs: CHECK_MS, isExpected: () => true })
+      const wait = await retry(system, check, {
+        what,
+        delayMs: 5_000,
+        maxDelayMs: MAX_PAUSE_MS,
+        isExpected: () => true,
+      })
       this.#failure = null
       await (wait === 'stand-by' ? this.#standBy() : sleep(system, Math.min(wait, CHECK_MS)))
     }
