@@ -84,7 +84,7 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
   )
 }
 
-/** A certificate is a notice in the last tenth of its life. */
+/** Reports a notice in the last tenth of a certificate's validity. */
 function expiringCertificates({ name, parts }: NodeHealth): readonly Fault[] {
   return parts.flatMap(({ kind, status }) => {
     if (kind !== 'certificate') return []

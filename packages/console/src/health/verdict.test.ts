@@ -96,6 +96,24 @@ test('requests that keep failing are a critical fault, until they succeed again'
   t.deepEqual(await faults('a'), [])
 })
 
+test('a lost node is not blamed for asks that a handler lets time out', async (t) => {
+  const { world, on, faults, keepAsking } = await start([...'abc'], bells)
+  world.crash('c')
+  await world.advance(4_000)
+  const messages = []
+  const keys = [...'klmnopqr']
+  const wait = (name, key) => on[name].get(key).ask('wait', undefined, { timeoutMs: 900 })
+  const waitAll = (name) => keys.map((key) => wait(name, key).catch(({ message }) => messages.push(message)))
+  await keepAsking(3, () => Promise.all([...waitAll('a'), ...waitAll('b')]))
+
+  t.true(messages.length > 0)
+  t.deepEqual(
+    messages.filter((message) => message.includes('link')),
+    [],
+  )
+  t.false((await faults('a')).some(({ kind, severity }) => kind === 'requests-failing' && severity !== 'notice'))
+})
+
 test('asks that a program lets time out are a notice, and aborted ones are nothing', async (t) => {
   const { world, on, faults, keepAsking } = await start([...'abc'], bells)
   await keepAsking(15, () => {

@@ -150,6 +150,7 @@ function build<P>(
   const { problem } = router
   router.problem = () => (types.isHeld ? HELD : problem())
   const region = new RegionNode(type, { runsEntities, idleMs, maxActive })
+  router.storageWaitMs = (shard) => region.claims.claimed.get(shard)?.shard.waitedMs ?? null
   const { residents } = region
   const rosters = new Rosters(router)
   const polls = new LongPolls(router, rosters)

@@ -1,7 +1,9 @@
 import { protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
+import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entityTypesOf } from '../entities/api/types.ts'
+import { MAX_STAGED_BYTES, StagedPayloads } from '../entities/region/staged-payloads.ts'
 import {
   byRange,
   entities,
@@ -198,4 +200,18 @@ slowTest('the limits of 9d0ad4c3 apply while one of its nodes may have to handle
   await t.throwsAsync(during(rows.put('k'.repeat(513), 1)), { message })
   await t.throwsAsync(during(rows.batch([...'abc'].map((key) => ({ key, value: bytesOf(MIB - 5) })))), { message })
   await during(rows.put('k'.repeat(512), bytesOf(MIB - 5)))
+})
+
+test('a node drops the oldest slices of abandoned requests, and keeps those of a transfer that continues', (t) => {
+  const staged = new StagedPayloads({ after: () => ({ cancel() {} }) })
+  const bytes = new Uint8Array(MAX_STAGED_BYTES / 8)
+  const add = (number, slice = 0) => staged.add({ client: 'a', number, offset: slice * bytes.length, bytes })
+  for (let number = 0; number < 8; number++) add(number)
+
+  t.true(add(0, 1))
+
+  t.false(add(1, 1))
+  t.true(staged.has('a', 2, bytes.length))
+  t.is(staged.take('a', 0).length, 2 * bytes.length)
+  t.true(add(8) && add(9) && staged.has('a', 2, bytes.length))
 })

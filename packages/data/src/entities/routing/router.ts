@@ -49,6 +49,8 @@ interface Target {
 const RETRY_MS = 50
 /** A route that has stalled for this long is reported as the cause of its timeouts. */
 const EXPLAIN_MS = 500
+/** A healthy storage answers within this time. */
+const STORAGE_MS = 100
 /** The timeout of one attempt of an ask without a deadline. */
 const MAX_ASK_MS = 2 ** 31 - 1
 const NO_NODE = 'no node could activate the entity in time'
@@ -61,7 +63,7 @@ const NO_NODE = 'no node could activate the entity in time'
  * (`applyClaim`) causes that resend.
  *
  * Invariants:
- * - The requests to one shard are sent in the order of their numbers, which `Route` asserts.
+ * - The requests to one entity are sent in the order of their numbers.
  * - A router that is refused or stopped has no pending request.
  */
 export class Router {
@@ -82,6 +84,8 @@ export class Router {
   stallReason = 'its shard may have no quorum'
   /** The known problem of this node's storage, which explains any time-out. */
   problem = (): string | null => null
+  /** How long a shard that this node runs has waited for its storage; null if the node does not run it. */
+  storageWaitMs = (_shard: number): number | null => null
   readonly #carrier: Carrier
   readonly #failures: FailureReports
   /** By shard. Requests made before the first shards exist wait under null. */
@@ -205,7 +209,9 @@ export class Router {
     const owner = claim === null ? this.system.uid : nodeOf(claim.region)
     const isEmbedded = this.system.extension(localData).engine === null
     if (owner !== this.system.uid) return internalsOf(this.system).linkTrouble(owner)
-    return isEmbedded || claim === null ? internalsOf(this.system).linkTrouble() : null
+    // If the storage answers, a slow handler is the cause, whatever happens to the links.
+    const isWaiting = claim === null || (isEmbedded && (this.storageWaitMs(claim.shard) ?? Infinity) >= STORAGE_MS)
+    return isWaiting ? internalsOf(this.system).linkTrouble() : null
   }
 
   // The way back

@@ -87,6 +87,9 @@ export class ClaimedShard {
   /** Outputs that wait for the fencing token to be confirmed: by the next confirmation, and by those in flight. */
   #outputs: (() => void)[] = []
   readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
+  /** The number of unanswered requests to the storage, and the time since which none has been answered. */
+  #unanswered = 0
+  #waitingSinceMs = 0
   #flushes = 0
   #versions = 0
 
@@ -168,7 +171,19 @@ export class ClaimedShard {
 
   /** Repeats a request to the storage until it is answered. @returns null if the claim has ended meanwhile */
   retry<T>(what: string, request: () => Promise<T>, isOver: () => boolean = () => this.isOver): Promise<T | null> {
-    return this.type.retry(`${what} shard ${this.number}`, request, { isOver })
+    const answer = this.type.retry(`${what} shard ${this.number}`, request, { isOver })
+    if (this.#unanswered++ === 0) this.#waitingSinceMs = this.type.clock.now()
+    answer.then(this.#answered, this.#answered)
+    return answer
+  }
+
+  readonly #answered = (): void => {
+    if (--this.#unanswered > 0) this.#waitingSinceMs = this.type.clock.now()
+  }
+
+  /** The time for which the storage has answered none of the shard's requests; 0 without a request. */
+  get waitedMs(): number {
+    return this.#unanswered === 0 ? 0 : this.type.clock.now() - this.#waitingSinceMs
   }
 
   /** Makes another node claim the shard, which ends this claim. */
