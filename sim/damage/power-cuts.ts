@@ -105,7 +105,7 @@ function command(name: string, ...args: readonly string[]): string {
   return execFileSync(name, args, { encoding: 'utf8', stdio: 'pipe' })
 }
 
-/** Cuts the power of all nodes at once, again and again, and reads everything after each start. */
+/** Cuts the power of all nodes together, repeatedly, and reads everything after each start. */
 async function cutPower(program: string, root: string, kind: FileSystem, size: number, cuts: number): Promise<void> {
   const random = new SeededRandom(size)
   const drives: Drive[] = []

@@ -7,7 +7,7 @@ const WIRE = fileURLToPath(new URL('wire.py', import.meta.url))
 /** The Ethernet address of no host. */
 const NOBODY = '02:00:00:00:00:01'
 
-/** What happens to the packets that a host sends. */
+/** The shaping of a host's outgoing packets. */
 export interface Uplink {
   readonly delayMs?: number
   readonly lossPercent?: number

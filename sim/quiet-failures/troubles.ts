@@ -16,7 +16,7 @@ const DETOUR_MS = 5_000
 const LAG_MS = 6_000
 const READY_MS = 60_000
 
-/** What a trouble works with. `names` are the nodes, in a random order. */
+/** The context of a trouble. `names` are the nodes, in a random order. */
 export interface Scene {
   readonly cluster: SimulatedCluster
   readonly records: Records

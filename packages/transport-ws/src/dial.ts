@@ -14,7 +14,7 @@ export interface DialOptions {
   /** For `wss://`. Null: trusts the roots of Node, and sends no certificate. */
   readonly tls: TlsOptions | null
   readonly lookup: LookupFunction
-  /** Logs a failure that lasts until an operator acts. `kind` groups the lines for the rate limit. */
+  /** Logs a failure that persists until an operator acts. `kind` groups the lines for the rate limit. */
   readonly warn: (kind: string, line: string) => void
 }
 

@@ -33,7 +33,7 @@ export class NodeTransport implements WebSocketTransport {
   readonly #links = new Set<WebSocketLink>()
   /** Pending dials. */
   readonly #dials = new Set<Dial>()
-  /** What dials need of `listen`. */
+  /** The options of `listen` that dials use. */
   #host: ({ readonly runtime: Runtime } & Pick<DialOptions, 'lookup' | 'warn'>) | null = null
   #starting: Promise<Server> | null = null
   #closing: Promise<void> | null = null

@@ -27,7 +27,8 @@ export function linkTrouble(
   // Several silent links are more likely to be lost nodes.
   if (silent.length > 1)
     return `"${own}" cannot reach "${silent.join('", "')}", so it may have no quorum; check these nodes and the network`
-  for (const name of silent) return `${between(name)} is broken, unless "${name}" has just stopped; check the network`
+  const [lost] = silent
+  if (lost !== undefined) return `${between(lost)} is broken, unless "${lost}" has just stopped; check the network`
   for (const [name, { link }] of peers)
     if (link?.meter != null && nowMs - link.meter.carriedMs < BUSY_MS)
       return `${between(name)} is busy with large messages; raise timeoutMs, or send less at a time`

@@ -196,7 +196,7 @@ export class PeerBook {
     this.#aliases.delete(own)
   }
 
-  /** The next dial of an address finds out anew who answers there. */
+  /** The next dial of an address identifies its process again. */
   forgetAlias(address: string): void {
     this.#aliases.delete(address)
   }

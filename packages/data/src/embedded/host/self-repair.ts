@@ -16,12 +16,12 @@ const ALONE_MS = 10_000
  */
 export class SelfRepair {
   readonly #node: HostNode
-  readonly #damage: CorruptFolderError
+  readonly #corruption: CorruptFolderError
   readonly #startedMs: number
 
   constructor(node: HostNode, damage: CorruptFolderError) {
     this.#node = node
-    this.#damage = damage
+    this.#corruption = damage
     this.#startedMs = node.ctx.clock.now()
   }
 
@@ -52,7 +52,7 @@ export class SelfRepair {
     if (known !== null && !this.#hasEnoughPeers(known)) return 'kept'
     if (latest !== null && !(await this.#isOwn(latest, stored))) return 'kept'
     problems.report(
-      `${this.#damage.what}; this node will rebuild its replicas when the other nodes have a quorum without it`,
+      `${this.#corruption.what}; this node will rebuild its replicas when the other nodes have a quorum without it`,
     )
     if (latest === null || !(await this.#worksWithoutThisNode(latest)) || identity.refusal !== null) return 'waiting'
     await identity.discard()
