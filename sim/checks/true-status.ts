@@ -55,6 +55,13 @@ function withTrueStatus(scenario: Scenario): Scenario {
   }
 }
 
+const sparesOf = (): Map<string, SimulatedNode> => new Map()
+
+/** Makes the law count the replicas of a machine that is not among the scenario's nodes. */
+export function countReplicasOf(spare: SimulatedNode): void {
+  spare.outside(sparesOf).set(spare.name, spare)
+}
+
 /** The verdict on a node; null if it gives none. */
 export function verdictOn(cluster: SimulatedCluster, system: ActorSystem): Promise<readonly Fault[] | null> {
   return Promise.race([faultsOf(system).catch(() => null), cluster.sleep(ANSWER_MS).then(() => null)])
@@ -127,6 +134,12 @@ class Witness {
     return [...this.#cluster.nodes.values()].flatMap((node) => systemOf(node) ?? [])
   }
 
+  get #holders(): readonly ActorSystem[] {
+    const [any] = this.#cluster.nodes.values()
+    const spares = [...(any?.outside(sparesOf).values() ?? [])].flatMap((node) => systemOf(node) ?? [])
+    return [...this.#systems, ...spares]
+  }
+
   async #checkRequests(system: ActorSystem): Promise<void> {
     const failing = await this.#failingOn(system)
     if (failing.length === 0) return
@@ -169,7 +182,7 @@ class Witness {
   #exposedShard(): string | undefined {
     const { nowMs } = this.#cluster
     const old = this.#heights.findLast(({ atMs }) => nowMs - atMs >= NOTICE_MS - SAMPLE_MS)
-    const all = revisionsOf(this.#systems)
+    const all = revisionsOf(this.#holders)
     for (const [shard, revisions] of all) {
       const needed = Math.min(old?.revisions.get(shard) ?? 0, Math.max(...revisions))
       const isAlone = needed > 0 && revisions.filter((revision) => revision >= needed).length < 2

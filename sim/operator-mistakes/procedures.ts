@@ -1,7 +1,8 @@
 import type { Disk, Random } from '@troupe/core'
 import { type Recovery, readFolders } from '@troupe/data'
-import { type SimulatedCluster, SimulatedDisk } from '@troupe/testkit'
+import { type SimulatedCluster, SimulatedDisk, type SimulatedNode } from '@troupe/testkit'
 import { shuffled } from '../../packages/testkit/src/nemesis/shuffle.ts'
+import { countReplicasOf } from '../checks/true-status.ts'
 import { startNode } from './application.ts'
 import { Inspector } from './inspection.ts'
 
@@ -229,6 +230,10 @@ function reboot({ world }: SimulatedCluster, name: string): void {
 /** Machines outside of the scenario's nodes. The nemesis leaves them alone. */
 function spareMachines({ world }: SimulatedCluster, count: number): string[] {
   const names = Array.from({ length: count }, (_, i) => `${SPARE}${i + 1}`)
-  for (const name of names) if (!world.has(name)) world.add(name, startNode, true)
+  const startSpare = (node: SimulatedNode): Promise<void> => {
+    countReplicasOf(node)
+    return startNode(node)
+  }
+  for (const name of names) if (!world.has(name)) world.add(name, startSpare, true)
   return names
 }
