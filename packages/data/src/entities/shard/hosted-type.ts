@@ -104,17 +104,18 @@ export class HostedType {
     work: () => Promise<T>,
     options: Omit<RetryOptions, 'what' | 'isExpected'> & { readonly isOver: () => boolean },
   ): Promise<T | null> {
-    return retry(this.system, work, { ...options, ...this.#failure(what) })
+    // Each flush of a shard comes here, and V8 is slow to add properties after a spread.
+    return retry(this.system, work, { what: this.#couldNot(what), isExpected: this.#isExpected, ...options })
   }
 
   /** Logs a failure that a timer or a later message retries. */
   retries(what: string, error: unknown): null {
-    logRetry(this.system, error, this.#failure(what))
+    logRetry(this.system, error, { what: this.#couldNot(what), isExpected: this.#isExpected })
     return null
   }
 
-  #failure(what: string): Pick<RetryOptions, 'what' | 'isExpected'> {
-    return { what: `entity type "${this.name}" could not ${what}`, isExpected: this.#isExpected }
+  #couldNot(what: string): string {
+    return `entity type "${this.name}" could not ${what}`
   }
 
   /** Failed asks are normal in a failover, and an engine logs its own errors. */
