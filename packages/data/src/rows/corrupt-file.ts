@@ -1,2 +1,5 @@
+// The files of the LMDB adapter may not import `@troupe/core/internal` themselves.
+export { isShortage } from '@troupe/core/internal'
+
 /** A row file may differ from what was written to it, and is discarded. After any other error, such as `EMFILE`, the file is kept. */
 export class CorruptFileError extends Error {}

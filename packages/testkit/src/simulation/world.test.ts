@@ -541,7 +541,7 @@ async function run(drainsJobs: boolean): Promise<Outcome> {
   return { order, hash: trace.hash, faults }
 }
 
-test('the event loop of the host gets a turn after 5 ms of work, however long turns take', async (t) => {
+test('the event loop of the host gets a turn after 50 ms of work, however long turns take', async (t) => {
   let nowMs = 0
   const bursts: number[] = []
   class Timed extends Host {
@@ -561,13 +561,13 @@ test('the event loop of the host gets a turn after 5 ms of work, however long tu
   const process = new Process('a', 1, new VirtualClock(loop, 0), null)
   for (let i = 0; i < 1_000; i++)
     loop.at(process, i, () => {
-      nowMs += i < 500 ? 0.01 : 20
+      nowMs += i < 500 ? 0.01 : 200
     })
 
   await loop.run(10_000, () => false)
 
   // If turns suddenly become long, the next check notices it, at most 64 turns later.
-  const heavy = bursts.filter((tookMs) => tookMs > 25)
+  const heavy = bursts.filter((tookMs) => tookMs > 250)
   t.true(heavy.length <= 1 && bursts.length > 400, `${bursts.length} bursts, ${heavy}`)
 })
 

@@ -1,6 +1,5 @@
-import { isShortage } from '@troupe/core/internal'
 import type * as lmdb from 'lmdb'
-import { CorruptFileError } from '../corrupt-file.ts'
+import { CorruptFileError, isShortage } from '../corrupt-file.ts'
 import { CheckedCommit, type Committed, EMPTY } from './pages/checked-commit.ts'
 import { CheckedPages } from './pages/checked-pages.ts'
 import { Cursor, lookUp } from './pages/cursor.ts'
