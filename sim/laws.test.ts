@@ -30,6 +30,7 @@ import { catalogue } from './mutants/catalogue.ts'
 import { faultyLinks } from './mutants/faulty-parts.ts'
 import { mutantsCommand } from './mutants/hunt.ts'
 import { mutant } from './mutants/planting.ts'
+import { badDay } from './scenarios/bad-day.ts'
 import { keyspaceAsynchronous } from './scenarios/keyspace-asynchronous.ts'
 import { remoteAsks } from './scenarios/remote-asks.ts'
 import { candidates } from './workloads/candidates.ts'
@@ -44,6 +45,10 @@ slowTest(
     t.deepEqual((await simulate({ scenario: keyspaceAsynchronous, seed: 193 })).violations, [])
   },
 )
+
+slowTest('a node rebuilds a log that is corrupt again after its repair', async (t) => {
+  t.deepEqual((await simulate({ scenario: badDay, seed: 15_100_911, turnLimitMs: 60_000 })).violations, [])
+})
 
 interface Monitor {
   watch: (ref: Ref<object>) => void

@@ -379,7 +379,7 @@ class OpenLog {
         return true
       }
     })
-    if (isCorrupt) await this.#copyUpTo(this.#segments.at(-1)!.number - 1)
+    if (isCorrupt) await this.#replaceUpTo(this.#segments.at(-1)!.number - 1)
   }
 
   takeRepair(): string | null {
@@ -649,7 +649,17 @@ class OpenLog {
       await this.#beginSegment()
       return this.#segments.at(-2)!.number
     })
+    await (isCorrupt ? this.#replaceUpTo(last) : this.#copyUpTo(last))
+  }
+
+  /** Replaces corrupt segments. Without a mark after the copies, new corruption in them would look like a torn write. */
+  async #replaceUpTo(last: number): Promise<void> {
     await this.#copyUpTo(last)
+    await this.#run(async () => {
+      if (this.#file === null) return
+      await this.#mark(this.#file)
+      await this.#sync(this.#file)
+    })
   }
 
   async #copyUpTo(last: number): Promise<void> {
