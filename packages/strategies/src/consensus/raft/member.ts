@@ -643,6 +643,7 @@ export class Member {
 
   /** @returns false when the member cannot be reached now */
   #send(message: RaftMessage): boolean {
+    if (message.kind === 'heartbeat') return this.#peers.send({ stored: this.#core.log.persisted, ...message })
     return this.#peers.send(isReply(message) ? this.#results.withReport(message) : message)
   }
 

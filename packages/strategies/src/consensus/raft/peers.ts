@@ -20,9 +20,12 @@ import { isIntroduction } from './well-formed.ts'
 /** A position that a member's storage must have reached. Within one term, a member never loses an acknowledged entry. */
 interface Proof {
   readonly term: number
-  /** The last entry that it has acknowledged in that term; 0 for none. */
+  /** The last entry that it has acknowledged in that term, or has stored as its leader; 0 for none. */
   readonly lastIndex: number
 }
+
+/** A leader's heartbeat names the last entry in its storage. Members of 0.1.0 send none, and ignore it. */
+export type ProvingMessage = RaftMessage & { readonly stored?: number }
 
 const NO_PROOF: Proof = { term: 0, lastIndex: 0 }
 
@@ -70,16 +73,16 @@ export class Peers implements Links {
    *
    * @returns false when the member cannot be reached now
    */
-  send(message: RaftMessage): boolean {
+  send(message: ProvingMessage): boolean {
     const ref = this.#refs.get(message.to)
     if (ref === undefined) return false
     return (message.kind !== 'append' && tellAhead(ref, '$step', message)) || ref.tell('$step', message)
   }
 
   /** A member stores a term before it leads in that term, and before it acknowledges entries of it. */
-  heard(message: RaftMessage): void {
-    const { kind, from, term } = message
-    const lastIndex = kind === 'append-reply' && message.hint === null ? message.index : 0
+  heard(message: ProvingMessage): void {
+    const { kind, from, term, stored = 0 } = message
+    const lastIndex = kind === 'append-reply' && message.hint === null ? message.index : stored
     if (kind !== 'append' && lastIndex === 0) return
     const proof: Proof = { term, lastIndex }
     if (isBefore(this.#proofs.get(from) ?? NO_PROOF, proof)) this.#proofs.set(from, proof)

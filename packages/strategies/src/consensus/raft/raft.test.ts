@@ -125,6 +125,29 @@ test('a member with an older copy of its storage from the same term is stopped b
   t.regex(errors.join(), /has restarted with an older copy of its storage/)
 })
 
+test('a leader with an older copy of its storage from the same term is stopped by its former follower', async (t) => {
+  const errors: string[] = []
+  const { world, client, leader } = await group(
+    {},
+    (level, _path, text) => void (level === 'error' && errors.push(text)),
+  )
+  const outdated = await leader()
+  const [complete, lagging] = MEMBERS.filter((id) => id !== outdated)
+  await world.advance(100)
+  world.network.partition([[outdated, complete], [lagging]])
+  const old = world.files(outdated)
+  await world.during(client.ask('write', 1))
+  await world.advance(100)
+  world.crash(outdated)
+  world.setFiles(outdated, old)
+  await world.during(world.boot(outdated))
+  await world.advance(1_000)
+
+  t.regex(errors.join(), /has restarted with an older copy of its storage/)
+  world.network.heal()
+  t.deepEqual(await world.during(client.ask('read', null, { timeoutMs: 30_000 })), [0, 1])
+})
+
 test('founders with new ids elect a leader without waiting for one', async (t) => {
   const { world } = await group({ isNewId: true, electionMs: [60_000, 90_000] })
   t.true(world.nowMs < 1_000)

@@ -12,6 +12,7 @@ const isCount: Check = (value) => Number.isSafeInteger(value) && Number(value) >
 const isFlag: Check = (value) => typeof value === 'boolean'
 /** Versions before 0.1 do not send it. */
 const isFlagIfAny: Check = (value) => value === undefined || isFlag(value)
+const isCountIfAny: Check = (value) => value === undefined || isCount(value)
 const isBytes: Check = (value) => value instanceof Uint8Array
 
 function shaped(checks: Readonly<Record<string, Check>>): Check {
@@ -47,7 +48,7 @@ const isConfiguration = shaped({
   leavesItself: isFlag,
 })
 const isSnapshot = shaped({ term: isCount, index: isCount, configuration: isConfiguration })
-const isLetter = shaped({ from: isText, to: isText, term: isCount })
+const isLetter = shaped({ from: isText, to: isText, term: isCount, stored: isCountIfAny })
 
 /** By kind. `install` is missing, because it arrives with its state in pieces. */
 const CONTENTS: ReadonlyMap<unknown, Check> = new Map(
