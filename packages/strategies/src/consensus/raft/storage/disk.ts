@@ -1,6 +1,8 @@
 import { checkOptions, type Disk, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import type { RaftStorage } from '../storage.ts'
-import { DiskLog, DiskStorage, type LogNames } from './disk-log.ts'
+import { DiskLog } from './disk-log.ts'
+import { DiskStorage } from './disk-storage.ts'
+import type { LogNames } from './open-log.ts'
 
 export interface DiskRaftStorageOptions {
   /** Size at which a new file of the log begins. A file is removed when all its entries are compacted. Default 16 MiB. */

@@ -16,7 +16,8 @@ import { persist, type RaftStorageStage, snapshotAt } from '../../../testing/raf
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { RaftStorage, StateChunks } from '../storage.ts'
 import { diskRaftStorage, type SharedRaftLog, sharedRaftLog } from './disk.ts'
-import { DiskLog, DiskStorage } from './disk-log.ts'
+import { DiskLog } from './disk-log.ts'
+import { DiskStorage } from './disk-storage.ts'
 import { recordAt, recordOf } from './file-record.ts'
 import { memoryRaftStorage } from './memory.ts'
 import { entriesOf, raftStorageContract } from './storage.contract.ts'
@@ -526,4 +527,26 @@ test('reclaim frees the room of compacted entries without further writes, and ke
   const next = open()
   t.deepEqual((await settle(next.storage('quiet').load()))!.entries, entriesOf(1, 1, 'x'))
   t.is((await settle(next.storage('busy').load()))!.snapshot.index, 7)
+})
+
+test('corruption in the copies that have replaced a file is an error, although no write has followed them', async (t) => {
+  const { open, begin, settle, mount, crash } = groupsOn(2, { segmentBytes: 2_000_000 })
+  const log = open()
+  const quiet = await settle(begin(log, 'quiet'))
+  const busy = await settle(begin(log, 'busy'))
+  await settle(quiet.write(oneEntry(1, 'the only copy')))
+  for (let index = 1; index <= 7; index++) await settle(busy.write(oneEntry(index, '.'.repeat(500_000))))
+  await settle(busy.writeSnapshot(snapshotAt(1, 7), []))
+  await settle(busy.compact(7))
+  await settle(busy.reclaim!())
+  crash()
+
+  const file = await settle(mount().open('node.groups.3'))
+  const bytes = Buffer.from(await settle(file.read(0, file.sizeBytes)))
+  bytes[bytes.indexOf('the only copy')] ^= 1
+  await settle(file.truncate(0))
+  await settle(file.append(bytes))
+  await settle(file.close())
+
+  await t.throwsAsync(settle(open().storage('quiet').load()), { instanceOf: RaftStorageDamagedError })
 })
