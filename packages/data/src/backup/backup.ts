@@ -3,12 +3,12 @@
  * views form a consistent cut at the moment between the two steps. A short write pause makes that likely.
  */
 
-import { type ActorSystem, AskError, checkOptions, is, ReplyError } from '@troupe/core'
+import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
 import { retry } from '@troupe/core/internal'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'
 import type { ShardView } from '../local/views.ts'
-import { BackupError, reasonOf } from '../rows/errors.ts'
+import { answerOf, BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
 import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
@@ -164,7 +164,7 @@ async function pageOf(
     return await retry(system, ask, { what: 'cannot read a page of a backup', delayMs: 700, untilMs, isFinal })
   } catch (error) {
     const what = `the backup is incomplete: shard ${shard} of "${keyspace}" can no longer be read on ${node}`
-    const answer = error instanceof AskError && error.cause instanceof ReplyError ? error.cause.cause : undefined
+    const answer = answerOf(error)
     const why = answer instanceof Error ? `: ${answer.message}` : ', which may have stopped'
     throw new BackupError('unavailable', `${what}${why}; make a new backup`, reasonOf(error))
   }

@@ -173,10 +173,15 @@ export async function mapChanged(answer: Promise<void>): Promise<void> {
   }
 }
 
+/** The error with which a handler has answered an ask; undefined if the ask has failed for another reason. */
+export function answerOf(error: unknown): unknown {
+  return error instanceof AskError && error.cause instanceof ReplyError ? error.cause.cause : undefined
+}
+
 /** Unwraps the keyspace's error from an `AskError`. Returns any other error unchanged. */
 export function reasonOf(error: unknown): unknown {
-  const answer = error instanceof AskError ? error.cause : undefined
-  return answer instanceof ReplyError && answer.cause instanceof TroupeError ? answer.cause : error
+  const answer = answerOf(error)
+  return answer instanceof TroupeError ? answer : error
 }
 
 /** Too few replicas voted for a write. Nothing was changed. */
