@@ -219,6 +219,29 @@ slowTest('a bit that flips between a commit and the reading of its pages gets no
   }
 })
 
+test.serial(
+  'a folder that cannot be listed because of EMFILE keeps its row files, and the error names that cause',
+  async (t) => {
+    const subject = await Subject.filled(new SeededRandom(1))
+    await subject.file.seal(NOTE)
+    await subject.file.close(false)
+    const { readdir } = fs.promises
+    fs.promises.readdir = (path, ...rest) =>
+      path === subject.path
+        ? Promise.reject(Object.assign(new Error('EMFILE: scandir'), { code: 'EMFILE' }))
+        : readdir(path, ...rest)
+    const reopened = new LmdbFolder(subject.path)
+      .reopen('k/a', () => true)
+      .finally(() => (fs.promises.readdir = readdir))
+
+    await t.throwsAsync(reopened, { code: 'DISK_FAILED', message: /EMFILE/ })
+
+    const found = await new LmdbFolder(subject.path).reopen('k/a', () => true)
+    t.is([...found.entries('')].length, subject.model.size)
+    await found.close(true)
+  },
+)
+
 for (const code of ['EMFILE', 'ENFILE', 'ENOMEM', 'EACCES'])
   test.serial(
     `a row file that cannot be opened because of ${code} is kept, and the error names that cause`,
