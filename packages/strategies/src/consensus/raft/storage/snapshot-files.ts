@@ -76,7 +76,11 @@ export class SnapshotFiles {
   async #loadArchive({ name, file, snapshot, stateAt, follows }: Kept, numbers: readonly number[]): Promise<void> {
     await file.close()
     if (!numbers.includes(follows!)) throw new RaftStorageDamagedError(`${this.#name}.${follows}`, 'is missing')
-    this.#keep(await this.#open(follows!))
+    const continued = await this.#open(follows!)
+    this.#keep(continued)
+    // A member that has lost its files uses their numbers again. An operator may then put the lost archive back.
+    if (continued.snapshot.index !== snapshot.index || continued.snapshot.term !== snapshot.term)
+      throw new RaftStorageDamagedError(name, `continues another snapshot than "${continued.name}"`)
     const archive = new ArchiveFile(this.#disk, this.#codec, name, snapshot, stateAt)
     await archive.load()
     this.#archive = archive

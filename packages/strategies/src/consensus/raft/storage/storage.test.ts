@@ -550,3 +550,24 @@ test('corruption in the copies that have replaced a file is an error, although n
 
   await t.throwsAsync(settle(open().storage('quiet').load()), { instanceOf: RaftStorageDamagedError })
 })
+
+test('load rejects an archive beside another snapshot than the one that it continues', async (t) => {
+  const withSnapshotAt = async (index) => {
+    const staged = stage(1)
+    const storage = staged.start()
+    await staged.settle(storage.load())
+    await staged.settle(storage.writeSnapshot(snapshotAt(0, 0), []))
+    await staged.settle(storage.write(persist({ entries: entriesOf(1, 1, 'a', 'b', 'c', 'd') })))
+    await staged.settle(storage.writeSnapshot(snapshotAt(1, index), []))
+    return { ...staged, storage }
+  }
+  const [earlier, later] = [await withSnapshotAt(1), await withSnapshotAt(3)]
+  t.true(await earlier.settle(earlier.storage.archive!.add(snapshotAt(1, 2))))
+  await later.settle(later.storage.close())
+  const name = (await earlier.settle(earlier.mount().list())).find((file) => file.endsWith('snapshot.3'))!
+  const [from, to] = [await earlier.settle(earlier.mount().open(name)), await later.settle(later.mount().open(name))]
+  await later.settle(to.append(await earlier.settle(from.read(0, from.sizeBytes))))
+  await later.settle(to.close())
+
+  await t.throwsAsync(later.settle(later.start().load()), { message: /continues another snapshot/ })
+})
