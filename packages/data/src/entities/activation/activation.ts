@@ -18,6 +18,10 @@ export interface MessageRunner {
   enqueue(message: Inbound, isUrgent?: boolean): void
   /** Called when waiting messages may be able to run. */
   resume(): void
+  /** Called when the entity is used. It is then the last one to be evicted. */
+  used(): void
+  /** Makes the region tidy the entity each second, until it no longer `needsTidying`. */
+  tidyLater(): void
 }
 
 /** `moved`: the claim has ended. */
@@ -35,12 +39,11 @@ export class Activation {
   readonly shard: ClaimedShard
   readonly key: string
   readonly runner: MessageRunner
-  /** The time of its last use, in ms of the system's clock. */
-  usedMs: number
   /** Null if nothing of this entity was interrupted. `guardOf` creates it. */
   guard: CrashGuard | null = null
   /** Null if nothing has followed this entity. `audienceOf` creates it. */
   audience: Audience | null = null
+  #usedMs: number
   #phase: Phase
   #row: EntityRow | null = null
   /** `tidy` drops these when they are empty. */
@@ -52,7 +55,7 @@ export class Activation {
     this.shard = shard
     this.key = key
     this.runner = runner
-    this.usedMs = shard.type.clock.now()
+    this.#usedMs = shard.type.clock.now()
     this.#phase = new Loading(this)
     shard.load(this.#phase)
   }
@@ -65,6 +68,16 @@ export class Activation {
     return pathOf(this.type.name, this.key)
   }
 
+  /** The time of its last use, in ms of the system's clock. */
+  get usedMs(): number {
+    return this.#usedMs
+  }
+
+  markUsed(nowMs: number): void {
+    this.#usedMs = nowMs
+    this.runner.used()
+  }
+
   // The parts
 
   get row(): EntityRow {
@@ -73,18 +86,23 @@ export class Activation {
   }
 
   get mailbox(): Mailbox {
-    this.#mailbox ??= new Mailbox()
+    this.#mailbox ??= this.#tidiedLater(new Mailbox())
     return this.#mailbox
   }
 
   get gate(): OutputGate {
-    this.#gate ??= new OutputGate(this.shard, this.row)
+    this.#gate ??= this.#tidiedLater(new OutputGate(this.shard, this.row))
     return this.#gate
   }
 
   get alarms(): Alarms {
-    this.#alarms ??= new Alarms(this)
+    this.#alarms ??= this.#tidiedLater(new Alarms(this))
     return this.#alarms
+  }
+
+  #tidiedLater<T>(part: T): T {
+    this.runner.tidyLater()
+    return part
   }
 
   /** The jobs of the current incarnation; null if it has started none. */
@@ -97,7 +115,13 @@ export class Activation {
     return this.#gate?.isOpen !== false
   }
 
-  /** Drops expired requests and records, and empty parts. Called about once a second. */
+  /** Whether it has a part that can expire, or that the status reports. */
+  get needsTidying(): boolean {
+    const hasParts = this.#mailbox !== null || this.#gate !== null || this.#alarms !== null || this.guard !== null
+    return hasParts || this.#row?.requests !== null || this.audience?.isEmpty === false
+  }
+
+  /** Drops expired requests and records, and empty parts. Called about once a second while it `needsTidying`. */
   tidy(nowMs: number, wallMs: number): void {
     const row = this.#row
     if (row === null) return

@@ -30,6 +30,7 @@ export class Audience {
 
 export function audienceOf(activation: Activation): Audience {
   activation.audience ??= new Audience()
+  activation.runner.tidyLater()
   return activation.audience
 }
 

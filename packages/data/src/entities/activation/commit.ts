@@ -66,7 +66,7 @@ export function answerWhenSaved(message: Inbound, outcome: Outcome | null): void
   message.enter('decided')
   message.decided(outcome)
   const output = (): void => {
-    activation.usedMs = activation.shard.confirmedMs
+    activation.markUsed(activation.shard.confirmedMs)
     answerNow(message, outcome)
   }
   // A read waits for no write. The shard only confirms that no other node has claimed it.

@@ -60,7 +60,7 @@ export class Presence {
   /** Applies the report of a node, and renews its lease. */
   apply({ roster, changes }: RosterReport): RosterSizes {
     const activation = this.#activation
-    activation.usedMs = activation.type.clock.now()
+    activation.markUsed(activation.type.clock.now())
     const ids = this.#rosters.get(roster)?.ids ?? new Set<string>()
     for (const { id, isPresent, caller } of changes)
       if (isPresent) {

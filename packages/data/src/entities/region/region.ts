@@ -57,6 +57,7 @@ import { type MemoryLimits, Residents } from './residents.ts'
 import { takeRestoreStep } from './restores.ts'
 import type { ShardEntities } from './shard-entities.ts'
 import { StagedPayloads } from './staged-payloads.ts'
+import { UseOrder } from './use-order.ts'
 
 export interface RegionOptions extends MemoryLimits {
   /** Whether this node runs entities. */
@@ -92,7 +93,9 @@ export class RegionNode {
     this.#program = programOf(type.definition)
     this.#runsEntities = options.runsEntities
     this.#staged = new StagedPayloads(type.system)
+    const order = new UseOrder()
     this.claims = new Claims(type, {
+      order,
       spawn: (runner) => {
         const { definition, supervise } = this.#program
         return this.#ctx!.spawn(definition, { args: runner, supervise }) as unknown as ActorRef<never>
@@ -100,7 +103,7 @@ export class RegionNode {
       stop: (child) => this.#running?.stop(child),
       followRegions: () => this.#followRegions(),
     })
-    this.residents = new Residents(type, this.claims.claimed, options)
+    this.residents = new Residents(type, this.claims.claimed, order, options)
   }
 
   /** The context of the actor; null before its start and once it is stopping. */
@@ -264,7 +267,7 @@ export class RegionNode {
     try {
       const payload = codec.encode(poll.payload, String(name))
       const activation = entities.activationOf(key)
-      activation.usedMs = clock.now()
+      activation.markUsed(clock.now())
       followersOf(activation).add({ name, payload, cursor, caller, isPlain, untilMs, origin })
     } catch (error) {
       origin.fail(error as Error, 'refused')

@@ -4,6 +4,7 @@ import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import type { ShardEntities } from './shard-entities.ts'
+import type { UseOrder } from './use-order.ts'
 
 export interface MemoryLimits {
   /** How long an idle entity stays in memory. */
@@ -47,10 +48,12 @@ const SHOWN_SUSPECTS = 10
 export class Residents {
   readonly #type: HostedType
   readonly #shards: ReadonlyMap<number, ShardEntities>
+  readonly #order: UseOrder
   readonly #limits: MemoryLimits
   #tidiedMs = 0
 
-  constructor(type: HostedType, shards: ReadonlyMap<number, ShardEntities>, limits: MemoryLimits) {
+  constructor(type: HostedType, shards: ReadonlyMap<number, ShardEntities>, order: UseOrder, limits: MemoryLimits) {
+    this.#order = order
     this.#type = type
     this.#shards = shards
     this.#limits = limits
@@ -63,6 +66,10 @@ export class Residents {
 
   *#runners(): Generator<Runner> {
     for (const { runners } of this.#shards.values()) yield* runners.values()
+  }
+
+  *#untidy(): Generator<Runner> {
+    for (const { untidy } of this.#shards.values()) yield* untidy
   }
 
   // Eviction
@@ -85,15 +92,9 @@ export class Residents {
     // The timer may be a little early.
     const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
     if (isTidying) this.#tidiedMs = nowMs
+    if (isTidying) for (const entities of this.#shards.values()) entities.tidy(nowMs, clock.wall())
     const idleMs = this.#crowdHeap() ? Math.min(CROWDED_IDLE_MS, this.#limits.idleMs) : this.#limits.idleMs
-    let count = 0
-    for (const entities of this.#shards.values()) {
-      if (isTidying) entities.tidy(nowMs, clock.wall())
-      for (const runner of entities.runners.values())
-        if (runner.activation.usedMs <= nowMs - idleMs) entities.evict(runner)
-      count += entities.runners.size
-    }
-    if (count > this.#limits.maxActive) this.#evictOldest(count - this.#limits.maxActive, nowMs)
+    this.#evictOldest(nowMs - idleMs, nowMs)
   }
 
   /** Whether these entities take a part of a heap that is filling up. `maxActive` cannot tell, because states differ in size. */
@@ -101,20 +102,22 @@ export class Residents {
     const heap = internalsOf(this.#type.system).runtime.memory?.().heap ?? null
     if (heap === null || heap.usedBytes < CROWDED_HEAP * heap.limitBytes) return false
     let bytes = 0
-    for (const { activation } of this.#runners())
+    for (const { activation } of this.#order) {
       bytes += ENTITY_BYTES + (activation.isLoaded ? (activation.row.state?.length ?? 0) : 0)
-    return bytes >= NEGLIGIBLE * heap.limitBytes
+      if (bytes >= NEGLIGIBLE * heap.limitBytes) return true
+    }
+    return false
   }
 
-  #evictOldest(excess: number, nowMs: number): void {
+  /** Evicts the entities that were last used up to a time, and further ones while there are too many. */
+  #evictOldest(idleSinceMs: number, nowMs: number): void {
     const held: Activation[] = []
-    let left = excess
-    for (const runner of [...this.#runners()].sort((a, b) => a.activation.usedMs - b.activation.usedMs)) {
-      if (left === 0) return
+    for (const runner of this.#order) {
       const { activation } = runner
-      if (this.#shards.get(activation.shard.number)?.evict(runner) === true) left--
+      if (activation.usedMs > idleSinceMs && this.#order.size <= this.#limits.maxActive) return
+      const isEvicted = this.#shards.get(activation.shard.number)?.evict(runner) === true
       // An entity that is only busy with messages can be evicted soon.
-      else if (activation.usedMs <= nowMs - HELD_MS) held.push(activation)
+      if (!isEvicted && activation.usedMs <= nowMs - HELD_MS) held.push(activation)
     }
     if (held.length <= this.#limits.maxActive) return
     const why = 'they cannot be evicted while they use tasks, jobs, followers, timers, children, watches or ctx.become'
@@ -149,12 +152,11 @@ export class Residents {
   // Reports
 
   counts(): EntityCounts {
-    const counts = { active: 0, overdueAlarms: 0, undelivered: 0, failing: 0 }
+    const counts = { active: this.#order.size, overdueAlarms: 0, undelivered: 0, failing: 0 }
     const overdueMs = this.#type.clock.wall() - OVERDUE_MS
     for (const { shard } of this.#shards.values()) counts.undelivered += shard.outbox.size
-    // An entity with a due alarm is in memory.
-    for (const { activation, isFailing } of this.#runners()) {
-      counts.active++
+    // An entity with a due alarm is in memory, and in use.
+    for (const { activation, isFailing } of this.#untidy()) {
       if (isFailing) counts.failing++
       if (!activation.isLoaded) continue
       for (const { atMs, isRunning } of activation.row.alarms)
@@ -166,7 +168,7 @@ export class Residents {
   /** The jobs, alarms and messages that were running in the most crashes. */
   suspects(): readonly SuspectView[] {
     const all: SuspectView[] = []
-    for (const { activation } of this.#runners()) all.push(...(activation.guard?.suspects() ?? []))
+    for (const { activation } of this.#untidy()) all.push(...(activation.guard?.suspects() ?? []))
     return all.sort((a, b) => b.crashes - a.crashes).slice(0, SHOWN_SUSPECTS)
   }
 

@@ -8,10 +8,14 @@ import { Deadlocks } from '../runner/deadlocks.ts'
 import { Runner, type RunnerHost } from '../runner/runner.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import { IndexFill } from './index-fill.ts'
+import type { UseOrder } from './use-order.ts'
 
 const SIDE_ROWS_PER_TIDY = 100
 
-export type EntityActors = Pick<RunnerHost, 'spawn' | 'stop'>
+/** What the shards of a region share. */
+export interface EntityActors extends Pick<RunnerHost, 'spawn' | 'stop'> {
+  readonly order: UseOrder
+}
 
 /** The entities of one claimed shard that are in memory. */
 export class ShardEntities implements RunnerHost {
@@ -23,8 +27,11 @@ export class ShardEntities implements RunnerHost {
   readonly spawn: (runner: Runner) => ActorRef<never>
   readonly stop: (actor: AnyRef) => void
   readonly #runners = new Map<string, Runner>()
+  readonly #untidy = new Set<Runner>()
+  readonly #order: UseOrder
 
-  constructor(shard: ClaimedShard, { spawn, stop }: EntityActors) {
+  constructor(shard: ClaimedShard, { spawn, stop, order }: EntityActors) {
+    this.#order = order
     this.shard = shard
     this.spawn = spawn
     this.stop = stop
@@ -43,6 +50,11 @@ export class ShardEntities implements RunnerHost {
     return this.#runners
   }
 
+  /** The entities that are in use, or were a moment ago. The others cost no work until their eviction. */
+  get untidy(): ReadonlySet<Runner> {
+    return this.#untidy
+  }
+
   /** The entity with a key, which starts to load if it is not in memory. */
   activationOf(key: string): Activation {
     return this.runnerOf(key).activation
@@ -53,8 +65,18 @@ export class ShardEntities implements RunnerHost {
     if (runner === undefined) {
       runner = new Runner(this, key)
       this.#runners.set(key, runner)
+      this.#untidy.add(runner)
+      if (!this.shard.isOver) this.#order.add(runner)
     }
     return runner
+  }
+
+  used(runner: Runner): void {
+    this.#order.used(runner)
+  }
+
+  tidyLater(runner: Runner): void {
+    this.#untidy.add(runner)
   }
 
   /** Whether the shard has entities in memory, or something to clean up. */
@@ -65,9 +87,10 @@ export class ShardEntities implements RunnerHost {
   /** Drops expired requests, records and streams, and the side rows after a rolling update. Checks the claim for waiting requests. */
   tidy(nowMs: number, wallMs: number): void {
     const { type, evicted, streams } = this.shard
-    for (const { activation, life } of this.#runners.values()) {
-      activation.tidy(nowMs, wallMs)
-      life?.tidy()
+    for (const runner of this.#untidy) {
+      runner.activation.tidy(nowMs, wallMs)
+      runner.life?.tidy()
+      if (!runner.needsTidying) this.#untidy.delete(runner)
     }
     let left = type.oldMembers.mayExist ? 0 : SIDE_ROWS_PER_TIDY
     for (const key of evicted.sideRows.keys()) {
@@ -86,6 +109,8 @@ export class ShardEntities implements RunnerHost {
     if (!activation.isIdle || !runner.mayStop()) return false
     assert(this.#runners.get(activation.key) === runner, 'a key has one active entity in its shard')
     this.#runners.delete(activation.key)
+    this.#untidy.delete(runner)
+    this.#order.delete(runner)
     activation.evict(runner.life?.state?.unsavedFields(activation) ?? null)
     this.addresses.evicted(activation.key)
     runner.stop()
@@ -97,6 +122,7 @@ export class ShardEntities implements RunnerHost {
     const acquittals: Acquittal[] = []
     for (const runner of this.#runners.values()) {
       const { activation } = runner
+      this.#order.delete(runner)
       const survivors = activation.move(moved)
       if (survivors.length > 0) {
         const wasBlocked = activation.type.eventLoop.wasBlockedSince(activation.jobs?.sinceMs ?? activation.usedMs)
@@ -105,6 +131,7 @@ export class ShardEntities implements RunnerHost {
       runner.stop()
     }
     this.#runners.clear()
+    this.#untidy.clear()
     this.addresses.endAll()
     return acquittals
   }

@@ -44,6 +44,7 @@ export class Background {
     const ended = (): void => {
       this.#work--
       life.isUnchecked = true
+      life.runner.tidyLater()
     }
     promise.then(() => {
       ended()

@@ -308,3 +308,40 @@ test('entities that crowd a filling heap are evicted early, and others stay', as
   await readLater()
   t.deepEqual(setUps, { large: 2, small: 1 })
 })
+
+const counter = (ctx) => {
+  const state = ctx.state({ n: 0 })
+  return { add: () => ++state.n }
+}
+
+test('a sweep does not visit idle entities until they are evicted', async (t) => {
+  const cluster = await EntityCluster.start({ counter }, { idleMs: 20_000 })
+  const keys = Array.from({ length: 100 }, (_, i) => `${i}`)
+  await cluster.during(Promise.all(keys.map((key) => cluster.send(key, 'add'))))
+  // This request confirms that the earlier answers have arrived.
+  await cluster.ask('last', 'add')
+  await cluster.world.advance(3_000)
+  const { residents } = cluster.regionOf()
+  const visited = new Set()
+  for (const key of keys) {
+    const runner = residents.runnerOf(key)
+    const { activation } = runner
+    const get = () => visited.add(key) && activation
+    Object.defineProperty(runner, 'activation', { get })
+  }
+
+  await cluster.world.advance(10_000)
+
+  t.like(residents.counts(), { active: 101 })
+  t.is(visited.size, 1)
+  await cluster.world.advance(10_000)
+  t.like(residents.counts(), { active: 0 })
+})
+
+test('above maxActive the least recently used entities of all shards are evicted', async (t) => {
+  const cluster = await EntityCluster.start({ counter }, { shards: 4, maxActive: 5 })
+  const keys = [...'abcdefgh']
+  for (const key of [...keys, 'a', 'c']) await cluster.ask(key, 'add')
+  await cluster.world.advance(2_000)
+  t.is(keys.filter((key) => cluster.regionOf().residents.runnerOf(key) !== undefined).join(''), 'acfgh')
+})

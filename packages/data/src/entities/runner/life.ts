@@ -378,6 +378,11 @@ export class Life {
 
   // The end
 
+  /** A deferred reply is an open message, so the activation needs tidying for that. */
+  get needsTidying(): boolean {
+    return this.#phase !== 'idle' || this.isUnchecked
+  }
+
   /** Drops expired deferred replies, and saves changes made outside of handlers. */
   tidy(): void {
     if (this.#phase !== 'idle') return

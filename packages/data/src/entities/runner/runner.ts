@@ -24,6 +24,9 @@ export interface RunnerHost {
   /** Spawns the actor of an entity as a child of the region. */
   spawn(runner: Runner): ActorRef<never>
   stop(actor: AnyRef): void
+  /** See `MessageRunner`. */
+  used(runner: Runner): void
+  tidyLater(runner: Runner): void
 }
 
 /** The delay after a setup has thrown. */
@@ -54,6 +57,9 @@ type Phase = 'dormant' | ActorRef<never> | Life | BackingOff
  */
 export class Runner implements MessageRunner {
   readonly activation: Activation
+  /** Its neighbours in the `UseOrder`, which alone changes them. */
+  older: Runner | null = null
+  newer: Runner | null = null
   readonly #host: RunnerHost
   #phase: Phase = 'dormant'
   /** The number of consecutive setups that have thrown. */
@@ -120,6 +126,7 @@ export class Runner implements MessageRunner {
    */
   handle(life: Life, name: string, payload: unknown): unknown {
     if (life !== this.life) return undefined
+    this.tidyLater()
     const ticket = this.#begun
     this.#begun = null
     if (life.isOver) return this.renew()
@@ -235,8 +242,23 @@ export class Runner implements MessageRunner {
   #enter(phase: Phase): void {
     const { life } = this
     this.#phase = phase
+    this.tidyLater()
     life?.end()
     this.activation.mailbox.unstash()
+  }
+
+  // Eviction
+
+  used(): void {
+    this.#host.used(this)
+  }
+
+  tidyLater(): void {
+    if (!this.activation.isEvicted) this.#host.tidyLater(this)
+  }
+
+  get needsTidying(): boolean {
+    return this.activation.needsTidying || this.isFailing || this.life?.needsTidying === true
   }
 
   /** Whether stopping the actor would interrupt nothing. */
