@@ -1,11 +1,15 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
 import { type Claim, isUpdated, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
-import { type Mark, NEVER } from '../format/row-format.ts'
+import type { Mark } from '../format/row-format.ts'
 import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
+import type { Router } from '../routing/router.ts'
 import { PAGE_ROWS } from '../row/collections.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import type { Activation } from './activation.ts'
+
+/** The time for the owners of shards to answer a question for their claims. */
+const CLAIMS_MS = 1_000
 
 /** Deletes the rows of earlier generations, a page at a time. The next owner of the shard continues an interrupted sweep. */
 export async function sweepRows(activation: Activation): Promise<void> {
@@ -31,11 +35,13 @@ export async function sweepRows(activation: Activation): Promise<void> {
   activation.gate.saveAgain()
 }
 
-/** Lets the marks of a stateless entity expire once their senders have deleted the messages, so that its row can be deleted. */
+/** Lets marks expire once their senders have deleted the messages. Writes then shrink, and the row of a stateless entity can be deleted. */
 export async function releaseMarks(activation: Activation): Promise<void> {
   const { shard, type, path, row } = activation
-  if (!row.isEmpty) return
-  const marks = row.inbox?.marks.filter(({ keptUntilMs }) => keptUntilMs === NEVER) ?? []
+  const { inbox } = row
+  if (inbox === null || !(row.isEmpty || inbox.needsCheck)) return
+  const marks = inbox.permanentMarks
+  inbox.wasChecked = true
   activation.mailbox.opened()
   const areDelivered = await Promise.all(marks.map((mark) => isDelivered(type, mark, path)))
   activation.mailbox.closed()
@@ -49,7 +55,7 @@ export async function releaseMarks(activation: Activation): Promise<void> {
 async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: string): Promise<boolean> {
   const router = own.types.joined.get(type)?.router
   for (let position: string | null = from; position !== null && (to === null || position < to); ) {
-    const claim: Claim | null | undefined = router?.claimAt(position)
+    const claim: Claim | null = router === undefined ? null : await claimAt(own, router, position)
     if (!isUpdated(claim)) return false
     const span: Span | null = await claim.region
       .ask('$delivered', packOutboxQuery({ shard: claim.shard, position, receiver }))
@@ -58,4 +64,13 @@ async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: 
     position = span.to
   }
   return true
+}
+
+/** A node that has sent nothing to a shard may not know its claim yet. */
+async function claimAt({ system }: HostedType, router: Router, position: string): Promise<Claim | null> {
+  if (router.claimAt(position) === null) {
+    router.askForClaims()
+    await new Promise<void>((resolve) => system.after(CLAIMS_MS, resolve))
+  }
+  return router.claimAt(position)
 }

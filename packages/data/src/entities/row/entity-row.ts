@@ -188,7 +188,7 @@ export class EntityRow {
     const { garbage, collections, terms, crashes } = saved
     const isOver = this.isEmpty && garbage.length + terms.length === 0 && collections === null && crashes === null
     const keptUntilMs = isOver ? lastExpiryOf(saved) : NEVER
-    const mustCleanUp = garbage.length > 0 || (isOver && keptUntilMs === NEVER)
+    const mustCleanUp = garbage.length > 0 || (isOver && keptUntilMs === NEVER) || this.inbox?.needsCheck === true
     this.#cleanUpMs = mustCleanUp ? (this.#cleanUpMs ?? Math.ceil(wallMs) + CLEAN_UP_MS) : null
     this.#index(changes)
     const side = usesSideRow ? encodeSideRow(saved, type.codec) : null
@@ -204,7 +204,7 @@ export class EntityRow {
       state: this.state,
       stateVersion: this.stateVersion,
       sessions: this.requests?.saved(wallMs) ?? NONE,
-      marks: inbox === null ? NONE : inbox.marks.filter(({ keptUntilMs }) => keptUntilMs > wallMs),
+      marks: inbox?.prune(wallMs) ?? NONE,
       stashed: inbox === null ? NONE : [...inbox.stashed],
       alarms: this.alarms,
       declared: this.declared,
