@@ -72,7 +72,7 @@ export interface Database {
   read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read>
   /**
    * Reads a page for each of the first listings, until the pages have about `maxBytes`. A page has rows in key order, and ends after
-   * `limit` rows, or once it has `maxBytes`.
+   * `limit` rows, or once it has `maxBytes` or those of its listing.
    */
   list(space: number, listings: readonly ShardListing[], maxBytes: number): Promise<readonly Listed[]>
   /** Reads the time at which the first row of each space expires; null if none does. */

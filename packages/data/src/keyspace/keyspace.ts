@@ -8,6 +8,7 @@ import {
   type Ref,
 } from '@troupe/core'
 import { promiseAnswer } from '@troupe/core/internal'
+import { capacity } from '../embedded/capacity/capacity.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { HELD_MS, localData } from '../local/local-data.ts'
 import {
@@ -31,6 +32,7 @@ import { withoutPrefix } from '../rows/limits.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 import type { KeyspaceStatus, Operations } from '../shards/status.ts'
+import { MergedListing } from './client/merged-listing.ts'
 import { Updates } from './client/updates.ts'
 import type { Watch } from './watch/watch.ts'
 import type { KeyChange, WatchRequest } from './watch/watcher.ts'
@@ -282,13 +284,18 @@ export class Keyspace<V> {
       ...(column !== undefined && { column }),
       ...(columns !== undefined && { columns }),
     }
-    for (let left = limit; next !== null && left > 0; ) {
-      const page: KeyspacePage<V> = await unwrapped(
-        this.ref.ask('page', { ...next, limit: Math.min(left, PAGE_ROWS) }, this.#withStartTimeout(ask)),
-      )
-      for (const row of page.rows) yield row
-      left -= page.rows.length
-      next = page.next
+    const merged = new MergedListing(this.#parts.system.extension(capacity).budget)
+    try {
+      for (let left = limit; next !== null && left > 0; ) {
+        const page: KeyspacePage<V> = await unwrapped(
+          this.ref.ask('page', { ...next, merged, limit: Math.min(left, PAGE_ROWS) }, this.#withStartTimeout(ask)),
+        )
+        for (const row of page.rows) yield row
+        left -= page.rows.length
+        next = page.next
+      }
+    } finally {
+      merged.close()
     }
   }
 }

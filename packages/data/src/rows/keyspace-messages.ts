@@ -16,6 +16,8 @@ export interface PageRequest extends Listing {
   readonly column?: ColumnValue
   /** Only these columns of `columnGroups`. Default: all. */
   readonly columns?: readonly string[]
+  /** The `MergedListing` that has read the previous page. Default: the page is read on its own. @internal */
+  readonly merged?: object
 }
 
 export interface GetRequest {

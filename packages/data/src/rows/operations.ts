@@ -189,6 +189,13 @@ export interface Listing {
   readonly end: string | null
   readonly reverse: boolean
   readonly limit: number
+  /**
+   * The page ends before a row that exceeds this size, even if it is the first. An engine includes that row, and replicas of 0.1.0
+   * ignore the limit. Default: the limit of a message.
+   *
+   * @internal
+   */
+  readonly maxBytes?: number
 }
 
 /** Rows in the order of the keys; null for a missing row. Above `maxBytes` there are fewer rows than keys, but at least one. */

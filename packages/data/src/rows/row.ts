@@ -33,3 +33,11 @@ export function compareKeys(a: string, b: string): number {
 export function restOf<L extends Listing>(listing: L, at: string): L {
   return { ...listing, ...(listing.reverse ? { end: at } : { start: at }) }
 }
+
+/** The memory of a listed row's objects. */
+const LISTED_BYTES = 128
+
+/** The size of a row in a listing. */
+export function bytesOfListed(key: string, { value }: { readonly value: Uint8Array }): number {
+  return LISTED_BYTES + key.length + value.length
+}

@@ -352,14 +352,16 @@ class PostgresDatabase implements Database {
     const [first] = listings
     if (listings.length === 1) return [await this.#listOn(this.#queries, space, first!.shard, first!.listing, maxBytes)]
     const rows = listings.map(({ shard, listing }) => ({ shard, ...boundsOf(listing) }))
-    const values = [space, ...columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit'), maxBytes]
+    const sizes = listings.map(({ listing }) => Math.min(maxBytes, listing.maxBytes ?? maxBytes))
+    const values = [space, ...columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit'), maxBytes, sizes]
     const pages = await this.#select<readonly Page[]>('list', listAll(this.#quoted), values)
     return pages.map(listedOf)
   }
 
   async #listOn(runner: Runner, space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
     const { start, end, reverse, limit } = boundsOf(listing)
-    return listedOf(await this.#callOn(runner, 'list', [space, shard, start, end, reverse, limit, maxBytes]))
+    const size = Math.min(maxBytes, listing.maxBytes ?? maxBytes)
+    return listedOf(await this.#callOn(runner, 'list', [space, shard, start, end, reverse, limit, size]))
   }
 
   async expiries(spaces: readonly number[]): Promise<readonly (number | null)[]> {

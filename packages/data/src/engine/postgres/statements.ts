@@ -63,7 +63,8 @@ export const listAll = (schema: string): string => `
     SELECT n + 1, next, bytes + octet_length(next::text) FROM pages,
     LATERAL (
       SELECT ${schema}.troupe_list(
-        $1, ($2::integer[])[n], ($3::bytea[])[n], ($4::bytea[])[n], ($5::boolean[])[n], ($6::integer[])[n], $7) AS next
+        $1, ($2::integer[])[n], ($3::bytea[])[n], ($4::bytea[])[n], ($5::boolean[])[n], ($6::integer[])[n],
+        ($8::integer[])[n]) AS next
       WHERE n <= cardinality($2::integer[]) AND bytes < $7::integer) listed)
   SELECT json_agg(page ORDER BY n) FROM pages WHERE n > 1`
 

@@ -1,11 +1,13 @@
 import { type AskOptions, checkOptions, is } from '@troupe/core'
 import { Attempt, type SavedActor } from '@troupe/core/internal'
-import { ALL_POSITIONS, type MergedPage, pageOfAll } from '../../keyspace/client/pages.ts'
+import { capacity } from '../../embedded/capacity/capacity.ts'
+import { ALL_POSITIONS, MergedListing } from '../../keyspace/client/merged-listing.ts'
+import type { MergedPage } from '../../keyspace/client/pages.ts'
 import type { KeyRange } from '../../keyspace/keyspace.ts'
 import { isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
 import { withoutPrefix } from '../../rows/limits.ts'
-import type { Listing, Span, StoredRow } from '../../rows/operations.ts'
-import { rangeAt } from '../../shards/shard-map.ts'
+import type { Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
+import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import { pause } from '../../time/sleep.ts'
 import { pendingOf } from '../context/alarms.ts'
 import { storedBound } from '../format/placed-keys.ts'
@@ -137,12 +139,10 @@ export class SavedEntities {
       for await (const _ of this.#entities(selection, options)) count++
       return count
     }
-    let next: Listing | null = { start, end, reverse: false, limit: Math.min(COUNTED_ROWS, limit) }
-    while (next !== null && count < limit) {
-      const listing: Listing = next
-      const page: MergedPage = await this.#retry(options, (untilMs) => this.#page(listing, untilMs))
-      count += page.rows.length
-      next = page.next
+    const first = { start, end, reverse: false, limit: Math.min(COUNTED_ROWS, limit) }
+    for await (const { length } of this.#pages(first, COUNTED_ROWS, false, options)) {
+      count += length
+      if (count >= limit) break
     }
     return Math.min(count, limit)
   }
@@ -183,41 +183,68 @@ export class SavedEntities {
   async *#entities({ isIndex, start, end }: Selection, options: Bounded): AsyncGenerator<Found, void, undefined> {
     const { limit = Number.POSITIVE_INFINITY, reverse = false } = options
     const pageRows = isIndex ? INDEX_PAGE_ROWS : Math.min(PAGE_ROWS, Math.max(limit, INDEX_PAGE_ROWS))
-    let next: Listing | null = { start, end, reverse, limit: Math.min(pageRows, limit) }
-    for (let left = limit; next !== null && left > 0; ) {
-      const listing: Listing = next
-      const page: MergedPage = await this.#retry(options, (untilMs) =>
-        isIndex ? this.#indexPage(listing, untilMs) : this.#page(listing, untilMs),
-      )
-      for (const [row, stored] of page.rows) {
+    let left = limit
+    for await (const rows of this.#pages(
+      { start, end, reverse, limit: Math.min(pageRows, limit) },
+      pageRows,
+      isIndex,
+      options,
+    ))
+      for (const [row, stored] of rows) {
         const entity = new EntityRow(this.#type, keyOf(row), stored)
         // The entity may have changed since its index row was read.
         if (!entity.exists || (isIndex && !entity.hasIndexRow(row))) continue
         yield { row, entity }
         if (--left === 0) return
       }
-      next = page.next && { ...page.next, limit: pageRows }
+  }
+
+  /** @param pageRows the limit after the first page @param withEntities whether index rows get the content of their entity's row */
+  async *#pages(
+    first: Listing,
+    pageRows: number,
+    withEntities: boolean,
+    options: AskOptions,
+  ): AsyncGenerator<MergedPage['rows'], void, undefined> {
+    if (first.limit === 0 || first.start >= first.end!) return
+    const { shards, router, system } = this.#type
+    const merged = new MergedListing(system.extension(capacity).budget)
+    const revisions = new Map<number, number>()
+    const pageOf = async (listing: Listing, untilMs: number): Promise<MergedPage | null> => {
+      const { ranges } = router.layout
+      const read = async (shard: number, part: Listing): Promise<Page> => {
+        const page = await shards.list(shard, part, undefined, untilMs)
+        revisions.set(shard, page.revision)
+        return page
+      }
+      const page = await merged.page(listing, { ranges, span: ALL_POSITIONS, read })
+      return page !== null && withEntities ? this.#withEntities(page, { ranges }, revisions, untilMs) : page
+    }
+    try {
+      for (let next: Listing | null = first; next !== null; ) {
+        const listing: Listing = next
+        const page: MergedPage = await this.#retry(options, (untilMs) => pageOf(listing, untilMs))
+        yield page.rows
+        next = page.next && { ...page.next, limit: pageRows }
+      }
+    } finally {
+      merged.close()
     }
   }
 
-  /** @param revisions receives the revision of each shard @returns null if positions have moved between shards meanwhile */
-  #page(listing: Listing, untilMs: number, revisions?: Map<number, number>): Promise<MergedPage | null> {
-    const { shards, router } = this.#type
-    if (listing.start >= listing.end!) return Promise.resolve({ rows: [], next: null })
-    return pageOfAll(router.layout, listing, ALL_POSITIONS, async (shard, limit) => {
-      const own = await shards.list(shard, { ...listing, limit }, undefined, untilMs)
-      revisions?.set(shard, own.revision)
-      return own
-    })
-  }
-
-  /** The keys of index rows, each with the content of its entity's row. @returns null as `#page` does */
-  async #indexPage(listing: Listing, untilMs: number): Promise<MergedPage | null> {
-    const { shards, router } = this.#type
-    const { layout } = router
-    const revisions = new Map<number, number>()
-    const page = await this.#page(listing, untilMs, revisions)
-    if (page === null) return null
+  /**
+   * The keys of index rows, each with the content of its entity's row.
+   *
+   * @param revisions by shard, of its latest index rows
+   * @returns null if positions have moved between shards meanwhile
+   */
+  async #withEntities(
+    page: MergedPage,
+    layout: Pick<ShardMap, 'ranges'>,
+    revisions: ReadonlyMap<number, number>,
+    untilMs: number,
+  ): Promise<MergedPage | null> {
+    const { shards } = this.#type
     const owned = new Map<number, string[]>([...revisions.keys()].map((shard) => [shard, []]))
     // An entity has two rows here if a node of 9d0ad4c3 has left one.
     const keys = new Set(page.rows.map(([row]) => keyOf(row)))
@@ -272,7 +299,8 @@ export class SavedEntities {
     const { shards, router } = this.#type
     const position = positionOf(key)
     const span = { from: position, to: `${position}\0` }
-    const page = await pageOfAll(router.layout, listing, span, (shard) => shards.list(shard, listing))
+    const read = (shard: number, part: Listing): Promise<Page> => shards.list(shard, part)
+    const page = await new MergedListing().page(listing, { ranges: router.layout.ranges, span, read })
     return page?.rows ?? null
   }
 

@@ -7,7 +7,8 @@ import type { Found, Listing, Page, RowQuery, StoredRow } from '../../rows/opera
 import { isExpired } from '../../rows/row.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { MAX_REQUESTS } from '../../shards/write-window.ts'
-import { ALL_POSITIONS, firstShardOf, fittingPage, type MergedPage, orderedPage, pageOfAll } from './pages.ts'
+import { ALL_POSITIONS, MergedListing } from './merged-listing.ts'
+import { firstShardOf, fittingPage, type MergedPage, orderedPage } from './pages.ts'
 import {
   byShard,
   type ClientOptions,
@@ -130,7 +131,7 @@ export class Reads {
   }
 
   /** The first rows of a listing, from one shard or from all of them. */
-  page({ column, columns, ...listing }: PageRequest): Deferred<unknown> {
+  page({ column, columns, merged: earlier, ...listing }: PageRequest): Deferred<unknown> {
     checkColumns(columns)
     if (column !== undefined)
       throw new InvalidOptionError('list', 'column', 'omitted unless the keyspace uses byColumn()', column)
@@ -139,12 +140,13 @@ export class Reads {
     const untilMs = this.#routing.deadline(sinceMs)
     const meter = this.#options.requests.read
     const reply = this.#ctx.reply<KeyspacePage<unknown>>()
+    const merged = earlier instanceof MergedListing ? earlier : new MergedListing()
     const attempt = async (): Promise<void> => {
       for (; this.#ctx.clock.now() < untilMs; await this.#ctx.sleep(REDIRECT_MS)) {
         if (this.#routing.refusal !== null) throw this.#routing.refusal
-        const merged = await this.#pageOf(listing, untilMs)
-        if (merged === null) continue
-        const page = fittingPage(listing, merged)
+        const whole = await this.#pageOf(listing, merged, untilMs)
+        if (whole === null) continue
+        const page = fittingPage(listing, whole)
         const rows: Row<unknown>[] = []
         for (const [key, row] of page.rows) {
           const found = this.#versioned(row)
@@ -164,15 +166,16 @@ export class Reads {
   }
 
   /** @returns null while rows move from one shard to another */
-  async #pageOf(listing: Listing, untilMs: number): Promise<MergedPage | null> {
+  async #pageOf(listing: Listing, merged: MergedListing, untilMs: number): Promise<MergedPage | null> {
     const map = this.#routing.map
     if (map === null || map.shards.length === 0) return null
     const { isOrdered, spanOf } = this.#options.partition
-    const options = { timeoutMs: Math.max(1, untilMs - this.#ctx.clock.now()) }
-    const pageOf = (shard: number, limit: number): Promise<Page> =>
-      this.#routing.clientOf(shard).ask('read', { kind: 'list', ...listing, limit }, options) as Promise<Page>
-    if (isOrdered) return orderedPage(listing, await pageOf(firstShardOf(map, listing), listing.limit))
-    return pageOfAll(map, listing, spanOf?.(listing) ?? ALL_POSITIONS, pageOf)
+    const read = (shard: number, part: Listing): Promise<Page> => {
+      const options = { timeoutMs: Math.max(1, untilMs - this.#ctx.clock.now()) }
+      return this.#routing.clientOf(shard).ask('read', { kind: 'list', ...part }, options) as Promise<Page>
+    }
+    if (isOrdered) return orderedPage(listing, await read(firstShardOf(map, listing), listing))
+    return merged.page(listing, { ranges: map.ranges, span: spanOf?.(listing) ?? ALL_POSITIONS, read })
   }
 }
 

@@ -144,7 +144,8 @@ class GroupClient implements Front {
     return orConflict(this.#values(timeoutMs).batch(stored))
   }
 
-  async page({ columns, ...listing }: PageRequest, timeoutMs: number): Promise<KeyspacePage<unknown>> {
+  /** The groups are listed concurrently, so they cannot share a `MergedListing`. */
+  async page({ columns, merged: _, ...listing }: PageRequest, timeoutMs: number): Promise<KeyspacePage<unknown>> {
     const { reverse, limit } = listing
     const values = this.#values(timeoutMs)
     const prefixes = this.#groupsOf(columns).map(prefixOf)

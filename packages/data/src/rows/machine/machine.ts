@@ -19,7 +19,7 @@ import type {
 } from '../operations.ts'
 import { isIn, Ownership } from '../ownership.ts'
 import type { Partition } from '../partition.ts'
-import { isExpired, storedRow } from '../row.ts'
+import { bytesOfListed, isExpired, storedRow } from '../row.ts'
 import { memoryTables, type RowTables } from '../table.ts'
 import { ValueCopies } from '../value-copies.ts'
 import { checksumOfResult, Digests } from './digest.ts'
@@ -267,19 +267,21 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     return { rows }
   }
 
-  #list({ start, end, reverse, limit }: Listing): Page {
+  #list({ start, end, reverse, limit, maxBytes = Infinity }: Listing): Page {
     const rows: (readonly [string, StoredRow])[] = []
     const page = { rows, spans: this.#ownership.spans, revision: this.#revision }
     let bytes = 0
+    let roomBytes = maxBytes
     let steps = 0
     for (const [key, row] of reverse ? this.#rows.reversed(end) : this.#rows.entries(start)) {
       if (reverse ? key < start : end !== null && key >= end) break
       const isFull = rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row.value) || steps++ === PAGE_STEPS
       // The smallest string after a key is the key followed by a zero character.
-      if (isFull) return { ...page, next: reverse ? `${key}\0` : key }
+      if (isFull || bytesOfListed(key, row) > roomBytes) return { ...page, next: reverse ? `${key}\0` : key }
       if (!this.#rows.owns(key)) continue
       rows.push([key, row])
       bytes += key.length + row.value.length
+      roomBytes -= bytesOfListed(key, row)
     }
     return { ...page, next: null }
   }
