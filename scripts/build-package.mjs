@@ -15,8 +15,9 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, posix, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundlePackage } from './bundle-package.mjs'
 import { embedConsole } from './embed-console.mjs'
 import { llmsTxt } from './manual.mjs'
 
@@ -29,6 +30,8 @@ const FOLDERS = new Map(
     // A package that was removed may have left its node_modules.
     .filter(([folder]) => existsSync(join(root, folder))),
 )
+/** These have no bundles, because they find their programs and pages by relative paths. They import the bundles of the others. */
+const PROGRAMS = ['cli', 'demo']
 /** Copied as they are. The demonstration reads its page from there; the console contains its own. */
 const PAGES = new Map([
   [join('packages', 'console', 'page'), 'page'],
@@ -44,17 +47,21 @@ const { bin, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'ut
 const dist = join(root, 'dist')
 const program = join(root, bin.troupe)
 // For a git dependency, npm runs this twice: when it installs the clone's dependencies, and before it packs the clone.
-if (!existsSync(program) || statSync(program).mtimeMs < lastChangeMs()) build()
+if (!existsSync(program) || statSync(program).mtimeMs < lastChangeMs()) await build()
 writeFileSync(join(root, 'llms.txt'), llmsTxt('docs/'))
 
-function build() {
+async function build() {
   mkdirSync(dist, { recursive: true })
   // The folder is below the root, so that tsc finds the types of Node.
   const staging = mkdtempSync(join(dist, '.staging-'))
   try {
     compile(entries(), staging)
-    for (const [folder, name] of FOLDERS) place(join(staging, folder), name)
+    // An interrupted build must not look complete.
+    rmSync(program, { force: true })
+    for (const [folder, name] of FOLDERS) if (!PROGRAMS.includes(name)) place(join(staging, folder), name)
     embedConsole(join(dist, 'console'))
+    await bundlePackage(bundledModules(), join(dist, 'node'))
+    for (const [folder, name] of FOLDERS) if (PROGRAMS.includes(name)) place(join(staging, folder), name)
     for (const [page, target] of PAGES)
       cpSync(join(root, page), join(dist, target), {
         recursive: true,
@@ -78,6 +85,7 @@ function lastChangeMs() {
     'package.json',
     'tsconfig.base.json',
     'scripts/build-package.mjs',
+    'scripts/bundle-package.mjs',
     'scripts/embed-console.mjs',
     'docs/errors.md',
   ]
@@ -93,6 +101,12 @@ function entries() {
     'packages/cli/src/dev/standby.ts',
   ]
   return [...modules, ...programs].map((file) => join(root, file))
+}
+
+/** The module of each entry point that has a bundle for Node, by the name of that bundle. */
+function bundledModules() {
+  const bundled = Object.values(exports).filter(({ node }) => node !== undefined)
+  return Object.fromEntries(bundled.map((entry) => [posix.basename(entry.node, '.js'), join(root, entry.default)]))
 }
 
 function compile(files, staging) {
@@ -122,8 +136,17 @@ function place(from, name) {
     const text = renamed(readFileSync(join(from, file), 'utf8'))
     for (const [, entry] of text.matchAll(/(?:from|import) ?\(?['"]troupe(\/[^'"]*)['"]/g))
       if (!(`.${entry}` in exports)) throw new Error(`${target} imports troupe${entry}, which is not in "exports"`)
-    writeFileSync(target, text)
+    const isModule = file.endsWith('.js') && !PROGRAMS.includes(name)
+    writeFileSync(target, isModule ? withRelativeImports(text, posix.join('dist', name, ...file.split(sep))) : text)
   }
+}
+
+/** Node would resolve `troupe` to a bundle, and a program that has loaded a module would get each class twice. */
+function withRelativeImports(text, path) {
+  return text.replace(/^((?:import|export) .*from )['"]troupe(\/[^'"]*)?['"]/gm, (_, start, entry = '') => {
+    const target = posix.relative(posix.dirname(path), exports[`.${entry}`].default)
+    return `${start}'${target.startsWith('.') ? '' : './'}${target}'`
+  })
 }
 
 /** Rewrites `@troupe/*` to entry points of `troupe`. Node lets a package import itself by its name. */

@@ -57,7 +57,7 @@ export function commitPackage(tarball, repository, branch, from) {
 /** Removes the scripts and the source conditions from a manifest, because the built package has no sources. */
 export function builtManifest(text) {
   const { scripts, devDependencies, packageManager, exports, ...manifest } = JSON.parse(text)
-  const entries = Object.entries(exports).map(([entry, { types, default: code }]) => [entry, { types, default: code }])
+  const entries = Object.entries(exports).map(([entry, { '@troupe/source': _, ...built }]) => [entry, built])
   return `${JSON.stringify({ ...manifest, exports: Object.fromEntries(entries) }, null, 2)}\n`
 }
 

@@ -45,6 +45,7 @@ checkSize(fromTarball)
 for (const program of [programsOf('docs/workflows.md')[0], ...programs]) checkProgram(fromTarball, program)
 checkTypes(fromTarball)
 checkEntries(fromTarball)
+checkNodeBundles(fromTarball)
 checkBundle(fromTarball)
 checkCommand(fromTarball)
 checkWebTemplates(fromTarball)
@@ -148,6 +149,27 @@ function checkEntries(home) {
   run('import of each entry', 'node import.js', home)
   writeFileSync(join(home, 'require.cjs'), entries.map((entry) => `require('${entry}')\n`).join(''))
   run('require of each entry', 'node require.cjs', home)
+}
+
+/** Node's bundles export what the modules export, under the same names. What is one object there is one object here. */
+function checkNodeBundles(home) {
+  const pairs = entries.map((entry) => [entry, manifest.exports[`.${entry.slice(manifest.name.length)}`].default])
+  const program = `
+    import assert from 'node:assert/strict'
+    const twins = new Map()
+    for (const [entry, file] of ${JSON.stringify(pairs)}) {
+      const [bundle, module] = [await import(entry), await import('./node_modules/troupe/' + file)]
+      assert.deepEqual(Object.keys(bundle), Object.keys(module), entry)
+      for (const [name, value] of Object.entries(module)) {
+        if (typeof value !== 'function') continue
+        if (/^class /.test(String(value))) assert.equal(bundle[name].name, value.name)
+        if (!twins.has(value)) twins.set(value, bundle[name])
+        assert.equal(bundle[name], twins.get(value), name + ' of ' + entry + ' exists twice')
+      }
+    }
+    assert.match(import.meta.resolve('troupe/data'), /dist.node/)`
+  writeFileSync(join(home, 'bundles.js'), program)
+  run('the bundles for Node', 'node bundles.js', home)
 }
 
 /** The bundle runs outside the project, so it cannot read a file of the package. */

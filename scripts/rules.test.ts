@@ -107,17 +107,21 @@ test('the package troupe has each entry, dependency and optional peer of its pac
     // `@troupe/cli/server` only re-exports from the package server.
     return Object.entries(manifestOf(folder).exports ?? {})
       .filter(([entry]) => entry !== './server')
-      .map(([entry, target]) => [
+      .map(([own, target]) => {
         // These entries are at the top, like a transport.
-        name === 'core' || ['./langgraph', './postgres', './react', './http-client'].includes(entry)
-          ? entry
-          : `./${name}${entry.slice(1)}`,
-        {
-          '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
-          types: target.types!.replace('./dist/', `./dist/${name}/`),
-          default: target.default!.replace('./dist/', `./dist/${name}/`),
-        },
-      ])
+        const isAtTop = name === 'core' || ['./langgraph', './postgres', './react', './http-client'].includes(own)
+        const entry = isAtTop ? own : `./${name}${own.slice(1)}`
+        const bundle = `./dist/node/${entry.slice(2).replaceAll('/', '-') || 'index'}.js`
+        return [
+          entry,
+          {
+            '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
+            types: target.types!.replace('./dist/', `./dist/${name}/`),
+            ...(name !== 'cli' && { node: bundle }),
+            default: target.default!.replace('./dist/', `./dist/${name}/`),
+          },
+        ]
+      })
   })
   const outside = manifests.flatMap((manifest) => Object.entries(manifest.dependencies))
 
