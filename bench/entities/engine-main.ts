@@ -17,7 +17,7 @@ import { rotated } from '../bench.ts'
 const KEYS = 1_000
 const IN_FLIGHT = [1, 64, 256]
 const ROUNDS = 5
-const FAILOVER_ROUNDS = 3
+const FAILOVER_ROUNDS = 20
 /** The default of `postgres`. */
 const LEASE_MS = 5_000
 

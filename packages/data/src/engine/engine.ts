@@ -57,6 +57,12 @@ export interface Database {
   heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since?: number): Promise<Leases>
   /** Ends the lease of a node, which frees its shards. */
   leave(uid: string): Promise<void>
+  /**
+   * Makes the lease of a node due, if all connections that have renewed it are closed. The next heartbeat of any node marks it as expired.
+   *
+   * @returns false also if that cannot be known, as behind a pooler
+   */
+  expireIfDisconnected?(uid: string): Promise<boolean>
   drain(uid: string, space: number, isDraining: boolean): Promise<void>
   /** Applies each move whose shard still belongs to `from`. */
   assign(space: number, moves: readonly Move[]): Promise<void>
@@ -144,6 +150,8 @@ export const CLOSED = -1
 export const LARGE_VALUES = -1
 /** Likewise, it says that the node can relay the calls of the outbox. */
 export const RELAYS = -2
+/** Likewise, it says that the database notices the end of the node's connections. Only the database itself uses it. */
+export const IS_WATCHED = -3
 
 export interface Backlog extends Omit<OutboxBacklog, 'hasRelay' | 'problem'> {
   /** The id of the type's space; null if no node has ever opened it. */

@@ -17,6 +17,7 @@ import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '..
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
 import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
 import { Lease } from './lease.ts'
+import { watchLostNodes } from './lost-nodes.ts'
 import { SharedSpace } from './shared-space.ts'
 import { Sweeper } from './sweeper.ts'
 
@@ -84,6 +85,8 @@ export class EngineNode {
     system.events.subscribe((event) => {
       if (event.type === 'member-down') void this.refresh()
     })
+    // The other nodes may have had no connection to the lost one.
+    watchLostNodes(this.lease, () => void this.refresh().then(() => this.wakeAll()))
     internalsOf(system).stopPhases.addOwn('shards', 'hand-over of shards', () => this.#handOver())
     system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
   }

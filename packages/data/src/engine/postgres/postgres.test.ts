@@ -487,6 +487,78 @@ slowTest('three nodes without seeds share the entities, and a graceful stop fail
   await until('a shard has no owner', async () => (await counts()) === '16')
 })
 
+/** A pool whose connections can be cut as by `kill -9`. It then opens no new one. */
+function mortalPool(options = {}) {
+  const pool = poolOf({ idleTimeoutMillis: 60_000, ...options }).on('error', () => {})
+  const clients = new Set()
+  pool.on('connect', (client) => clients.add(client.on('error', () => {})))
+  const cut = () => {
+    pool.connect = () => Promise.reject(new Error('the process has ended'))
+    for (const client of clients) client.connection.stream.destroy()
+  }
+  return { pool, cut }
+}
+
+for (const isPooled of [false, true])
+  unless((isPooled ? noPgBouncer : noPostgres) ?? notSlow, test.serial)(
+    isPooled
+      ? 'behind PgBouncer only its time ends a lease'
+      : 'a lease can be ended once all its connections are closed',
+    async (t) => {
+      const schema = newSchema()
+      const { pool, cut } = mortalPool(isPooled ? { connectionString: await server.pgBouncer() } : {})
+      const [lost, other] = [await databaseOf(t, schema, pool), await databaseOf(t, schema)]
+      const beat = (database, uid) =>
+        database.heartbeat({ uid, name: uid, leaseMs: 600_000, offers: [1], problem: null }, [])
+      const stateOfLost = async () => (await beat(other, 'other')).nodes.find(({ uid }) => uid === schema).state
+      await lost.open('cart', 1, 'hash')
+      await beat(lost, schema)
+      t.false(await other.expireIfDisconnected(schema))
+      t.is(await stateOfLost(), 'live')
+
+      cut()
+
+      if (isPooled) {
+        await admin.query(
+          "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE query LIKE '%troupe_heartbeat%' AND pid <> pg_backend_pid()",
+        )
+        t.false(await (await databaseOf(t, schema)).expireIfDisconnected(schema))
+      } else {
+        await until('the lease has not ended', () => other.expireIfDisconnected(schema))
+        t.is(await stateOfLost(), 'expired')
+      }
+    },
+  )
+
+slowTest(
+  'the shards of a node move before its lease ends, if it has lost both its peers and the database',
+  async (t) => {
+    const [schema, nodes] = [newSchema(), []]
+    for (const name of 'abc') {
+      const { pool, cut } = mortalPool()
+      const engine = postgres(pool, { schema, leaseMs: 30_000 })
+      const transport = webSocketTransport({ port: 0 })
+      const system = await createSystem({ name, transport, membership: engine.membership, log: false })
+      t.teardown(() => system.stop())
+      nodes.push({ transport, cut, data: store(system, { engine }), carts: entities(system, cart) })
+    }
+    const [{ data, carts }, , lost] = nodes
+    const counts = async () => String((await data.status()).nodes.map(({ copies }) => copies).sort())
+    const addAll = () =>
+      Promise.all(Array.from({ length: 64 }, (_, key) => carts.get(`${key}`).ask('add', undefined, PATIENT)))
+    await until('the shards are not spread', async () => (await counts()) === '5,5,6')
+    await addAll()
+
+    lost.cut()
+    await lost.transport.close()
+    const sinceMs = performance.now()
+
+    t.deepEqual(new Set(await addAll()), new Set([2]))
+    // At least 24 s of the lease were left.
+    t.true(performance.now() - sinceMs < 15_000)
+  },
+)
+
 const Room = protocol('room')
 /** @param finishes whether the job ends on this node */
 const room = (finishes) =>

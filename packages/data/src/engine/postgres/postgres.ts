@@ -27,16 +27,18 @@ import type {
   Swept,
   Write,
 } from '../engine.ts'
+import { IS_WATCHED } from '../engine.ts'
 import { type Call, type CallKind, Outbox, POLL_MS } from '../outbox.ts'
 import { isLease } from '../scheduler.ts'
 import { callWriterOf, type TransactionClient } from './call-writer.ts'
 import { diagnose } from './diagnosis.ts'
-import { codeOf, type PostgresPool, Queries, type Runner } from './queries.ts'
+import { codeOf, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
 import { type Features, OUTBOX_FORMAT, type Part, partsOf, scriptOf } from './schema.ts'
 import {
   BINDINGS,
   claimAll,
   commitAndSettle,
+  expireIfDisconnected,
   expiriesOf,
   guarded,
   heartbeatWithChanges,
@@ -48,7 +50,7 @@ export type { PostgresPool, TransactionClient }
 export interface PostgresOptions {
   /** The schema of Troupe's tables, which is created if it is missing. Each cluster needs its own. Default `troupe`. */
   readonly schema?: string
-  /** The shards of a lost node move after this time. Default 5,000. */
+  /** The shards of a lost node move after this time, or as soon as the database sees its connections end. Default 5,000. */
   readonly leaseMs?: number
   /** The deadline of each query, including the wait for a connection. Default 5,000. */
   readonly timeoutMs?: number
@@ -162,7 +164,7 @@ const END = '\uffff'.repeat(1_025)
 
 /** The name of a function without its prefix. */
 type Operation =
-  | Exclude<keyof Database, 'revisionAt' | 'expiries' | 'dropSilent' | 'diagnose'>
+  | Exclude<keyof Database, 'revisionAt' | 'expiries' | 'expireIfDisconnected' | 'dropSilent' | 'diagnose'>
   | 'revision_at'
   | 'settle_commit'
 type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
@@ -289,11 +291,16 @@ class PostgresDatabase implements Database {
     known: readonly KnownSpace[],
     since = 0,
   ): Promise<Leases> {
-    const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
+    const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest'), PROCESS_ID]
     type Answer = [Leases & { readonly format: number }, Leases['spaces']]
     const [leases, spaces] = await this.#select<Answer>('heartbeat', heartbeatWithChanges(this.#quoted), values)
     this.#checkFormat(leases.format)
-    return { ...leases, spaces }
+    const nodes = leases.nodes.map((node) => ({ ...node, offers: node.offers.filter((id) => id !== IS_WATCHED) }))
+    return { ...leases, nodes, spaces }
+  }
+
+  async expireIfDisconnected(uid: string): Promise<boolean> {
+    return (await this.#queries.run(expireIfDisconnected(this.#quoted), [uid])) !== undefined
   }
 
   leave(uid: string): Promise<void> {

@@ -16,7 +16,11 @@ export interface PostgresPool {
 
 export type Runner = Pick<Queries, 'run'>
 
+/** A value of a query that stands for the process id that its connection was told; 0 for none. */
+export const PROCESS_ID: unique symbol = Symbol('process id')
+
 interface PostgresClient {
+  readonly processID?: number | null
   query(query: {
     text: string
     values: unknown[]
@@ -255,7 +259,12 @@ export class Queries {
       if (!this.#heardMs.has(client)) this.#heardMs.set(client, clock.now())
       running = { client, isLease, fail: fail! }
       this.#running.add(running)
-      const { rows } = await Promise.race([client.query({ text: `${label} ${text}`, values }), failed])
+      const processId = client.processID ?? 0
+      const query = {
+        text: `${label} ${text}`,
+        values: values.map((value) => (value === PROCESS_ID ? processId : value)),
+      }
+      const { rows } = await Promise.race([client.query(query), failed])
       this.#heardMs.set(client, clock.now())
       // The application may have released the connection before its BEGIN was answered.
       if (keep === undefined && isInTransaction(client)) throw new EngineError('pool', `${this.#title}: ${LEFT_OPEN}`)

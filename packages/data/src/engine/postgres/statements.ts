@@ -4,6 +4,7 @@
  *
  * Each `schema` is a quoted identifier.
  */
+import { IS_WATCHED } from '../engine.ts'
 import { functionNames } from './schema.ts'
 
 /** Whether the `search_path` of a row of `pg_proc` starts with a schema, whose name is in a parameter. */
@@ -35,9 +36,26 @@ export const BINDINGS: string = `
     'ALTER FUNCTION %1$I.%2$I(%3$s) SET search_path = %1$I, pg_temp;', $1, proname, pg_get_function_identity_arguments(oid)), '') AS result
   FROM (${FUNCTIONS_OF_SCHEMA}) functions WHERE NOT is_bound`
 
+/** The key of the advisory lock of the node `$1`. */
+const NODE_LOCK = "('x' || left(encode(sha256(convert_to('troupe ' || $1::text, 'UTF8')), 'hex'), 16))::bit(64)::bigint"
+
+/**
+ * The offers `$4`. A connection that renews the lease of a node with offers also holds its lock, until that connection ends. Behind a
+ * pooler a session outlives its client, so none takes the lock. A pooler tells its clients another process id (`$9`) than the server's.
+ */
+const OFFERS = `$4::bigint[] || CASE
+    WHEN cardinality($4::bigint[]) = 0 OR pg_catalog.pg_backend_pid() <> $9::integer THEN '{}'::bigint[]
+    WHEN pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) THEN '{${IS_WATCHED}}' ELSE '{}' END`
+
+/** A whole statement, with a row if no connection holds the lock of the node `$1`. */
+export const expireIfDisconnected = (schema: string): string => `
+  UPDATE ${schema}.troupe_nodes SET until = least(until, clock_timestamp())
+  WHERE uid = $1::text AND state = 'live' AND ${IS_WATCHED} = ANY (offers) AND pg_catalog.pg_try_advisory_xact_lock(${NODE_LOCK})
+  RETURNING uid AS result`
+
 /** The heartbeat without shards, and the spaces `$7` whose digests differ from `$8`. `OFFSET 0` builds the shards of a space once. */
 export const heartbeatWithChanges = (schema: string): string => `json_build_array(
-  ${schema}.troupe_heartbeat($1, $2, $3, $4, $5, '{}', $6),
+  ${schema}.troupe_heartbeat($1, $2, $3, ${OFFERS}, $5, '{}', $6),
   ARRAY(
     SELECT json_build_object('id', id, 'digest', digest, 'shards', shards)
     FROM (

@@ -287,28 +287,31 @@ slowTest('the records of delivery do not grow with the senders, and go with a fo
 })
 
 for (const nodes of [['a'], ['a', 'b', 'c']])
-  test(`the records of delivery go when the senders have deleted their messages, on ${nodes.length} nodes (E5)`, async (t) => {
-    const sink = (ctx) => {
-      const state = ctx.state({ count: 0 })
-      return { push: () => ++state.count }
-    }
-    const from = (ctx) => ({ send: () => ctx.tell(ctx.entity(protocol('sink'), 'x'), 'push') })
-    const cluster = await EntityCluster.start({ from, sink }, { nodes, shards: 8 })
-    const sendAll = () => cluster.during(Promise.all(range(40).map((i) => cluster.send(`from/${i}`, 'send'))))
-    await sendAll()
-    await cluster.world.advance(1_000)
-    t.true((await cluster.bytes('sink')) > 400)
+  slowTest(
+    `the records of delivery go when the senders have deleted their messages, on ${nodes.length} nodes (E5)`,
+    async (t) => {
+      const sink = (ctx) => {
+        const state = ctx.state({ count: 0 })
+        return { push: () => ++state.count }
+      }
+      const from = (ctx) => ({ send: () => ctx.tell(ctx.entity(protocol('sink'), 'x'), 'push') })
+      const cluster = await EntityCluster.start({ from, sink }, { nodes, shards: 8 })
+      const sendAll = () => cluster.during(Promise.all(range(40).map((i) => cluster.send(`from/${i}`, 'send'))))
+      await sendAll()
+      await cluster.world.advance(1_000)
+      t.true((await cluster.bytes('sink')) > 400)
 
-    await cluster.world.advance(65_000)
-    await cluster.restart(nodes, 16 * 60_000)
+      await cluster.world.advance(65_000)
+      await cluster.restart(nodes, 16 * 60_000)
 
-    t.is(await cluster.ask('sink/x', 'push'), 41)
-    await cluster.world.advance(1_000)
-    t.true((await cluster.bytes('sink')) < 200)
-    await sendAll()
-    await cluster.world.advance(1_000)
-    t.is(await cluster.ask('sink/x', 'push'), 82)
-  })
+      t.is(await cluster.ask('sink/x', 'push'), 41)
+      await cluster.world.advance(1_000)
+      t.true((await cluster.bytes('sink')) < 200)
+      await sendAll()
+      await cluster.world.advance(1_000)
+      t.is(await cluster.ask('sink/x', 'push'), 82)
+    },
+  )
 
 test('an idle entity is not woken again and again for the records of a type that is gone', async (t) => {
   let hasSenders = true
