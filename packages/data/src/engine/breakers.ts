@@ -99,6 +99,11 @@ export class Breakers {
     return this.#scheduler.run(operation, () => this.#attempt(operation, run), untilMs)
   }
 
+  /** Like `call`, for an operation whose failure must not make the node unready. */
+  async callUnguarded<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
+    return this.#scheduler.run(operation, () => run(this.unguarded), Number.POSITIVE_INFINITY)
+  }
+
   #obstacleOf(operation: keyof Database): Error | null {
     return this.#refusal ?? (this.waitMs(operation) > 0 ? this.#failures.get(operation)!.error : null)
   }

@@ -5,7 +5,7 @@ import type { Database, Engine } from './engine.ts'
 /** The operations that keep a node alive. They never wait in the scheduler. */
 const LEASES: readonly (keyof Database)[] = ['members', 'heartbeat', 'leave']
 /** The operations that give shards an owner. They overtake users' requests. */
-const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'claim', 'drain']
+const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'claim', 'drain', 'expireIfDisconnected']
 
 const DEFAULT_CONNECTIONS = 10
 /** One for the membership, and one for the heartbeat. */

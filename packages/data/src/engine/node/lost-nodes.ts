@@ -16,8 +16,9 @@ export function watchLostNodes(lease: Lease, expired: () => void): void {
     (peers.census.live.get(uid)?.offers.length ?? 0) > 0 &&
     system.peers.every((peer) => peer.uid !== uid)
   const check = async (uid: string): Promise<void> => {
-    if (!isSuspect(uid) || (await breakers.unguarded.expireIfDisconnected?.(uid)) !== true) return
-    expired()
+    if (!isSuspect(uid)) return
+    if (await breakers.callUnguarded('expireIfDisconnected', (database) => database.expireIfDisconnected!(uid)))
+      expired()
   }
   system.events.subscribe((event) => {
     if (event.type !== 'peer-lost' && event.type !== 'member-unreachable') return

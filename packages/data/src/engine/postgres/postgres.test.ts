@@ -487,6 +487,24 @@ slowTest('three nodes without seeds share the entities, and a graceful stop fail
   await until('a shard has no owner', async () => (await counts()) === '16')
 })
 
+slowTest('a user who may take no advisory lock renews a lease, which only its time ends', async (t) => {
+  await admin.query("CREATE ROLE lockless LOGIN PASSWORD 'right'")
+  await admin.query('CREATE DATABASE lockless OWNER lockless')
+  const owner = poolOf({ database: 'lockless' })
+  await owner.query('REVOKE EXECUTE ON FUNCTION pg_try_advisory_lock_shared(bigint) FROM PUBLIC')
+  const database = await databaseOf(
+    t,
+    'troupe',
+    poolOf({ user: 'lockless', password: 'right', database: 'lockless', idleTimeoutMillis: 60_000 }),
+  )
+  await database.open('cart', 1, 'hash')
+
+  const { nodes } = await database.heartbeat({ uid: 'a', name: 'a', leaseMs: 600_000, offers: [1], problem: null }, [])
+
+  t.like(nodes, [{ uid: 'a', state: 'live' }])
+  t.false(await (await databaseOf(t, 'troupe', owner)).expireIfDisconnected('a'))
+})
+
 /** A pool whose connections can be cut as by `kill -9`. It then opens no new one. */
 function mortalPool(options = {}) {
   const pool = poolOf({ idleTimeoutMillis: 60_000, ...options }).on('error', () => {})

@@ -94,6 +94,8 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
   const { schema = 'troupe', leaseMs = 5_000, timeoutMs = 5_000, outbox, outboxPollMs = POLL_MS, views } = options
   const quoted = quotedSchema('postgres', schema)
   const name = `PostgreSQL schema "${schema}"`
+  // A pool that closes its connections between two heartbeats would make a running node look disconnected.
+  const locks = (pool.options?.idleTimeoutMillis || Number.POSITIVE_INFINITY) >= leaseMs / 2
   return {
     name,
     leaseMs,
@@ -106,7 +108,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
     connect: (system) =>
       new PostgresDatabase(
         new Queries(system, pool, name, timeoutMs),
-        { schema, quoted, outbox, views },
+        { schema, quoted, outbox, views, locks },
         name,
         system.log,
       ),
@@ -178,13 +180,15 @@ class PostgresDatabase implements Database {
   readonly #log: ActorSystem['log']
   readonly #features: Features
   readonly #parts: readonly Part[]
+  /** Whether heartbeats take the lock that shows the end of this process. */
+  #locks: boolean
   #isMigrated = false
   /** Whether `text` can store every character. Only a node with an outbox finds out. */
   #isUnicode = false
 
   constructor(
     queries: Queries,
-    options: Features & Readonly<Record<'schema' | 'quoted', string>>,
+    options: Features & { readonly schema: string; readonly quoted: string; readonly locks: boolean },
     title: string,
     log: ActorSystem['log'],
   ) {
@@ -194,6 +198,7 @@ class PostgresDatabase implements Database {
     this.#quoted = options.quoted
     this.#title = title
     this.#features = options
+    this.#locks = options.locks
     this.#parts = partsOf(options.quoted, options)
   }
 
@@ -291,9 +296,17 @@ class PostgresDatabase implements Database {
     known: readonly KnownSpace[],
     since = 0,
   ): Promise<Leases> {
-    const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest'), PROCESS_ID]
+    const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
     type Answer = [Leases & { readonly format: number }, Leases['spaces']]
-    const [leases, spaces] = await this.#select<Answer>('heartbeat', heartbeatWithChanges(this.#quoted), values)
+    const send = (locks: boolean): Promise<Answer> =>
+      this.#select('heartbeat', heartbeatWithChanges(this.#quoted, locks), locks ? [...values, PROCESS_ID] : values)
+    const [leases, spaces] = await send(this.#locks).catch(async (error: EngineError) => {
+      if (!this.#locks || error.reason !== 'privilege') throw error
+      // The user may lack only the privilege for advisory locks.
+      const answer = await send(false)
+      this.#locks = false
+      return answer
+    })
     this.#checkFormat(leases.format)
     const nodes = leases.nodes.map((node) => ({ ...node, offers: node.offers.filter((id) => id !== IS_WATCHED) }))
     return { ...leases, nodes, spaces }

@@ -11,7 +11,7 @@ export interface PostgresPool {
   readonly waitingCount: number
   readonly idleCount?: number
   readonly ending?: boolean
-  readonly options?: { readonly max?: number | undefined }
+  readonly options?: { readonly max?: number | undefined; readonly idleTimeoutMillis?: number | null | undefined }
 }
 
 export type Runner = Pick<Queries, 'run'>

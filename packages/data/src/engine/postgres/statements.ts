@@ -43,7 +43,7 @@ const NODE_LOCK = "('x' || left(encode(sha256(convert_to('troupe ' || $1::text, 
  * The offers `$4`. A connection that renews the lease of a node with offers also holds its lock, until that connection ends. Behind a
  * pooler a session outlives its client, so none takes the lock. A pooler tells its clients another process id (`$9`) than the server's.
  */
-const OFFERS = `$4::bigint[] || CASE
+const OFFERS_WITH_LOCK = `$4::bigint[] || CASE
     WHEN cardinality($4::bigint[]) = 0 OR pg_catalog.pg_backend_pid() <> $9::integer THEN '{}'::bigint[]
     WHEN pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) THEN '{${IS_WATCHED}}' ELSE '{}' END`
 
@@ -54,8 +54,8 @@ export const expireIfDisconnected = (schema: string): string => `
   RETURNING uid AS result`
 
 /** The heartbeat without shards, and the spaces `$7` whose digests differ from `$8`. `OFFSET 0` builds the shards of a space once. */
-export const heartbeatWithChanges = (schema: string): string => `json_build_array(
-  ${schema}.troupe_heartbeat($1, $2, $3, ${OFFERS}, $5, '{}', $6),
+export const heartbeatWithChanges = (schema: string, locks: boolean): string => `json_build_array(
+  ${schema}.troupe_heartbeat($1, $2, $3, ${locks ? OFFERS_WITH_LOCK : '$4'}, $5, '{}', $6),
   ARRAY(
     SELECT json_build_object('id', id, 'digest', digest, 'shards', shards)
     FROM (
