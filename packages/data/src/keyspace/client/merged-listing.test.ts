@@ -76,14 +76,16 @@ for (const [kind, rows, options] of [
 
 test('a listing holds at most 8 MiB and one row beyond what it has returned', async (t) => {
   for (const size of [1_000, 20_000, 100_000, 5 * MIB]) {
-    const shards = shardsOf(128, size > 20_000 ? 300 : 10_000, { sizeOf: () => size })
-    const rowBytes = bytesOfListed(keyOf(0), { value: new Uint8Array(size) })
-    let [returned, most] = [0, 0]
+    // The first rows are no guide to the size of the others.
+    const sizeOf = (i) => (i < 2 ? 40_000 : size)
+    const shards = shardsOf(128, size > 20_000 ? 300 : 10_000, { sizeOf })
+    const bytesOf = (i) => bytesOfListed(keyOf(i), { value: { length: sizeOf(i) } })
+    let [returned, returnedBytes, most] = [0, 0, 0]
     await listed(shards, ALL, new MergedListing(), ({ length }) => {
-      most = Math.max(most, shards.sent.bytes - returned * rowBytes)
-      returned = length
+      most = Math.max(most, shards.sent.bytes - returnedBytes)
+      while (returned < length) returnedBytes += bytesOf(returned++)
     })
-    t.true(most <= 8 * MIB + rowBytes, `${most} bytes with rows of ${size}`)
+    t.true(most <= 8 * MIB + bytesOf(2), `${most} bytes with rows of ${size}`)
   }
 })
 
@@ -104,6 +106,23 @@ test('the memory budget drops the rows that a listing has read ahead, and the li
   t.is(String(keys), String(keysUpTo(5_000)))
   t.true(shards.sent.rows > 5_000)
   t.is(budget.room(), null)
+})
+
+test('a replica makes room for a listing, which keeps the rows that it has read ahead', async (t) => {
+  const shards = shardsOf(16, 5_000, { sizeOf: () => 500 })
+  const budget = new MemoryBudget(64 * MIB)
+  const replicas = Array.from({ length: 512 }, () => ({
+    async release() {
+      this.isReleased = true
+      budget.charge(this, 0)
+    },
+  }))
+  for (const replica of replicas) budget.charge(replica, MIB / 16)
+
+  await listed(shards, ALL, new MergedListing(budget))
+
+  t.is(shards.sent.rows, 5_000)
+  t.true(replicas.some(({ isReleased }) => isReleased))
 })
 
 test('a page without rows tells where the listing continues', async (t) => {

@@ -1,4 +1,4 @@
-import type { Account, MemoryBudget } from '../../rows/files/memory-budget.ts'
+import type { Cache, MemoryBudget } from '../../rows/files/memory-budget.ts'
 import { MIB } from '../../rows/limits.ts'
 import type { Listing, Page, Span } from '../../rows/operations.ts'
 import { overlap } from '../../rows/ownership.ts'
@@ -29,9 +29,9 @@ const GROWTH = 4
  * The pages of a listing over hash-partitioned shards. It keeps the rows that it has read beyond a page for the next one, so each row
  * is read once. These rows count against the memory budget, which may drop them.
  */
-export class MergedListing implements Account {
+export class MergedListing implements Cache {
   #budget: MemoryBudget | null
-  /** Null before the first page, during a page, and after a release. */
+  /** Null before the first page, during a page, and after a drop. */
   #merge: Merge | null = null
 
   /** @param budget null if no page follows the first one, or the node has no budget */
@@ -45,18 +45,18 @@ export class MergedListing implements Account {
     this.#merge = null
     const page = await merge.page(listing, shards)
     if (page?.next != null) this.#merge = merge
-    this.#budget?.charge(this, this.#merge?.bytes ?? 0)
+    this.#budget?.chargeCache(this, this.#merge?.bytes ?? 0)
     return page
   }
 
-  async release(): Promise<void> {
+  drop(): void {
     this.#merge = null
-    this.#budget?.charge(this, 0)
   }
 
   /** Call it when no page follows. */
   close(): void {
-    void this.release()
+    this.drop()
+    this.#budget?.chargeCache(this, 0)
     this.#budget = null
   }
 }
@@ -149,7 +149,9 @@ class Merge {
   async #read(listing: Listing, { span, read }: ListedShards): Promise<boolean> {
     const isFirst = this.#cursors[0]!.next === undefined
     const due = this.#due()
-    const pages = await Promise.all(due.map((cursor) => read(cursor.shard, this.#requestOf(cursor, listing))))
+    const pages = await Promise.all(
+      due.map((cursor, i) => read(cursor.shard, this.#requestOf(cursor, listing, i === 0))),
+    )
     for (const [i, cursor] of due.entries()) {
       const page = pages[i]!
       if (!isFirst && !areEqual(cursor.spans, page.spans)) return false
@@ -164,17 +166,23 @@ class Merge {
     let roomBytes = 2 * ROUND_BYTES - this.bytes
     return this.#open.filter((cursor, i) => {
       if (i > 0 && cursor.rows.length >= cursor.limit / 2) return false
-      roomBytes -= cursor.hasLargeRows ? this.#largestBytes || ROUND_BYTES : this.#shardBytes
+      roomBytes -= this.#maxBytesOf(cursor)
       return i === 0 || roomBytes >= 0
     })
   }
 
-  #requestOf(cursor: Cursor, listing: Listing): Listing {
+  #requestOf(cursor: Cursor, listing: Listing, isFirst: boolean): Listing {
     const { start, end, reverse } = cursor.next == null ? listing : restOf(listing, cursor.next)
     if (cursor.hasLargeRows) cursor.limit = 1
     else if (cursor.next !== undefined) cursor.limit = Math.max(1, Math.min(listing.limit, GROWTH * cursor.limit))
     const request = { start, end, reverse, limit: cursor.limit }
-    return cursor.hasLargeRows || this.#cursors.length === 1 ? request : { maxBytes: this.#shardBytes, ...request }
+    // The first shard must return a row of any size, or the merge would not advance.
+    const isUnlimited = this.#cursors.length === 1 || (isFirst && cursor.hasLargeRows)
+    return isUnlimited ? request : { maxBytes: this.#maxBytesOf(cursor), ...request }
+  }
+
+  #maxBytesOf({ hasLargeRows }: Cursor): number {
+    return hasLargeRows ? Math.max(this.#shardBytes, this.#largestBytes || ROUND_BYTES) : this.#shardBytes
   }
 
   #take(cursor: Cursor, { rows, next, spans }: Page): void {

@@ -8,10 +8,16 @@ export interface Account {
   release(): Promise<void>
 }
 
+/** Memory that can be read again, such as the rows that a listing has read ahead. */
+export interface Cache {
+  drop(): void
+}
+
 /**
- * The memory for the buffered rows, logs and histories of all replicas of a node.
+ * The memory for the buffered rows, logs and histories of all replicas of a node, and for its listings.
  *
  * Above half of the limit, the replica with the most memory writes it to the disk, then the next one. At the limit, writes wait.
+ * Caches get at most a quarter of the limit. Above that, the least recently used ones are dropped.
  */
 export class MemoryBudget {
   /** Runs the writes to row files one after another, so that a crash leaves at most one file unsealed. */
@@ -22,6 +28,10 @@ export class MemoryBudget {
   neededBytes = 0
   readonly #limitBytes: number
   readonly #charges = new Map<Account, number>()
+  /** The least recently used first. */
+  readonly #caches = new Map<Cache, number>()
+  #cacheBytes = 0
+  /** Includes the caches. */
   #usedBytes = 0
   readonly #releasing = new Set<Account>()
   /** Null unless the limit is reached. */
@@ -36,6 +46,29 @@ export class MemoryBudget {
     this.#usedBytes += bytes - (this.#charges.get(account) ?? 0)
     if (bytes === 0) this.#charges.delete(account)
     else this.#charges.set(account, bytes)
+    this.#balance()
+  }
+
+  /** Sets the memory of a cache that has just been used. */
+  chargeCache(cache: Cache, bytes: number): void {
+    this.#setCache(cache, bytes)
+    for (const oldest of this.#caches.keys()) {
+      if (this.#cacheBytes <= this.#limitBytes / 4) break
+      oldest.drop()
+      this.#setCache(oldest, 0)
+    }
+    this.#balance()
+  }
+
+  #setCache(cache: Cache, bytes: number): void {
+    const addedBytes = bytes - (this.#caches.get(cache) ?? 0)
+    this.#cacheBytes += addedBytes
+    this.#usedBytes += addedBytes
+    this.#caches.delete(cache)
+    if (bytes > 0) this.#caches.set(cache, bytes)
+  }
+
+  #balance(): void {
     if (this.#room !== null && this.#usedBytes < this.#limitBytes) {
       this.#room.resolve()
       this.#room = null
