@@ -115,9 +115,9 @@ export class Activation {
     return this.#gate?.isOpen !== false
   }
 
-  /** Whether it has a part that can expire, or that the status reports. */
+  /** Whether it has a part that can expire. */
   get needsTidying(): boolean {
-    const hasParts = this.#mailbox !== null || this.#gate !== null || this.#alarms !== null || this.guard !== null
+    const hasParts = this.#mailbox !== null || this.#gate !== null
     return hasParts || this.#row?.requests !== null || this.audience?.isEmpty === false
   }
 

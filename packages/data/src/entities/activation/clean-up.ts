@@ -48,7 +48,9 @@ export async function releaseMarks(activation: Activation): Promise<void> {
   const released = marks.filter((_, i) => areDelivered[i])
   // A replaced sender may retry a message for some time.
   for (const mark of released) mark.keptUntilMs = Math.ceil(type.clock.latestWall()) + REMEMBERED_MS
-  if (released.length > 0 && !shard.isOver) activation.gate.saveAgain()
+  // A sender may be in a failover, or have yet to delete its last message. The write schedules the next check.
+  if (inbox.permanentMarks.some((mark) => type.types.joined.has(mark.type))) inbox.wasChecked = false
+  if ((released.length > 0 || inbox.needsCheck) && !shard.isOver) activation.gate.saveAgain()
 }
 
 /** Whether no outbox of a mark's span has a message for the entity at a path. False if that is unknown. */

@@ -68,10 +68,6 @@ export class Residents {
     for (const { runners } of this.#shards.values()) yield* runners.values()
   }
 
-  *#untidy(): Generator<Runner> {
-    for (const { untidy } of this.#shards.values()) yield* untidy
-  }
-
   // Eviction
 
   /** How often `sweep` must be called while `hasWork` is true. */
@@ -155,8 +151,8 @@ export class Residents {
     const counts = { active: this.#order.size, overdueAlarms: 0, undelivered: 0, failing: 0 }
     const overdueMs = this.#type.clock.wall() - OVERDUE_MS
     for (const { shard } of this.#shards.values()) counts.undelivered += shard.outbox.size
-    // An entity with a due alarm is in memory, and in use.
-    for (const { activation, isFailing } of this.#untidy()) {
+    // An entity with a due alarm is in memory.
+    for (const { activation, isFailing } of this.#runners()) {
       if (isFailing) counts.failing++
       if (!activation.isLoaded) continue
       for (const { atMs, isRunning } of activation.row.alarms)
@@ -168,7 +164,7 @@ export class Residents {
   /** The jobs, alarms and messages that were running in the most crashes. */
   suspects(): readonly SuspectView[] {
     const all: SuspectView[] = []
-    for (const { activation } of this.#untidy()) all.push(...(activation.guard?.suspects() ?? []))
+    for (const { activation } of this.#runners()) all.push(...(activation.guard?.suspects() ?? []))
     return all.sort((a, b) => b.crashes - a.crashes).slice(0, SHOWN_SUSPECTS)
   }
 

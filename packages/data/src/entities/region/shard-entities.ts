@@ -27,6 +27,7 @@ export class ShardEntities implements RunnerHost {
   readonly spawn: (runner: Runner) => ActorRef<never>
   readonly stop: (actor: AnyRef) => void
   readonly #runners = new Map<string, Runner>()
+  /** The entities that are in use, or were a moment ago. The others cost no work until their eviction. */
   readonly #untidy = new Set<Runner>()
   readonly #order: UseOrder
 
@@ -48,11 +49,6 @@ export class ShardEntities implements RunnerHost {
   /** By key. */
   get runners(): ReadonlyMap<string, Runner> {
     return this.#runners
-  }
-
-  /** The entities that are in use, or were a moment ago. The others cost no work until their eviction. */
-  get untidy(): ReadonlySet<Runner> {
-    return this.#untidy
   }
 
   /** The entity with a key, which starts to load if it is not in memory. */

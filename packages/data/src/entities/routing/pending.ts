@@ -40,6 +40,8 @@ export class Pending {
   shard: number | null = null
   /** Null unless its payload is large. */
   stage: Stage | null = null
+  /** For a durable message: the wall time at which its outbox has passed it on. */
+  sinceMs = 0
   /** The number of times that it was sent. */
   attempts = 0
   /** The entity's outcome; null until there is one. */

@@ -150,6 +150,7 @@ export class Router {
   #add(message: Outgoing, bytes = 0): void {
     const pending = new Pending(message, positionOf(message.key), ++this.#lastNumber)
     pending.shard = this.#shardAt(pending.position)
+    if (message.listener !== null) pending.sinceMs = this.system.clock.wall()
     const route = this.#routeTo(pending.shard)
     route.add(pending)
     this.#pending.add(pending)
@@ -405,10 +406,11 @@ export class Router {
     const isOver = route.stalledMs > REPEATED_MS
     for (const pending of route.pending.values()) {
       const { ask, listener } = pending.message
+      // A pause of this process is no stall, but another node may have taken over the outbox meanwhile.
+      const isOld = listener !== null && this.system.clock.wall() - pending.sinceMs > REPEATED_MS
       if (listener?.isWanted() === false) this.#remove(pending)
       // The receiver may soon forget that it has handled the message.
-      else if (isOver && (listener !== null || (ask === null && pending.attempts > 0)))
-        this.#giveUp(pending, 'unreachable')
+      else if (isOld || (isOver && ask === null && pending.attempts > 0)) this.#giveUp(pending, 'unreachable')
     }
     if (isOver || route.pending.size === 0) route.endStall()
     const { claim } = route

@@ -20,7 +20,7 @@ export class Inbox {
   marks: readonly Mark[]
   /** In the order of their arrival. Their senders have deleted them. */
   readonly stashed: Set<EncodedMessage>
-  /** Whether the senders were asked about all current marks. A sender that is gone for good must not be asked again and again. */
+  /** Whether another check would release no mark. A type that this node has not joined must not cause one check after the other. */
   wasChecked = false
 
   constructor(marks: readonly Mark[] = [], stashed: readonly EncodedMessage[] = []) {

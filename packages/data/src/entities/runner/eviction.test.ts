@@ -332,8 +332,8 @@ test('a sweep does not visit idle entities until they are evicted', async (t) =>
 
   await cluster.world.advance(10_000)
 
-  t.like(residents.counts(), { active: 101 })
   t.is(visited.size, 1)
+  t.like(residents.counts(), { active: 101 })
   await cluster.world.advance(10_000)
   t.like(residents.counts(), { active: 0 })
 })

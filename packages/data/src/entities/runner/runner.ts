@@ -258,7 +258,7 @@ export class Runner implements MessageRunner {
   }
 
   get needsTidying(): boolean {
-    return this.activation.needsTidying || this.isFailing || this.life?.needsTidying === true
+    return this.activation.needsTidying || this.life?.needsTidying === true
   }
 
   /** Whether stopping the actor would interrupt nothing. */

@@ -313,6 +313,32 @@ for (const nodes of [['a'], ['a', 'b', 'c']])
     },
   )
 
+test('a node that resumes after a long pause confirms its claim before it repeats a message (E5)', async (t) => {
+  const from = (ctx) => ({ send: () => ctx.tell(ctx.entity(protocol('to'), 'y'), 'hear') })
+  const cluster = await EntityCluster.start({ from, to: () => ({ hear: () => {} }) })
+  const { types, shards } = cluster.regionOf().type
+  const { router } = types.joined.get('to')
+  const { region } = router.claimAt('')
+  const steps = []
+  const { deliver } = region
+  let lost
+  region.deliver = (name, request, transmission) => {
+    if (name !== '$request') return deliver.call(region, name, request, transmission)
+    steps.push('send')
+    if (lost === undefined) lost = transmission
+    else deliver.call(region, name, request, transmission)
+  }
+  await cluster.ask('from/x', 'send')
+  const fence = shards.fence.bind(shards)
+  shards.fence = (shard) => steps.push('confirm') && fence(shard)
+
+  cluster.world.setClockError('a', 11 * 60_000)
+  router.failed(lost, { outcome: 'unknown', reason: 'unreachable' })
+  await cluster.world.advance(2_000)
+
+  t.deepEqual(steps, ['send', 'confirm', 'send'])
+})
+
 test('an idle entity is not woken again and again for the records of a type that is gone', async (t) => {
   let hasSenders = true
   const sink = (ctx) => {
