@@ -41,7 +41,7 @@ const PAGES = new Map([
 const TEMPLATES = join('packages', 'cli', 'templates')
 
 // `npm install ../troupe` links a checkout in which nothing may be installed yet.
-if (!existsSync(compiler)) await import('./bootstrap.mjs')
+if (!existsSync(compiler) || !existsSync(join(root, 'node_modules', 'rollup'))) await import('./bootstrap.mjs')
 
 const { bin, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const dist = join(root, 'dist')
