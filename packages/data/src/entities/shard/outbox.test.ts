@@ -321,11 +321,11 @@ test('a node that resumes after a long pause confirms its claim before it repeat
   const { region } = router.claimAt('')
   const steps = []
   const { deliver } = region
-  let lost
+  let lost = null
   region.deliver = (name, request, transmission) => {
     if (name !== '$request') return deliver.call(region, name, request, transmission)
     steps.push('send')
-    if (lost === undefined) lost = transmission
+    if (lost === null) lost = transmission
     else deliver.call(region, name, request, transmission)
   }
   await cluster.ask('from/x', 'send')
