@@ -239,17 +239,22 @@ test.serial('problems of one kind are one, with the advice of the manual', async
 
 test.serial('an entity is found by its key, and shown with its state', async (t) => {
   const { url, systems } = await stage(t)
-  const Cart = protocol<{ add: (tea: string) => number }>('carts')
+  const Cart = protocol<{ add: (tea: string) => number; count: () => number }>('carts')
   const cart = entity(Cart, (ctx) => {
     const state = ctx.state({ teas: [] as string[] })
-    return { add: (tea) => state.teas.push(tea) }
+    return { add: (tea) => state.teas.push(tea), count: () => state.teas.length }
   })
   const [carts] = systems.map((system) => entities(system, cart))
   for (const name of ['ada', 'bob']) await carts!.get(name).ask('add', `tea of ${name}`, PATIENCE_OF_ASKS)
 
   const page = await open(t, `${url}/#data`, 360)
   await page.getByRole('link', { name: 'Entities of carts' }).click(PATIENCE)
-  await page.getByRole('row', { name: /^bob / }).waitFor(PATIENCE)
+  // The page lists entities in memory, and a new cluster may still move their shards.
+  const using = setInterval(() => carts!.get('bob').tell('count'), 500)
+  await page
+    .getByRole('row', { name: /^bob / })
+    .waitFor(PATIENCE)
+    .finally(() => clearInterval(using))
   await page.getByRole('searchbox').fill('ad', PATIENCE)
   await page.getByRole('row', { name: /^bob / }).waitFor({ ...PATIENCE, state: 'detached' })
   await page.locator('.saved').getByRole('link', { name: 'ada' }).click(PATIENCE)
