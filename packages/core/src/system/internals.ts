@@ -9,6 +9,7 @@ export type SystemInternals = Pick<
   | 'askTimeoutMs'
   | 'declareStore'
   | 'hasMemberTable'
+  | 'clientKey'
   | 'hiddenErrors'
   | 'holdsData'
   | 'isOutsider'

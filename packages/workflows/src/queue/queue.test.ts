@@ -488,19 +488,31 @@ slowTest('different options replace the stored ones everywhere, and both process
   t.regex(reports()[1], /"attempts" is 1 here, and 2 in the store\): another process has replaced/)
 })
 
-for (const role of ['client', 'node'])
-  test(`a ${role} that is no member warns of its private queue, and keeps its jobs for a later worker of its own`, async (t) => {
-    const runtime = manualRuntime()
-    const log = []
-    const transport = { listen: async () => '', dial: never, close: async () => {} }
-    const more = { runtime, transport, role, seeds: ['server'], log: (_, __, line) => void log.push(line) }
-    const jobs = queue(await createSystem({ name: 'script', ...more }), 'jobs')
-    t.regex(log.join('\n'), /"queue-jobs" is private to this process/)
-    await within(runtime, jobs.schedule('x', 1, { cron: '0 3 1 1 *' }))
-    await within(runtime, jobs.add(2))
-    t.is(log.filter((line) => /are lost when this process ends, unless it calls work/.test(line)).length, 1)
-    t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
-  })
+async function privateQueue(role) {
+  const runtime = manualRuntime()
+  const log = []
+  const transport = { listen: async () => '', dial: never, close: async () => {} }
+  const more = { runtime, transport, role, seeds: ['server'], log: (_, __, line) => void log.push(line) }
+  return { runtime, log, jobs: queue(await createSystem({ name: 'script', ...more }), 'jobs') }
+}
+
+test('a node that is no member warns of its private queue, and keeps its jobs for a later worker of its own', async (t) => {
+  const { runtime, log, jobs } = await privateQueue('node')
+  t.regex(log.join('\n'), /"queue-jobs" is private to this process/)
+  await within(runtime, jobs.schedule('x', 1, { cron: '0 3 1 1 *' }))
+  await within(runtime, jobs.add(2))
+  t.is(log.filter((line) => /are lost when this process ends, unless it calls work/.test(line)).length, 1)
+  t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
+})
+
+test('a client adds jobs to its private queue only for its own worker', async (t) => {
+  const { runtime, jobs } = await privateQueue('client')
+  await t.throwsAsync(within(runtime, jobs.add(1)), { message: /"system" must be a member of the cluster/ })
+  await t.throwsAsync(within(runtime, jobs.schedule('x', 1, { cron: '* * * * *' })), { instanceOf: InvalidOptionError })
+  const added = jobs.add(2)
+  t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
+  t.true((await added).isNew)
+})
 
 slowTest(
   'a queue with options and a worker stays empty until its first job, so a backup can be restored',

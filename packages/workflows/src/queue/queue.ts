@@ -9,7 +9,7 @@ import {
   is,
   requireOptions,
 } from '@troupe/core'
-import { isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
+import { internalsOf, isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
@@ -250,7 +250,7 @@ export class Queue<T> {
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
     let job = this.#jobOf('add', payload, options)
-    if (this.#isUnreachable) this.#warnOfNoWorker()
+    if (this.#isUnreachable) await this.#checkWorker('add')
     this.#local.options.use()
     let added = await this.#send(job)
     // A job without an id or a group fits in any partition.
@@ -281,17 +281,26 @@ export class Queue<T> {
     return batch.added.then((added) => added[index]!)
   }
 
-  /** The process may still start a worker, so this is no error. */
-  #warnOfNoWorker(): void {
+  /**
+   * A node may keep a queue of its own, and start its worker later. A client that adds a job means the queue of its server.
+   *
+   * @throws {InvalidOptionError} on a client, unless the current synchronous run of code starts a worker
+   */
+  async #checkWorker(call: string): Promise<void> {
+    await undefined
+    if (!this.#isUnreachable) return
+    const { system } = this.#local
+    if (internalsOf(system).clientKey !== null) {
+      const expected =
+        `a member of the cluster, because no other process sees this queue "${this.name}" (create a node with "membership", ` +
+        'send the job to an actor of a server, or call work() first to run the jobs here)'
+      throw new InvalidOptionError(call, 'system', expected, system.name)
+    }
     this.#isUnreachable = false
-    // The current synchronous run of code may start it.
-    void Promise.resolve().then(() => {
-      if (this.#local.workers.size > 0) return
-      this.#local.system.log.warn(
-        `the jobs of queue "${this.name}" are lost when this process ends, unless it calls work(), because no other process sees ` +
-          'them; create a node with "membership", or send the jobs to an actor of a server',
-      )
-    })
+    system.log.warn(
+      `the jobs of queue "${this.name}" are lost when this process ends, unless it calls work(), because no other process sees ` +
+        'them; create a node with "membership", or send the jobs to an actor of a server',
+    )
   }
 
   #jobOf(call: string, value: T, options: AddOptions): NewJob {
@@ -368,7 +377,7 @@ export class Queue<T> {
   ): Promise<void> {
     const times = timesOf(options, { ...PLACE, ...RETRIES })
     const job = this.#jobOf('schedule', payload, { ...options, id })
-    if (this.#isUnreachable) this.#warnOfNoWorker()
+    if (this.#isUnreachable) await this.#checkWorker('schedule')
     const expected = await this.#scheduleOf(id).ask('schedule', { ...times, job }, { timeoutMs: this.#timeoutMs })
     if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, times.cron)
   }
