@@ -12,7 +12,7 @@ import type { UseOrder } from './use-order.ts'
 
 const SIDE_ROWS_PER_TIDY = 100
 
-/** What the shards of a region share. */
+/** The region's functions to spawn and stop actors, and its order of eviction. All its shards share them. */
 export interface EntityActors extends Pick<RunnerHost, 'spawn' | 'stop'> {
   readonly order: UseOrder
 }

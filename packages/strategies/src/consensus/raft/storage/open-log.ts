@@ -149,7 +149,7 @@ export class OpenLog {
       await this.#mark(next)
       await next.sync()
     } catch (error) {
-      // On a full disk it would take the last space.
+      // On a full disk the file would take the last space. If its removal fails too, the next attempt overwrites it.
       await this.#closeFile()
       await this.#disk.remove(part).catch(() => {})
       throw error
@@ -406,7 +406,7 @@ export class OpenLog {
 
   close(): Promise<void> {
     return this.#serial.run(async () => {
-      // The next write would record that this one is on disk. A crash may lose this record.
+      // The mark records that the last write is on disk. It holds no data, so a failure to write it is as harmless as a crash.
       if (this.#failure === null && this.#file !== null) await this.#mark(this.#file).catch(() => {})
       this.#failure ??= new FileClosedError(this.#names.log, 'write to')
       await this.#closeFile()
