@@ -48,11 +48,14 @@ const requests = {
   },
   deposit: (key: string) => accounts.get(key).ask('deposit', undefined, ASK),
   balance: (key: string) => accounts.get(key).ask('balance', undefined, ASK),
-  async isWhole() {
+  /** The reasons why the cluster is not whole, as this node sees it. */
+  async defects() {
     const { isReady, missing, moving, nodes } = await data.status()
-    return (
-      isReady && moving === 0 && (seeds.length === 1 || missing === 0) && nodes.every(({ problem }) => problem === null)
-    )
+    const found = nodes.flatMap(({ name, problem }) => (problem === null ? [] : [`${name}: ${problem}`]))
+    if (!isReady) found.push('not ready')
+    if (moving > 0) found.push(`${moving} replicas are moving`)
+    if (missing > 0 && seeds.length > 1) found.push(`${missing} replicas are missing`)
+    return found
   },
 }
 

@@ -93,10 +93,17 @@ export async function until(
   }
 }
 
-export function untilWhole(machines: readonly Machine[]): Promise<void> {
-  const isWhole = async (): Promise<boolean> =>
-    (await Promise.all(machines.map((machine) => machine.ask('isWhole').catch(() => false)))).every(Boolean)
-  return until(machines, 'all replicas are in place, and no node has a problem', isWhole)
+/** @throws as `until` does, with the defects that the nodes have reported last */
+export async function untilWhole(machines: readonly Machine[]): Promise<void> {
+  let defects = new Set<string>()
+  const isWhole = async (): Promise<boolean> => {
+    const views = machines.map((machine) => machine.ask('defects').catch((error) => [String(error)]))
+    defects = new Set((await Promise.all(views)).flat())
+    return defects.size === 0
+  }
+  await until(machines, 'all replicas are in place, and no node has a problem', isWhole).catch((error: Error) => {
+    throw new Error([error.message, ...defects].join('\n  '))
+  })
 }
 
 /** The latest warnings of each node, for the report of a failure. */
