@@ -87,3 +87,14 @@ test('an unanswered probe adds lag only while the peer is heard', (t) => {
 test('a receipt without a probe is rejected', (t) => {
   t.false(new LinkMeter().received(0, 0))
 })
+
+test('ordinary frames count as a lasting transfer only if their receipts are late', (t) => {
+  const meter = new LinkMeter()
+  meter.probed(1_000, 100_000, 100_000)
+  meter.received(1_002, 1_001)
+  t.is(meter.carriedMs, Number.NEGATIVE_INFINITY)
+
+  meter.probed(2_000, 200_000, 100_000)
+  meter.received(2_400, 2_399)
+  t.is(meter.carriedMs, 2_400)
+})

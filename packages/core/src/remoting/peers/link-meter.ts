@@ -165,7 +165,8 @@ export class LinkMeter {
     this.#baseMs = aheadBytes === 0 ? delayMs : Math.min(this.#baseMs, delayMs)
     this.#timeArrival(arrivedMs, offset)
     if (aheadBytes >= SMALL_CHUNK_BYTES) {
-      this.carried(nowMs, false)
+      // Ordinary frames on a fast link delay nothing, however many there are.
+      if (tripMs > USUAL_MS) this.carried(nowMs, false)
       this.#resize(nowMs, aheadBytes, tripMs, Math.min(tripMs, delayMs - this.#baseMs))
     }
     if (this.isIdle) {
