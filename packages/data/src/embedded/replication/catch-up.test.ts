@@ -3,6 +3,7 @@ import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { asynchronous, consensus, counters, multiWriter, primaryBackup, synchronous, voting } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { ASK } from '../../testing/simulated.ts'
+import { SimulatedRows } from '../../testing/simulated-rows.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 import { CatchUp } from './catch-up.ts'
 
@@ -184,6 +185,28 @@ for (const name of ['asynchronous', 'multiWriter'])
       await cluster.world.advance(10_000)
       t.is(await cluster.count(others[0]), ROWS)
     })
+
+slowTest(
+  'a new replica that is short of memory gets archived entries, while other writes keep its link busy',
+  async (t) => {
+    const drives = { a: new SimulatedRows(), b: new SimulatedRows(), c: new SimulatedRows() }
+    const program = {
+      keyspaces: { rows: {}, busy: { rows: 'memory' } },
+      store: (name, system) => ({ rows: drives[name].mount(system), memoryBytes: 128 * 1024 }),
+    }
+    const cluster = await StoreCluster.start('ab', program)
+    for (let i = 0; i < 400; i++) await cluster.during(cluster.on('a').put(`k${i}`, new Uint8Array(2_000), ASK))
+    setLinksTo(cluster, 'c', { minLatencyMs: 60, meanLatencyMs: 61 })
+    await cluster.start('c', program)
+
+    await until(cluster, async () => {
+      await cluster.during(cluster.on('a', 'busy').put('large', new Uint8Array(40_000), ASK))
+      const { missing, nodes } = await cluster.during(cluster.on('a').status())
+      return missing === 0 && nodes.length === 3
+    })
+    t.is(await rowsOn(cluster, 'c'), 400)
+  },
+)
 
 test('a replica is current if it follows a busy source within 5 s, however many entries it lacks', (t) => {
   const catchUp = new CatchUp(false)

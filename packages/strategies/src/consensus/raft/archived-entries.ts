@@ -1,9 +1,7 @@
 import type { Context, DataCodec } from '@troupe/core'
-import { overdueMs } from '@troupe/core/internal'
 import type { RaftCore } from './core/raft-core.ts'
 import { RaftStorageDamagedError } from './errors.ts'
 import type { Inner } from './group.ts'
-import type { Peers } from './peers.ts'
 import type { Command, SessionMachine } from './sessions.ts'
 import type { Pause } from './state-pieces.ts'
 import type { RaftArchive } from './storage.ts'
@@ -30,9 +28,6 @@ export async function replayArchive(
   }
 }
 
-/** A member that does not acknowledge archived entries gets them again after this time, plus that of its link. */
-const RESEND_MS = 1_000
-
 /** Reads archived entries for the members that lag behind the leader's log in memory. */
 export class CatchUp {
   readonly #ctx: Context<Inner>
@@ -40,8 +35,10 @@ export class CatchUp {
   readonly #archive: RaftArchive
   readonly #wake: () => void
   readonly #takeSnapshot: () => void
-  /** The last read for each member. */
-  readonly #reads = new Map<string, { readonly from: number; readonly atMs: number }>()
+  /** The first entry of the latest read for each member, while it is in progress. */
+  readonly #reads = new Map<string, number>()
+  /** The entry of the last read that has failed. */
+  #unreadable = 0
 
   constructor(ctx: Context<Inner>, core: RaftCore, archive: RaftArchive, wake: () => void, takeSnapshot: () => void) {
     this.#takeSnapshot = takeSnapshot
@@ -52,15 +49,15 @@ export class CatchUp {
   }
 
   /** Call it after each turn. */
-  serve(nowMs: number, peers: Peers): void {
+  serve(): void {
     const { leadership } = this.#core
     if (leadership === null) return
     for (const { to, from } of leadership.takeLagging()) {
-      const last = this.#reads.get(to)
-      if (last?.from === from && nowMs < overdueMs(peers.get(to), last.atMs, RESEND_MS)) continue
-      this.#reads.set(to, { from, atMs: nowMs })
+      if (this.#reads.get(to) === from) continue
+      this.#reads.set(to, from)
       this.#ctx.task(async () => {
-        const batch = await this.#archive.read(from).catch((error: unknown) => this.#cannotRead(error))
+        const batch = await this.#archive.read(from).catch((error: unknown) => this.#cannotRead(from, error))
+        if (this.#reads.get(to) === from) this.#reads.delete(to)
         if (batch === undefined || this.#ctx.signal.aborted || this.#core.leadership !== leadership) return
         leadership.sendArchived(to, from, batch)
         this.#wake()
@@ -68,10 +65,12 @@ export class CatchUp {
     }
   }
 
-  /** A new snapshot replaces the archive, and the lagging member then gets that. */
-  #cannotRead(error: unknown): undefined {
+  /** A new snapshot replaces the archive, and the lagging member then gets that. Each heartbeat causes a read, so it is logged once. */
+  #cannotRead(from: number, error: unknown): undefined {
     if (this.#ctx.signal.aborted) return
-    this.#ctx.log.error(`cannot read archived entries, so a new snapshot replaces them: ${String(error)}`, error)
+    if (from !== this.#unreadable)
+      this.#ctx.log.error(`cannot read archived entries, so a new snapshot replaces them: ${String(error)}`, error)
+    this.#unreadable = from
     this.#takeSnapshot()
   }
 }

@@ -508,7 +508,7 @@ export class Member {
       this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
     }
     this.queries.answerApplied()
-    if (this.#core.log.hasArchive) this.#catchUp?.serve(nowMs, this.#peers)
+    if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
     this.watchOthers()

@@ -252,17 +252,19 @@ export class Leadership {
     const { log, id, term } = this.#core
     // With a full window only an empty append is sent: its answer shows whether the others were lost.
     const { probesOnce = false, links, maxAppendBytes } = this.#options
-    const mayCarry = progress.state === 'replicate' ? !progress.inflight.isFull : !(probesOnce && progress.isProbed)
+    const probed = probesOnce ? progress.probed : null
+    const mayCarry = progress.state === 'replicate' ? !progress.inflight.isFull : probed === null
     if (!evenIfEmpty && (!mayCarry || progress.next > log.lastIndex)) return false
     const index = progress.next - 1
-    const previousTerm = log.termAt(index)
+    // The log lacks the term of an archived entry.
+    const previousTerm = probed?.term ?? log.termAt(index)
     const entries = mayCarry ? log.from(progress.next, maxAppendBytes) : []
     if (previousTerm === null || entries === null)
       return log.hasArchive ? this.#awaitArchived(to, progress) : this.#sendSnapshot(to, progress)
     if (links?.hasRoom(to, entries) === false) return false
     const previous: EntryId = { term: previousTerm, index }
     this.#core.send({ kind: 'append', from: id, to, term, previous, entries, commit: log.committed })
-    progress.sent(entries, log.committed)
+    progress.sent(previous, entries, log.committed)
     return true
   }
 
@@ -289,7 +291,7 @@ export class Leadership {
     if (batch === null) return void this.#sendSnapshot(to, progress)
     const { log, id, term } = this.#core
     this.#core.send({ kind: 'append', from: id, to, term, ...batch, commit: log.committed })
-    progress.sent(batch.entries, log.committed)
+    progress.sent(batch.previous, batch.entries, log.committed)
   }
 
   #sendSnapshot(to: string, progress: Progress): boolean {

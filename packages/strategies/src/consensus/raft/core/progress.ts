@@ -1,5 +1,5 @@
 import { type Configuration, membersOf } from './configuration.ts'
-import { bytesOf, type Entry } from './raft-log.ts'
+import { bytesOf, type Entry, type EntryId } from './raft-log.ts'
 
 /**
  * The progress of replication to one member.
@@ -16,8 +16,8 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   /** Whether it has to answer before it gets another append. */
   isPaused = false
-  /** Whether the entries of a probe are unanswered. */
-  isProbed = false
+  /** The entry before those of a probe that is unanswered; null without such a probe. */
+  probed: EntryId | null = null
   /** The last entry of the snapshot in transfer; 0 except in the state `snapshot`. */
   pendingSnapshot = 0
   /** Whether it has answered since the leader last checked for a majority. */
@@ -63,14 +63,14 @@ export class Progress {
   }
 
   /** An append was sent. */
-  sent(entries: readonly Entry[], commit: number): void {
+  sent(previous: EntryId, entries: readonly Entry[], commit: number): void {
     if (entries.length > 0) {
       if (this.state === 'replicate') {
         this.next += entries.length
         this.inflight.add(this.next - 1, bytesOf(entries))
-      } else this.isProbed = true
+      } else this.probed = previous
     }
-    if (this.state === 'probe' && this.isProbed) this.isPaused = true
+    if (this.state === 'probe' && this.probed !== null) this.isPaused = true
     if (this.state === 'replicate') this.isPaused = this.inflight.isFull
     this.#toldCommit = commit
   }
@@ -102,7 +102,7 @@ export class Progress {
       if (this.next - 1 !== index) return false
       this.next = Math.max(Math.min(index, hint + 1), this.match + 1)
       this.isPaused = false
-      this.isProbed = false
+      this.probed = null
     }
     this.#toldCommit = Math.min(this.#toldCommit, this.next - 1)
     return true
@@ -111,7 +111,7 @@ export class Progress {
   #enter(state: Progress['state']): void {
     this.state = state
     this.isPaused = false
-    this.isProbed = false
+    this.probed = null
     this.pendingSnapshot = 0
     this.inflight.clear()
   }
