@@ -53,7 +53,7 @@ class Flip {
 
   /** Whether the file is neither a row file nor a lock, so that each of its bytes has a checksum and is scrubbed. */
   get isInDurableFile(): boolean {
-    return /\.(node|\d+)$/.test(this.path)
+    return /\.(node|files|\d+)$/.test(this.path)
   }
 }
 

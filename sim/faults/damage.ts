@@ -44,7 +44,9 @@ async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): P
   for (; cluster.nowMs < endMs; await cluster.sleep(1 + random.below(MAX_GAP_MS))) {
     victim ??= [...cluster.nodes.keys()][random.below(Math.max(1, cluster.nodes.size))]
     if (victim === undefined || !(await isWholeFor(cluster, victim, name))) continue
-    const files = [...world.files(victim).keys()].filter((file) => file.startsWith(`keyspace-${name}.`))
+    const files = [...world.files(victim).keys()].filter(
+      (file) => file.startsWith(`keyspace-${name}.`) || file.startsWith('store-log'),
+    )
     const file = files[random.below(Math.max(1, files.length))]
     if (file !== undefined && world.rot(victim, file)) cluster.nodes.get(victim)?.note('rot', { file })
   }

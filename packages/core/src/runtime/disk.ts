@@ -107,6 +107,11 @@ export interface DiskFile {
    * {@link DiskFailedError}. Write the data to another file, or stop the node.
    */
   sync(): Promise<void>
+  /**
+   * Lets later appends write zeros after the end of the file. Most syncs then change no length on the drive, which makes them faster.
+   * A crash may leave those zeros as the end of the file. `truncate` and `close` remove them.
+   */
+  prepareSpace?(): void
   /** Closes the file after all earlier calls. It makes nothing durable. Later calls do nothing. */
   close(): Promise<void>
 }

@@ -199,6 +199,9 @@ class NodeDisk implements Disk {
   }
 }
 
+/** The size of a write that prepares space. */
+const PREPARED_BYTES = 128 * 1024
+
 class NodeFile implements DiskFile {
   name: string
   sizeBytes: number
@@ -212,6 +215,8 @@ class NodeFile implements DiskFile {
   #isSynced = false
   /** A second handle, whose writes are durable when they return. Undefined until it is needed, and null if there is none. */
   #syncing: FileHandle | null | undefined
+  /** The end of the zeros after `sizeBytes`, if it is greater. Null unless space is prepared. */
+  #preparedBytes: number | null = null
 
   constructor(name: string, handle: FileHandle, sizeBytes: number, onClose: () => void) {
     this.name = name
@@ -228,12 +233,12 @@ class NodeFile implements DiskFile {
       const syncing = maySync ? this.#syncing : null
       this.#isSynced = false
       try {
-        await this.#write(syncing ?? this.#handle, bytes)
+        await this.#writePrepared(syncing ?? this.#handle, bytes, isBeforeSync)
       } catch (error) {
         // The part that has failed may be the sync.
         if (syncing && error instanceof DiskFailedError) this.#broken = error
         // A part may have been written.
-        await attempt('truncate', this.name, () => this.#handle.truncate(this.sizeBytes)).catch((failure: Error) => {
+        await this.#cut(this.sizeBytes).catch((failure: Error) => {
           this.#broken = failure
         })
         throw error
@@ -241,6 +246,28 @@ class NodeFile implements DiskFile {
       this.sizeBytes += bytes.byteLength
       if (syncing) this.#isSynced = true
     })
+  }
+
+  prepareSpace(): void {
+    this.#preparedBytes ??= 0
+  }
+
+  /** Writes zeros after a small append that would lengthen the file (`npm run bench -- entities --only=lone`). */
+  #writePrepared(handle: FileHandle, bytes: Uint8Array, isBeforeSync: boolean): Promise<void> {
+    const fits = this.sizeBytes + bytes.length <= (this.#preparedBytes ?? Number.POSITIVE_INFINITY)
+    if (fits || !isBeforeSync || bytes.length > PREPARED_BYTES / 8) return this.#write(handle, bytes)
+    const padded = new Uint8Array(PREPARED_BYTES)
+    padded.set(bytes)
+    this.#preparedBytes = this.sizeBytes + PREPARED_BYTES
+    return this.#write(handle, padded).catch((error: unknown) => {
+      if (!(error instanceof DiskFullError)) throw error
+      return this.#write(handle, bytes)
+    })
+  }
+
+  async #cut(sizeBytes: number): Promise<void> {
+    await attempt('truncate', this.name, () => this.#handle.truncate(sizeBytes))
+    this.#preparedBytes &&= 0
   }
 
   async #write(handle: FileHandle, bytes: Uint8Array): Promise<void> {
@@ -275,7 +302,7 @@ class NodeFile implements DiskFile {
     return this.#call('truncate', true, async () => {
       checkExtent('truncate', 'sizeBytes', sizeBytes, this.sizeBytes)
       this.#isSynced = false
-      await attempt('truncate', this.name, () => this.#handle.truncate(sizeBytes))
+      await this.#cut(sizeBytes)
       this.sizeBytes = sizeBytes
     })
   }
@@ -293,6 +320,8 @@ class NodeFile implements DiskFile {
 
   close(): Promise<void> {
     this.#closed ??= this.#calls.run(async () => {
+      // Zeros that stay are as harmless as after a crash.
+      if ((this.#preparedBytes ?? 0) > this.sizeBytes) await this.#cut(this.sizeBytes).catch(() => {})
       this.#onClose()
       await attempt('close', this.name, () => Promise.all([this.#handle.close(), this.#syncing?.close()]))
     })

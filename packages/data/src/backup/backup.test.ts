@@ -694,7 +694,7 @@ slowTest('the only folder gives the writes before a corrupt part of its log, and
   const old = await cluster(1, withRows())
   for (let i = 0; i < 40; i++) await old.during(old.nodes.a.rows.put(`k${i}`, 'x'.repeat(500)))
   const folders = await stopped(old, 'a')
-  const name = 'keyspace-rows.groups.1'
+  const name = 'store-log.groups.1'
   const bytes = (await old.during(filesOf(folders.a)))[name]
   bytes[bytes.length >> 1] ^= 1
   const file = await old.during(folders.a.open(name))
@@ -713,7 +713,7 @@ for (const damage of ['truncated', 'missing'])
     await old.fill('a', 20)
     await old.stop('a')
     const files = new Map(old.world.files('a'))
-    const name = 'keyspace-rows.groups.1'
+    const name = 'store-log.groups.1'
     if (damage === 'missing') files.delete(name)
     else files.set(name, files.get(name).slice(0, -200))
     old.world.setFiles('a', files)
@@ -723,14 +723,15 @@ for (const damage of ['truncated', 'missing'])
     t.is(keyspaces[0].lost.length + keyspaces[0].behind.length, 1)
   })
 
-test('a recovery reports a keyspace of which only the marker is left', async (t) => {
+test('a recovery finds a keyspace without its record in the log, and reports one of which only the marker is left', async (t) => {
   const old = await cluster(1, (system) => ({ ...withRows()(system), ...bank(1)(system) }))
   const { a } = await stopped(old, 'a')
   for (const name of await old.during(a.list())) if (name.startsWith('keyspace-rows.')) await old.during(a.remove(name))
+  await old.during(a.open('store-has.gone').then((file) => file.close()))
   const { keyspaces, warnings } = await old.during(readFolders({ a }))
   t.deepEqual(
     keyspaces.map(({ name }) => name),
-    ['account'],
+    ['account', 'rows'],
   )
-  t.regex(warnings.join(), /^all rows of "rows" are lost.* a contains the marker file store-has\.rows/)
+  t.regex(warnings.join(), /^all rows of "gone" are lost.* a contains the marker file store-has\.gone/)
 })

@@ -1,5 +1,5 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
-import { keyspacesIn, MARKER } from '../embedded/folder/folder.ts'
+import { keyspacesIn, MARKER } from '../embedded/folder/node-record.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'

@@ -5,11 +5,13 @@ import {
   type RaftStorage,
   RaftStorageDamagedError,
   replayRaft,
-  type SharedRaftLog,
   sharedRaftLog,
 } from '@troupe/strategies/consensus'
-import { keyspacesIn } from '../embedded/folder/folder.ts'
-import { type LogRange, NodeRecordFile } from '../embedded/folder/node-record.ts'
+import { type LogGroups, SectionedRaftLog } from '@troupe/strategies/internal'
+import { defectIn, defectOfListed, type LogDefect, NO_FILES, rangeFile, rangeIn } from '../embedded/folder/log-range.ts'
+import { isReplica, isReplicaOf } from '../embedded/folder/node-log.ts'
+import { logsIn } from '../embedded/folder/node-logs.ts'
+import { keyspacesIn, type NodeRecord, nodeRecordFile, stemOf } from '../embedded/folder/node-record.ts'
 import { fileOf, replicaIn } from '../embedded/replicas/replica-files.ts'
 import { MultiWriterRows, type Rows } from '../embedded/replication/multi-writer/machine.ts'
 import { counters, lastWriter, sets } from '../embedded/replication/multi-writer/merge.ts'
@@ -64,21 +66,12 @@ export class StoppedKeyspace {
       const files = await real.list()
       if (!keyspacesIn(files).includes(this.#name)) continue
       const disk = new ScratchDisk(real, files)
-      await this.#attempt(folder, () => this.#readRecord(folder, disk))
-      const log = sharedRaftLog(disk, { name: `keyspace-${this.#name}` })
-      for (const file of (await this.#attempt(folder, () => this.#groupsIn(folder, disk, log))) ?? []) {
-        const storage = log.storage(file)
-        const stored = await this.#attempt(folder, () => storage.load())
-        if (stored === null) await storage.close()
-        else
-          this.#replicas.push({
-            folder,
-            file,
-            ...replicaIn(file),
-            storage,
-            last: stored.entries.at(-1) ?? stored.snapshot,
-          })
-      }
+      const record = await this.#attempt(folder, () => this.#readRecord(folder, disk))
+      if (record === null ? rangeIn(this.#stem, files).last > 0 : record.log === undefined)
+        await this.#readOwnLog(folder, disk, record)
+      else
+        for (const log of record?.log === undefined ? logsIn(files) : [record.log])
+          await this.#readNodeLog(folder, disk, log, record)
       if (!this.#maps.has(folder)) await this.#attempt(folder, () => this.#readControlGroup(folder))
     }
   }
@@ -88,7 +81,7 @@ export class StoppedKeyspace {
   }
 
   /** The start of a corrupt log has the shards as of an earlier moment, which may be all that is left of them. */
-  async #groupsIn(folder: string, disk: ScratchDisk, log: SharedRaftLog): Promise<readonly string[]> {
+  async #groupsIn(folder: string, disk: ScratchDisk, log: LogGroups): Promise<readonly string[]> {
     try {
       return await log.groups()
     } catch (error) {
@@ -108,34 +101,57 @@ export class StoppedKeyspace {
     }
   }
 
-  async #readRecord(folder: string, disk: Disk): Promise<void> {
-    const file = new NodeRecordFile(disk, `keyspace-${this.#name}.node`)
-    try {
-      const record = await file.open()
-      if (record?.map != null) this.#maps.set(folder, record.map)
-      if (record?.logs !== undefined) await this.#checkLog(folder, disk, record.logs)
-      if ((record?.outdated?.length ?? 0) === 0) return
-      this.#cut.add(folder)
-      this.warnings.add(`${folder} has replicas of "${this.#name}" that may lack acknowledged writes`)
-    } finally {
-      await file.close()
+  async #readRecord(folder: string, disk: ScratchDisk): Promise<NodeRecord | null> {
+    const record = await nodeRecordFile(disk, this.#name).read()
+    if (record?.map != null) this.#maps.set(folder, record.map)
+    if ((record?.outdated?.length ?? 0) === 0) return record
+    this.#cut.add(folder)
+    this.warnings.add(`${folder} has replicas of "${this.#name}" that may lack acknowledged writes`)
+    return record
+  }
+
+  /** Reads a folder of format 1. @param record null if it is missing or corrupt */
+  async #readOwnLog(folder: string, disk: ScratchDisk, record: NodeRecord | null): Promise<void> {
+    // A running node holds this lock, even if it has no replica.
+    await (await disk.lock(`${this.#stem}.node`)).release()
+    const listed = { ...(record?.logs ?? NO_FILES), first: 0 }
+    await this.#checkLog(folder, async () => defectIn(disk, this.#stem, listed, await disk.list()))
+    await this.#load(folder, disk, sharedRaftLog(disk, { name: this.#stem }), () => true)
+  }
+
+  async #readNodeLog(folder: string, disk: ScratchDisk, name: string, record: NodeRecord | null): Promise<void> {
+    // The check must not read the files of a running node.
+    await (await disk.lock(`${name}.groups`)).release()
+    await this.#checkLog(folder, async () =>
+      defectOfListed(disk, name, await rangeFile(disk, name).read(), await disk.list()),
+    )
+    const log = new SectionedRaftLog(disk, name)
+    const close = log.keepOpen()
+    const isMeant = (file: string): boolean => (record === null ? isReplica(file) : isReplicaOf(record.node, file))
+    await this.#load(folder, disk, log.section(this.#stem), isMeant).finally(close)
+  }
+
+  async #checkLog(folder: string, check: () => Promise<LogDefect | null>): Promise<void> {
+    const defect = await this.#attempt(folder, check)
+    if (defect === null) return
+    const problem = defect.sizes === null ? 'is missing' : `is truncated (${defect.sizes})`
+    this.#cut.add(folder)
+    this.warnings.add(`${defect.file} in ${folder} ${problem}: this folder lacks its latest writes`)
+  }
+
+  async #load(folder: string, disk: ScratchDisk, log: LogGroups, isMeant: (file: string) => boolean): Promise<void> {
+    const files = (await this.#attempt(folder, () => this.#groupsIn(folder, disk, log))) ?? []
+    for (const file of files.filter(isMeant)) {
+      const storage = log.storage(file)
+      const stored = await this.#attempt(folder, () => storage.load())
+      const last = stored?.entries.at(-1) ?? stored?.snapshot
+      if (last === undefined) await storage.close()
+      else this.#replicas.push({ folder, file, ...replicaIn(file), storage, last })
     }
   }
 
-  /** A truncated log looks like one after a crash. Only the node's record shows that synced writes are missing. */
-  async #checkLog(folder: string, disk: Disk, { last, lastBytes = 0 }: LogRange): Promise<void> {
-    if (last === 0) return
-    const name = `keyspace-${this.#name}.groups.${last}`
-    let problem = 'is missing'
-    if ((await disk.list()).includes(name)) {
-      const file = await disk.open(name, { create: false })
-      const { sizeBytes } = file
-      await file.close()
-      if (sizeBytes >= lastBytes) return
-      problem = `is truncated (${sizeBytes} bytes, expected at least ${lastBytes})`
-    }
-    this.#cut.add(folder)
-    this.warnings.add(`${name} in ${folder} ${problem}: this folder lacks its latest writes`)
+  get #stem(): string {
+    return stemOf(this.#name)
   }
 
   async #readControlGroup(folder: string): Promise<void> {

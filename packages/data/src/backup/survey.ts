@@ -1,6 +1,6 @@
 import type { ActorSystem, Protocol, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { Trace } from '../embedded/folder/folder.ts'
+import type { Trace } from '../embedded/folder/traces.ts'
 import { hostProtocol } from '../embedded/host/protocol.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { BackupError } from '../rows/errors.ts'

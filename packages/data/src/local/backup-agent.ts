@@ -9,7 +9,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import type { Trace } from '../embedded/folder/folder.ts'
+import type { Trace } from '../embedded/folder/traces.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { replyWith } from '../shards/replies.ts'
 import { WritePause } from '../shards/write-pause.ts'

@@ -1,4 +1,5 @@
 import { type ActorSystem, type Clock, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
+import { diskFolders } from '@troupe/core/internal'
 import type { DiskView, Durations, RequestCounts } from './views.ts'
 
 const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]
@@ -85,13 +86,14 @@ const RECOVERY_MS = 10_000
 const LOG_EVERY_MS = 60_000
 const ROOM_EVERY_MS = 50
 
-const meters: Extension<Map<Disk, DiskMeter>> = /* @__PURE__ */ extension('disk-meters', () => new Map())
+const meters: Extension<Map<Disk | string, DiskMeter>> = /* @__PURE__ */ extension('disk-meters', () => new Map())
 
-/** The meter of a disk, which all keyspaces on it share. */
+/** The meter of a disk, which all keyspaces on it share. Two calls of `nodeDisk` with one folder count as one disk. */
 export function diskMeterOf(system: ActorSystem, disk: Disk): DiskMeter {
   const all = system.extension(meters)
-  const meter = all.get(disk) ?? new DiskMeter(system, disk)
-  all.set(disk, meter)
+  const place = diskFolders.get(disk) ?? disk
+  const meter = all.get(place) ?? new DiskMeter(system, disk)
+  all.set(place, meter)
   return meter
 }
 
@@ -190,6 +192,7 @@ export class DiskMeter {
         syncSinceMs = undefined
         return this.#timed(file.sync(), sinceMs)
       },
+      prepareSpace: () => file.prepareSpace?.(),
       close: () => file.close(),
     }
   }

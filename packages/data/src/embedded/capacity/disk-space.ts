@@ -6,7 +6,7 @@ import type { Shortage } from './capacity.ts'
 export interface DiskNeed {
   /** For each replica: a new snapshot beside the old one, and as much as its rows for the log and the row files. */
   readonly replicaBytes: readonly number[]
-  /** A start copies the last file of the log. */
+  /** A start copies the last file of the log, which the keyspaces share. */
   readonly logBytes: number
 }
 
@@ -85,7 +85,7 @@ function reserveOf(needs: readonly DiskNeed[]): number {
   const replicas = needs.flatMap(({ replicaBytes }) => replicaBytes)
   const allBytes = replicas.reduce((sum, bytes) => sum + bytes, 0)
   const largestBytes = replicas.reduce((max, bytes) => Math.max(max, bytes), 0)
-  return Math.min(allBytes, largestBytes + SHARED_BYTES) + needs.reduce((sum, { logBytes }) => sum + logBytes, 0)
+  return Math.min(allBytes, largestBytes + SHARED_BYTES) + Math.max(0, ...needs.map(({ logBytes }) => logBytes))
 }
 
 function mib(bytes: number): string {

@@ -1,175 +1,147 @@
-import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
-import { CorruptFolderError, KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
+import { type ActorSystem, type Disk, type Logger, Serial } from '@troupe/core'
+import { sharedRaftLog } from '@troupe/strategies/consensus'
+import type { LogGroups } from '@troupe/strategies/internal'
+import { assert, CorruptFolderError, KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
 import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
-import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
-
-/** The prefix of a keyspace's marker file. The keyspace's name follows. */
-export const MARKER = 'store-has.'
-const NO_LOGS: LogRange = { first: 0, last: 0 }
-
-/** The evidence of a keyspace on one node. */
-export interface Trace {
-  readonly keyspace: string
-  /** Whether it has had shards, or the node cannot tell. */
-  readonly mayHaveData: boolean
-  /** The id of the keyspace in a folder that the node has rejected. */
-  readonly rejected?: string | null
-  /** The id of the node in the keyspace; null if it is unknown. */
-  readonly node: string | null
-  /** The nodes with replicas of its shard map. Only these can create the first shards. */
-  readonly founders: readonly string[]
-}
-
-/** The names of the keyspaces and entity types that have files in a folder. */
-export function keyspacesIn(files: readonly string[]): readonly string[] {
-  const nameIn = (file: string): string | undefined =>
-    file.startsWith(MARKER)
-      ? /^[\w-]+$/.exec(file.slice(MARKER.length))?.[0]
-      : /^keyspace-([\w-]+)\.(?:node|(?:groups|.+\.snapshot)\.\d+)$/.exec(file)?.[1]
-  return [...new Set(files.flatMap((file) => nameIn(file) ?? []))]
-}
+import { Claim } from './claim.ts'
+import { defectIn, type LogDefect, NO_FILES, rangeIn } from './log-range.ts'
+import { isReplicaOf, type NodeLog } from './node-log.ts'
+import { isIntact, type NodeLogs, nodeLogsOf } from './node-logs.ts'
+import { MARKER, type NodeRecord, stemOf } from './node-record.ts'
+import type { RecordFile } from './record-file.ts'
+import { dataIn } from './traces.ts'
 
 /**
- * The files of one keyspace on a disk: the node record, and the log of its replicas. Each proves that the other must exist. An
- * empty marker file proves it of both, because a single `rm keyspace-NAME.*` deletes them together.
+ * The files of one keyspace on a disk: the node record, the snapshots of its replicas, and its section of the node's log. The record
+ * proves that the section must exist. An empty marker file proves that of the record, because a single `rm keyspace-NAME.*` deletes it.
  *
- * Invariants: the record has a map before the first log file exists, and it lists a log file before a write to that file is
- * durable.
+ * Invariants: the section exists before the record names its log, and the record has a map before a replica has data.
  */
 export class Folder {
-  /** The disk for the log. */
-  readonly logDisk: Disk
+  readonly #logs: NodeLogs
   readonly #disk: Disk
+  readonly #logger: Logger
   readonly #keyspace: string
   readonly #title: string
-  readonly #file: NodeRecordFile
-  /** Serializes the calls of `#file`. */
+  readonly #claim: Claim
+  readonly #file: RecordFile<NodeRecord>
+  /** Serializes the calls of `#claim` and `#file`. */
   readonly #serial = new Serial()
   /** Null until `open`, and after `close`. */
   #record: NodeRecord | null = null
-  #found: LogRange = NO_LOGS
+  /** Null until `open`, and until `migrate` for a record of format 1. */
+  #home: { readonly log: NodeLog; readonly groups: LogGroups } | null = null
   #hasMarker = false
-  /** The log file that was synced last. Its number is NaN while it has a temporary name. */
-  #synced = { number: Number.NaN, bytes: 0 }
-  /** The number that the file got by a rename that is not durable yet. */
-  #renamed: number | null = null
 
-  constructor(disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
-    this.#title = titleOf({ name: keyspace, kind })
-    this.#disk = disk
+  constructor(system: ActorSystem, disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
+    this.#logs = nodeLogsOf(system, disk)
+    this.#disk = this.#logs.disk
+    this.#logger = system.log
     this.#keyspace = keyspace
-    this.#file = new NodeRecordFile(disk, `keyspace-${keyspace}.node`)
-    this.logDisk = {
-      open: async (name, options) => this.#measured(name, await disk.open(name, options)),
-      list: () => disk.list(),
-      rename: async (from, to) => {
-        await disk.rename(from, to)
-        if (to.startsWith(this.#logPrefix)) this.#renamed = this.#numberOf(to)
-      },
-      remove: (name) => disk.remove(name),
-      // The log syncs the folder before it relies on a new file.
-      sync: () => this.#syncLogs(),
-      ...(disk.lock !== undefined && { lock: disk.lock.bind(disk) }),
-    }
+    this.#title = titleOf({ name: keyspace, kind })
+    this.#claim = new Claim(this.#logs, keyspace)
+    this.#file = this.#logs.recordOf(keyspace)
   }
+
+  /** The logs of the replicas. */
+  get groups(): LogGroups {
+    assert(this.#home !== null, 'a replica starts after its folder is open')
+    return this.#home.groups
+  }
+
+  /** See `NodeLog`. */
+  get lastFileBytes(): number {
+    return this.#home?.log.lastFileBytes ?? 0
+  }
+
+  // Opening
 
   /**
-   * Locks the folder until `close`, and reads the record. An empty folder gets a new record.
+   * Locks the folder until `close`, and reads the record. An empty folder gets a new record. Call `migrate` afterwards.
    *
    * @param node the id of this node if the folder is empty
-   * @throws {KeyspaceFolderError | FileInUseError | NewerFormatError}
+   * @throws {KeyspaceFolderError | RaftStorageDamagedError | FileInUseError | NewerFormatError}
    */
   open(node: string): Promise<NodeRecord> {
-    return this.#serial.run(async () => {
-      const found = await this.#file.open()
-      const stored = found?.isDiscarding === true ? await this.#removeData(found) : found
-      const files = await this.#disk.list()
-      this.#found = this.#logsIn(files)
-      const data = stored?.map == null ? this.#dataIn(files) : undefined
-      const advice = data === this.#marker ? ` (to discard this data on this node, delete ${data} too)` : ''
-      if (data !== undefined)
-        throw this.#incomplete(
-          `contains ${data}, but the matching file keyspace-${this.#keyspace}.node is missing${advice}`,
-        )
-      const last = stored?.logs?.last ?? 0
-      if (this.#found.last < last) throw this.#incomplete(`is missing the file ${this.#logPrefix}${last}`)
-      await this.#checkSize(stored?.logs ?? NO_LOGS, files)
-      const record = stored ?? { node, map: null, logs: NO_LOGS }
-      // Save the id before other nodes learn it. If the node came back under another id, replicas placed on it would be lost.
-      if (stored === null) await this.#file.write(record)
-      this.#hasMarker = files.includes(this.#marker)
-      await this.#mark(record)
-      this.#record = record
-      return record
-    })
+    return this.#serial.run(() => this.#open(node).finally(() => this.#claim.endCreation()))
   }
 
-  /** Gives this node a new id, and makes the next `open` delete all data of the keyspace. A crash cannot leave a part of it in use. */
-  discard(node: string): Promise<void> {
-    return this.#serial.run(async () => {
-      this.#record = null
-      await this.#file.write({ node, map: null, logs: NO_LOGS, isDiscarding: true })
-    })
-  }
-
-  async #removeData({ node }: NodeRecord): Promise<NodeRecord> {
-    const isData = (file: string): boolean =>
-      file === this.#marker ||
-      (file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\w+$/.test(file))
-    for (const file of (await this.#disk.list()).filter(isData)) await this.#disk.remove(file)
-    await this.#disk.sync()
-    const record = { node, map: null, logs: NO_LOGS }
-    await this.#file.write(record)
+  async #open(node: string): Promise<NodeRecord> {
+    const stored = await this.#claim.take()
+    if (stored?.isDiscarding === true) await this.#removeFiles(/\.(groups|snapshot)\.\w+$/, this.#marker)
+    const files = await this.#disk.list()
+    const record = stored?.map == null ? await this.#begin(stored, node, files) : await this.#check(stored, files)
+    this.#hasMarker = files.includes(this.#marker)
+    await this.#mark(record)
+    this.#record = record
     return record
   }
 
-  /** Writes the record again if its file is corrupt or missing. @returns whether it was */
-  scrub(): Promise<boolean> {
-    return this.#serial.run(async () => {
-      if (this.#record === null) return false
-      const stored = await this.#intactRecord()
-      if (stored === null) await this.#file.write(this.#record)
-      return stored === null
-    })
+  /** Gives a keyspace without data its section of a log. */
+  async #begin(stored: NodeRecord | null, ownId: string, files: readonly string[]): Promise<NodeRecord> {
+    const data = dataIn(this.#keyspace, files)
+    const advice = data === this.#marker ? ` (to discard this data on this node, delete ${data} too)` : ''
+    if (data !== undefined)
+      throw this.#incomplete(`contains ${data}, but the matching file ${this.#file.name} is missing${advice}`)
+    const log = await this.#claim.choose(stored?.log)
+    if (stored?.isDiscarding === true) await log.dropExcept(this.#keyspace, null)
+    if (stored === null) await this.#warnIfRemoved(log)
+    const record = { node: stored?.node ?? ownId, map: null, log: log.name }
+    await log.add(this.#keyspace, record.node)
+    // Save the id before other nodes learn it. If the node came back under another id, replicas placed on it would be lost.
+    await this.#file.write(record)
+    await this.#settleIn(log)
+    if (stored?.isDiscarding === true && stored.log !== undefined) await this.#logs.removeIfUnused(stored.log)
+    return record
   }
 
-  async #checkSize({ last, lastBytes = 0 }: LogRange, files: readonly string[]): Promise<void> {
-    const name = `${this.#logPrefix}${last}`
-    if (lastBytes === 0 || !files.includes(name)) return
-    const file = await this.#disk.open(name, { create: false })
-    const { sizeBytes } = file
-    await file.close()
-    if (sizeBytes < lastBytes)
-      throw new CorruptFolderError(
-        `the data folder of ${this.#title} contains a truncated file ${name} (${sizeBytes} bytes, expected at least ${lastBytes})`,
-      )
+  async #warnIfRemoved(log: NodeLog): Promise<void> {
+    if ((await log.replicasOf(this.#keyspace)).length === 0) return
+    this.#logger.warn(
+      `the files of ${this.#title} were deleted, so this node starts it without data. ` +
+        'If that was a mistake, stop the node and put them back: the log keeps the rest of that data until the next purge',
+    )
   }
 
-  /** Tracks the durable size of a log file. */
-  #measured(name: string, file: DiskFile): DiskFile {
-    if (!name.startsWith(this.#logPrefix)) return file
-    const synced = { number: this.#numberOf(name), bytes: 0 }
-    return {
-      get sizeBytes(): number {
-        return file.sizeBytes
-      },
-      append: (bytes, isBeforeSync) => file.append(bytes, isBeforeSync),
-      read: (offset, length) => file.read(offset, length),
-      truncate: (sizeBytes) => file.truncate(sizeBytes),
-      close: () => file.close(),
-      sync: async () => {
-        const { sizeBytes } = file
-        await file.sync()
-        synced.bytes = sizeBytes
-        this.#synced = synced
-      },
+  async #check(record: NodeRecord, files: readonly string[]): Promise<NodeRecord> {
+    const log = this.#claim.logs.find(({ name }) => name === record.log)
+    if (log === undefined) {
+      const listed = { ...(record.logs ?? NO_FILES), first: 0 }
+      this.#refuse(await defectIn(this.#disk, this.#stem, listed, files))
+      return record
     }
+    this.#refuse(await log.files.check())
+    if (!(await log.has(this.#keyspace, record.node)))
+      throw this.#incomplete(`has no log ${log.name}.groups.N that belongs to ${this.#file.name}`)
+    // A migration may have ended before it removed them.
+    if (files.some((file) => file.startsWith(`${this.#stem}.groups.`))) await this.#removeFiles(/\.groups\.\w+$/)
+    await this.#settleIn(log)
+    return record
   }
 
-  /** @returns the same range unless more of its last file is durable */
-  #withSize(logs: LogRange): LogRange {
-    const { number, bytes } = this.#synced
-    return number === logs.last && bytes > (logs.lastBytes ?? 0) ? { ...logs, lastBytes: bytes } : logs
+  #refuse(defect: LogDefect | null): void {
+    if (defect === null) return
+    const { file, sizes } = defect
+    if (sizes === null) throw this.#incomplete(`is missing the file ${file}`)
+    throw new CorruptFolderError(`the data folder of ${this.#title} contains a truncated file ${file} (${sizes})`)
+  }
+
+  #settleIn(log: NodeLog): Promise<void> {
+    if (this.#home?.log !== log) this.#home = { log, groups: log.section(this.#keyspace) }
+    return this.#claim.keepOnly(log)
+  }
+
+  /** The names of the replicas that have a log, even if `open` has rejected the record. @throws {RaftStorageDamagedError} */
+  async replicas(): Promise<readonly string[]> {
+    const record = this.#record
+    if (record?.log !== undefined) {
+      const all = await this.#home!.log.replicasOf(this.#keyspace)
+      return all.filter((file) => isReplicaOf(record.node, file))
+    }
+    const found = [...(await sharedRaftLog(this.#disk, { name: this.#stem }).groups())]
+    if (record !== null) return found
+    for (const log of this.#claim.logs) if (await isIntact(log)) found.push(...(await log.replicasOf(this.#keyspace)))
+    return found
   }
 
   /**
@@ -179,22 +151,79 @@ export class Folder {
    * @param hasUnknownLogs whether the log has replicas that the record does not know
    * @throws {KeyspaceFolderError}
    */
-  checkAbsent(groups: readonly number[], hasUnknownLogs: boolean): void {
-    const { logs, map } = this.#record!
+  async checkAbsent(groups: readonly number[], hasUnknownLogs: boolean): Promise<void> {
+    const { log, logs, map } = this.#record!
     if (groups.length === 0 || map?.shards.length === 0) return
     const what = `is missing the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
-    if (hasUnknownLogs)
-      throw this.#incomplete(`${what}, and contains logs that keyspace-${this.#keyspace}.node does not list`)
-    const isCut = logs === undefined ? this.#found.last === 0 : this.#found.first > Math.max(1, logs.first)
-    if (isCut) throw this.#incomplete(`${what}: files ${this.#logPrefix}N are missing`)
+    if (hasUnknownLogs) throw this.#incomplete(`${what}, and contains logs that ${this.#file.name} does not list`)
+    // Format 1 has no exact list of its files.
+    if (log !== undefined) return
+    const found = rangeIn(this.#stem, await this.#disk.list())
+    const isCut = logs === undefined ? found.last === 0 : found.first > Math.max(1, logs.first)
+    if (isCut) throw this.#incomplete(`${what}: files ${this.#stem}.groups.N are missing`)
   }
 
+  /** Moves a keyspace of format 1 into the node's log. The new record ends the migration; a crash before that leaves the old files valid. */
+  migrate(): Promise<void> {
+    return this.#serial.run(async () => {
+      if (this.#record === null || this.#record.log !== undefined) return
+      const { logs, ...kept } = this.#record
+      const log = await this.#claim.choose(undefined)
+      await log.migrate(this.#keyspace, kept.node)
+      const record = { ...kept, log: log.name }
+      await this.#file.write(record)
+      this.#record = record
+      await this.#settleIn(log)
+      await this.#removeFiles(/\.groups\.\w+$/)
+    })
+  }
+
+  // Repairs
+
+  /** Gives this node a new id, and makes the next `open` delete all data of the keyspace. A crash cannot leave a part of it in use. */
+  discard(node: string): Promise<void> {
+    return this.#serial.run(async () => {
+      this.#record = null
+      const [log] = this.#claim.logs
+      await this.#file.write({ node, map: null, isDiscarding: true, ...(log && { log: log.name }) })
+    })
+  }
+
+  async #removeFiles(ending: RegExp, other?: string): Promise<void> {
+    const isMeant = (file: string): boolean =>
+      file === other || (file.startsWith(`${this.#stem}.`) && ending.test(file))
+    for (const file of (await this.#disk.list()).filter(isMeant)) await this.#disk.remove(file)
+    await this.#disk.sync()
+  }
+
+  /** Writes the record and the list of the log's files again if they are corrupt or missing. @returns the names of those that were */
+  scrub(): Promise<readonly string[]> {
+    return this.#serial.run(async () => {
+      if (this.#record === null) return []
+      const list = (await this.#home?.log.files.scrub()) ?? null
+      const repaired = list === null ? [] : [list]
+      if ((await this.#file.readIntact()) !== null) return repaired
+      await this.#file.write(this.#record)
+      return [...repaired, this.#file.name]
+    })
+  }
+
+  /** The record, even if `open` has rejected the folder; null if it is corrupt. */
+  peek(): Promise<NodeRecord | null> {
+    return this.#serial.run(() => this.#file.readIntact())
+  }
+
+  /** Whether a corrupt record is that of a keyspace. @param id the random uid of the process that created the keyspace */
+  mentions(id: string): Promise<boolean> {
+    return this.#serial.run(() => this.#file.mentions(id))
+  }
+
+  // Changes of the record
+
   save(map: ShardMap): Promise<void> {
-    return this.#update(async (record) => {
-      const { first } = this.#logsIn(await this.#disk.list())
-      const logs = this.#withSize({ ...(record.logs ?? NO_LOGS), first })
+    return this.#update((record) => {
       const outdated = record.outdated?.filter((id) => hasReplica(map, id))
-      return { ...record, map, logs, ...(outdated !== undefined && { outdated }) }
+      return { ...record, map, ...(outdated !== undefined && { outdated }) }
     })
   }
 
@@ -207,23 +236,11 @@ export class Folder {
     return this.#update((record) => ({ ...record, outdated: [...(record.outdated ?? []), replica] }))
   }
 
-  async #syncLogs(): Promise<void> {
-    const logs = this.#logsIn(await this.#disk.list())
-    const synced = this.#synced
-    const renamed = this.#renamed
-    await this.#disk.sync()
-    if (renamed !== null && Number.isNaN(synced.number)) synced.number = renamed
-    if (renamed === this.#renamed) this.#renamed = null
-    await this.#update((record) =>
-      logs.last > (record.logs?.last ?? 0) ? { ...record, logs: this.#withSize(logs) } : record,
-    )
-  }
-
-  #update(change: (record: NodeRecord) => NodeRecord | Promise<NodeRecord>): Promise<void> {
+  #update(change: (record: NodeRecord) => NodeRecord): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#record === null) return
-      const record = await change(this.#record)
-      if (record !== this.#record) await this.#file.write(record)
+      const record = change(this.#record)
+      await this.#file.write(record)
       this.#record = record
       await this.#mark(record)
     })
@@ -237,88 +254,20 @@ export class Folder {
     this.#hasMarker = true
   }
 
-  /**
-   * Checks for the keyspace without opening the folder.
-   *
-   * @param except the id of a map to ignore
-   * @returns the name of a file that shows that the keyspace exists or was proposed; null if there is none
-   */
-  async evidence(except?: string): Promise<string | null> {
-    const file = this.#dataIn(await this.#disk.list())
-    if (file !== undefined) return file
-    const map = (await this.#file.read())?.map ?? null
-    return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
-  }
-
-  /** The record, even if `open` has rejected the folder; null if it is corrupt. */
-  peek(): Promise<NodeRecord | null> {
-    return this.#serial.run(() => this.#intactRecord())
-  }
-
-  #intactRecord(): Promise<NodeRecord | null> {
-    return this.#file.read().catch((error: unknown) => {
-      if (error instanceof CorruptFolderError) return null
-      throw error
-    })
-  }
-
-  /** Whether a corrupt record is that of a keyspace. */
-  mentions(id: string): Promise<boolean> {
-    return this.#serial.run(() => this.#file.mentions(id))
-  }
-
-  /** Reads the record without opening the folder. */
-  async trace(): Promise<Trace> {
-    const files = await this.#disk.list()
-    const unknown = { keyspace: this.#keyspace, mayHaveData: true, node: null, founders: [] }
-    if (files.includes(this.#marker)) return unknown
-    // A record that cannot be read may have shards. Nodes of bd99a459 wrote no marker.
-    const record = await this.#file.read().catch(() => null)
-    if (record === null) return unknown
-    const { node, map } = record
-    const mayHaveData = map === null ? this.#dataIn(files) !== undefined : map.shards.length > 0
-    return { ...unknown, mayHaveData, node, founders: map?.control.copies.map(({ node }) => node) ?? [] }
-  }
-
-  /** Records the size of the log, so that truncation after a graceful stop is detected, and unlocks the folder. */
-  async close(log: Logger): Promise<void> {
-    const sized = (record: NodeRecord): NodeRecord => {
-      const logs = record.logs && this.#withSize(record.logs)
-      return logs === undefined || logs === record.logs ? record : { ...record, logs }
-    }
-    await this.#update(sized).catch((error) => {
-      const what = `keyspace-${this.#keyspace}.node cannot be written during shutdown`
-      log.warn(`${what}; no data is lost, but the next start cannot verify the size of the log`, error)
-    })
-    await this.#serial.run(() => {
+  /** Unlocks the folder. Call it when the replicas have stopped. */
+  close(): Promise<void> {
+    return this.#serial.run(() => {
       this.#record = null
-      return this.#file.close()
+      return this.#claim.release()
     })
-  }
-
-  #numberOf(file: string): number {
-    return Number(file.slice(this.#logPrefix.length))
   }
 
   get #marker(): string {
     return MARKER + this.#keyspace
   }
 
-  get #logPrefix(): string {
-    return `keyspace-${this.#keyspace}.groups.`
-  }
-
-  #logsIn(files: readonly string[]): LogRange {
-    const numbers = files.filter((file) => file.startsWith(this.#logPrefix)).map((file) => this.#numberOf(file))
-    const sorted = numbers.filter(Number.isSafeInteger).sort((a, b) => a - b)
-    return { first: sorted[0] ?? 0, last: sorted.at(-1) ?? 0 }
-  }
-
-  /** One of the log or snapshot files, or else the marker. */
-  #dataIn(files: readonly string[]): string | undefined {
-    const isData = (file: string): boolean =>
-      file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\d+$/.test(file)
-    return files.find(isData) ?? files.find((file) => file === this.#marker)
+  get #stem(): string {
+    return stemOf(this.#keyspace)
   }
 
   #incomplete(what: string): KeyspaceFolderError {

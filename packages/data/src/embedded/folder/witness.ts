@@ -10,7 +10,9 @@ import {
   Serial,
 } from '@troupe/core'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import { Folder, keyspacesIn, MARKER, type Trace } from './folder.ts'
+import { Folder } from './folder.ts'
+import { keyspacesIn, MARKER } from './node-record.ts'
+import { evidenceOf, type Trace, traceOf } from './traces.ts'
 
 /** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
 export interface Witness {
@@ -95,7 +97,7 @@ export class NodeWitness {
     except: { readonly disk?: Disk; readonly id?: string | undefined },
   ): Promise<string | null> {
     for (const disk of this.#disks) {
-      const file = disk === except.disk ? null : await new Folder(disk, keyspace).evidence(except.id)
+      const file = disk === except.disk ? null : await evidenceOf(disk, keyspace, except.id)
       if (file !== null) return `the file ${file}`
     }
     return null
@@ -112,7 +114,7 @@ export class NodeWitness {
     const traces: Trace[] = []
     for (const disk of this.#disks)
       for (const name of keyspacesIn(await disk.list()))
-        if (!this.#joined.has(name)) traces.push(await this.#serial.run(() => new Folder(disk, name).trace()))
+        if (!this.#joined.has(name)) traces.push(await this.#serial.run(() => traceOf(disk, name)))
     return traces
   }
 
@@ -122,7 +124,7 @@ export class NodeWitness {
     const file = await this.find(keyspace, { id: map?.id })
     if (file !== null || map === null || !isPromise) return file
     const [disk] = this.#disks
-    if (disk !== undefined) return this.#promise(new Folder(disk, keyspace), map)
+    if (disk !== undefined) return this.#promise(new Folder(this.#system, disk, keyspace), map)
     this.#promised.set(keyspace, map.id)
     return null
   }
@@ -134,7 +136,7 @@ export class NodeWitness {
       if (record.map === null) await folder.save(map)
       return record.map === null || record.map.id === map.id ? null : RIVAL
     } finally {
-      await folder.close(this.#system.log)
+      await folder.close()
     }
   }
 }

@@ -65,10 +65,6 @@ export class HostNode {
   }
 
   async close(): Promise<void> {
-    try {
-      await this.replicas.files?.release()
-    } finally {
-      await this.identity.folder?.close(this.ctx.log)
-    }
+    await this.identity.folder?.close()
   }
 }

@@ -126,14 +126,16 @@ export class Upkeep {
 
   /** The logs and snapshots are scrubbed by their Raft members. */
   #scrubRecord(): void {
-    const { ctx, identity, options } = this.#node
+    const { ctx, identity } = this.#node
     if (ctx.clock.now() < this.#scrubAtMs) return
     this.#scrubAtMs = ctx.clock.now() + SCRUB_MS
-    const repaired = `the file keyspace-${options.name}.node was corrupt, and was rewritten from memory; check the disk`
-    identity.folder?.scrub().then(
-      (wasCorrupt) => wasCorrupt && ctx.log.warn(repaired),
-      (error) => logRetry(ctx, error, { what: 'cannot scrub the record of this node' }),
-    )
+    const warn = (files: readonly string[]): void => {
+      for (const file of files)
+        ctx.log.warn(`the file ${file} was corrupt, and was rewritten from memory; check the disk`)
+    }
+    identity.folder
+      ?.scrub()
+      .then(warn, (error) => logRetry(ctx, error, { what: 'cannot scrub the record of this node' }))
   }
 
   /** The other hosts' facts must be fresh, because their disks may hang too. */

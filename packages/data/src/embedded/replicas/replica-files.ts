@@ -1,6 +1,7 @@
-import { type Disk, hash32 } from '@troupe/core'
-import { type RaftStorage, type SharedRaftLog, sharedRaftLog } from '@troupe/strategies/consensus'
+import { hash32 } from '@troupe/core'
+import type { RaftStorage } from '@troupe/strategies/consensus'
 import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
+import type { Folder } from '../folder/folder.ts'
 
 /** The name of a replica on its node's disk, short enough for every disk. */
 export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
@@ -29,36 +30,29 @@ export interface Inventory {
 
 /** The logs of the replicas of one keyspace on a node's disk. */
 export class ReplicaFiles {
-  /** Lets the log close when no replica uses it. Until then it stays open, so that the inventory and the replicas share one read of it. */
-  readonly release: () => Promise<void>
-  readonly #log: SharedRaftLog
+  readonly #folder: Folder
 
-  constructor(disk: Disk, keyspace: string) {
-    this.#log = sharedRaftLog(disk, { name: `keyspace-${keyspace}` })
-    this.release = this.#log.keepOpen()
-  }
-
-  get lastFileBytes(): number {
-    return this.#log.lastFileBytes()
+  constructor(folder: Folder) {
+    this.#folder = folder
   }
 
   storage(file: string): RaftStorage {
-    return this.#log.storage(file)
+    return this.#folder.groups.storage(file)
   }
 
   drop(file: string): Promise<void> {
-    return this.#log.drop(file)
+    return this.#folder.groups.drop(file)
   }
 
   /** Whether the log has replicas, and all of them are of the keyspace of a map. Rejects if it is corrupt. */
   async belongTo(map: ShardMap): Promise<boolean> {
     const isOwn = (file: string): boolean => file === fileOf(map, replicaIn(file).number, replicaIn(file).id)
-    const shards = (await this.#log.groups()).filter((file) => replicaIn(file).number !== 0)
+    const shards = (await this.#folder.replicas()).filter((file) => replicaIn(file).number !== 0)
     return shards.length > 0 && shards.every(isOwn)
   }
 
   async inventory(map: ShardMap, node: string): Promise<Inventory> {
-    const stored = await this.#log.groups()
+    const stored = await this.#folder.replicas()
     const kept = filesOf(map)
     const isAbsent = ({ number, copies }: Group): boolean =>
       copies.some((one) => one.node === node && !one.isJoining && !stored.includes(fileOf(map, number, one.id)))

@@ -127,7 +127,7 @@ export class Replicas {
     this.#options = options
     this.#viewsOf = viewsOf
     this.#folder = folder
-    this.files = folder === null ? null : new ReplicaFiles(folder.logDisk, options.name)
+    this.files = folder === null ? null : new ReplicaFiles(folder)
   }
 
   get footprint(): Footprint {
@@ -138,7 +138,7 @@ export class Replicas {
   get diskNeed(): DiskNeed {
     const machines = [...this.#running.values()].flatMap(({ machine }) => machine ?? [])
     const replicaBytes = machines.map((machine) => machine.sizeBytes() + machine.size.bytes)
-    return { replicaBytes, logBytes: this.files?.lastFileBytes ?? 0 }
+    return { replicaBytes, logBytes: this.#folder?.lastFileBytes ?? 0 }
   }
 
   /** The number of replicas that run, or still hand over their writes. */
@@ -350,7 +350,6 @@ export class Replicas {
       if (state === 'running') this.#ctx.stop(ref)
       if (number !== 0) this.#options.lead(number, false)
     }
-    this.files?.release().catch((error) => this.#ctx.log.warn('cannot close the log of the stopped replicas', error))
   }
 
   /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */

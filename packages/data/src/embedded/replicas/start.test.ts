@@ -3,14 +3,14 @@ import { type RaftStatus, raftGroup } from '@troupe/strategies/consensus'
 import test from 'ava'
 import { groupName } from '../../shards/shard-map.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
-import { NodeRecordFile } from '../folder/node-record.ts'
+import { nodeRecordFile } from '../folder/node-record.ts'
 
 test('a restart reads the log once, for the check of the folder and for the replicas', async (t) => {
   let reads = 0
   const disk = (own: Disk): Disk => ({
     open: async (name, options) => {
       const file = await own.open(name, options)
-      if (name !== 'keyspace-rows.groups.1') return file
+      if (name !== 'store-log.groups.1') return file
       const read = file.read.bind(file)
       return Object.assign(file, {
         read: (offset: number, length: number) => {
@@ -38,7 +38,7 @@ test('a restart reads the log once, for the check of the folder and for the repl
 test('the log of the shard map stays short, and a node that has missed its changes catches up', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.fill('a', 20)
-  const { map } = (await cluster.during(new NodeRecordFile(cluster.disk('a'), 'keyspace-rows.node').read()))!
+  const { map } = (await cluster.during(nodeRecordFile(cluster.disk('a'), 'rows').read()))!
   const statuses = (node: string): Promise<RaftStatus[]> => {
     const members = cluster.system(node).findAll(raftGroup(groupName('rows', map!, 0)))
     return cluster.during(Promise.all(members.map((member) => member.ask('status'))))

@@ -21,6 +21,7 @@ export class MountedFile implements DiskFile {
   readonly #calls = new CallQueue()
   #closed: Promise<void> | null = null
   #syncFailed = false
+  #preparesSpace = false
 
   constructor(file: StoredFile, state: DiskState, run: RunCall, onClose: () => void) {
     this.#file = file
@@ -48,6 +49,7 @@ export class MountedFile implements DiskFile {
       const before = this.sizeBytes
       const to = bytes.byteLength === 0 ? null : faults.misdirectsWrite(this.#file)
       this.#file.append(bytes)
+      if (this.#preparesSpace) this.#file.prepareSpace()
       if (to !== null) this.#file.misdirect(pageOf(before), to, before)
       this.#state.observe({
         kind: 'append',
@@ -58,6 +60,10 @@ export class MountedFile implements DiskFile {
       })
       return { latencyMs, end: nothing }
     })
+  }
+
+  prepareSpace(): void {
+    this.#preparesSpace = true
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {

@@ -24,6 +24,8 @@ export class StoredFile {
   readonly #durable = new Map<number, Uint8Array>()
   /** Changed pages of a failed sync. The host considers them written, so later syncs skip them. */
   readonly #failedPages = new Set<number>()
+  /** Whether zeros follow its end. The removal of `cut` ones is not durable yet. */
+  #prepared: 'none' | 'written' | 'cut' = 'none'
 
   constructor(name: string) {
     this.name = name
@@ -51,7 +53,13 @@ export class StoredFile {
     this.#size = end
   }
 
+  /** A crash may add zeros to its end, until a truncation is synced. */
+  prepareSpace(): void {
+    this.#prepared = 'written'
+  }
+
   truncate(sizeBytes: number): void {
+    if (this.#prepared === 'written') this.#prepared = 'cut'
     for (let page = pageOf(sizeBytes); page * PAGE_BYTES < this.#size; page++) this.#keepDurable(page)
     this.#bytes.fill(0, sizeBytes, this.#size)
     this.#size = sizeBytes
@@ -64,6 +72,7 @@ export class StoredFile {
   }
 
   sync(): void {
+    if (this.#prepared === 'cut') this.#prepared = 'none'
     for (const page of this.unsynced) this.#durable.delete(page)
     this.#durableSize = this.#size
     this.#minSize = this.#size
@@ -79,7 +88,15 @@ export class StoredFile {
    * been written but not the content. An unsynced truncation is undone in one case of two.
    */
   crash(random: Random, weights: CrashWeights): void {
-    if (this.#durable.size === 0) return
+    const isPrepared = this.#prepared !== 'none'
+    this.#prepared = 'none'
+    if (this.#durable.size > 0) this.#settleAll(random, weights)
+    if (!isPrepared || random.below(2) === 0) return
+    this.append(new Uint8Array(SECTOR_BYTES))
+    this.sync()
+  }
+
+  #settleAll(random: Random, weights: CrashWeights): void {
     const undone = this.#minSize < this.#durableSize && random.below(2) === 0
     let end = undone ? this.#durableSize : this.#minSize
     if (this.#size > end && random.below(4) === 0) end = this.#size

@@ -86,12 +86,14 @@ for (const [what, change, message] of [
     without(/^keyspace-rows\./),
     /but the matching file keyspace-rows\.node.* delete store-has\.rows too/,
   ],
-  ['its log files', without(/\.groups\./), /is missing the file keyspace-rows\.groups\.1/],
+  ['its log files', without(/\.groups\./), /is missing the file store-log\.groups\.1/],
+  ['the list of its log files', without(/\.files$/), /is missing the file store-log\.files/],
+  ['its log and that list', without(/^store-log\./), /has no log store-log\.groups\.N/],
   [
     'the end of its log',
     (files: Files) =>
       new Map([...files].map(([name, bytes]) => [name, /\.groups\./.test(name) ? bytes.slice(0, -500) : bytes])),
-    /contains a truncated file keyspace-rows\.groups\.1 \(\d+ bytes, expected at least \d+\)/,
+    /contains a truncated file store-log\.groups\.1 \(\d+ bytes, expected at least \d+\)/,
   ],
   [
     'the end of its record',
@@ -116,7 +118,7 @@ for (const [what, change, message] of [
     t.is(await cluster.count('a'), 30)
   })
 
-test('a node logs that it cannot write its record at its stop, and serves after the next start', async (t) => {
+test('a node logs that it cannot record the size of its log at its stop, and serves after the next start', async (t) => {
   let isFull = false
   const disk = (own: Disk): Disk =>
     new Proxy(own, {
@@ -127,7 +129,7 @@ test('a node logs that it cannot write its record at its stop, and serves after 
   await cluster.fill('a', 3)
   isFull = true
   await cluster.restart('a', ALONE)
-  t.regex(cluster.log.join('\n'), /^a: keyspace-rows\.node cannot be written during shutdown[^\n]*$/)
+  t.regex(cluster.log.join('\n'), /^a: store-log\.files cannot be written during shutdown[^\n]*$/)
   t.is(await cluster.count('a'), 3)
 })
 
@@ -140,13 +142,16 @@ test('a keyspace starts empty when its marker is deleted with its files', async 
 })
 
 test('the record of another cluster beside the logs deletes none of them', async (t) => {
-  const record = without(/\.groups\./)(await staging())
+  const record = without(/^store-log\./)(await staging())
   const cluster = await StoreCluster.start('a')
   await cluster.fill('a', 30)
   const whole = await changeFiles(cluster, 'a', (files) => new Map([...files, ...record]))
   await cluster.start('a', ALONE)
-  await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message: /does not list/ })
-  await changeFiles(cluster, 'a', (files) => new Map([...files, ...without(/\.groups\./)(whole)]))
+  await t.throwsAsync(cluster.count('a'), {
+    instanceOf: KeyspaceFolderError,
+    message: /has no log .* that belongs to keyspace-rows\.node/,
+  })
+  await changeFiles(cluster, 'a', (files) => new Map([...files, ...without(/^store-log\./)(whole)]))
   await cluster.start('a', ALONE)
   t.is(await cluster.count('a'), 30)
 })
@@ -319,7 +324,7 @@ slowTest('new nodes do not bootstrap a keyspace whose files a member has without
   await cluster.restart('a', { keyspaces: {} })
   await cluster.start('bc')
   await cluster.world.advance(90_000)
-  t.regex((await cluster.health('b')).problem ?? '', /because a has the file keyspace-rows\.groups\.1/)
+  t.regex((await cluster.health('b')).problem ?? '', /because a has the file store-has\.rows/)
   await cluster.restart('a')
   t.is(await cluster.count('b'), 30)
 })

@@ -35,8 +35,8 @@ export class Identity {
     this.#system = system
     this.#options = options
     this.node = firstUidOf(system.uid)
-    const { disk, diskMeter, name, kind } = options
-    this.folder = disk === null ? null : new Folder(diskMeter?.timed(disk) ?? disk, name, kind)
+    const { disk, name, kind } = options
+    this.folder = disk === null ? null : new Folder(system, disk, name, kind)
   }
 
   get standing(): Standing {
@@ -86,17 +86,16 @@ export class Identity {
       }
       this.accept(map)
       const { absent, unknownLogs, removed } = await replicas.files.inventory(map, node)
-      folder.checkAbsent(absent, unknownLogs.length > 0)
+      await folder.checkAbsent(absent, unknownLogs.length > 0)
       if (unknownLogs.length > 0)
         log.warn(
           `${titleOf(this.#options)}: ignoring logs that are not listed in the file keyspace-${name}.node: ${unknownLogs.join(', ')}`,
         )
       this.#warnIfCutOff(map, log)
+      await folder.migrate()
       await replicas.sweep(map, removed)
       return map
     } catch (error) {
-      // The next attempt checks the size of the log's last file, which must not be open then.
-      await replicas.files.release()
       if (!(error instanceof RaftStorageDamagedError)) throw error
       const what = `the file ${error.file} of ${titleOf(this.#options)} is missing or corrupt`
       throw error.intactBytes === null

@@ -80,13 +80,13 @@ export class DiskLog {
 
   /** The groups that have data. */
   groups(): Promise<string[]> {
-    return this.#briefly((open) => open.names())
+    return this.visit((open) => open.names())
   }
 
   /** Removes all data of a group. @throws {FileInUseError} while its storage is open */
   drop(group: string): Promise<void> {
     if (this.#users.has(group)) return Promise.reject(new FileInUseError(group, 'drop'))
-    return this.#briefly((open) => open.drop(group))
+    return this.visit((open) => open.drop(group))
   }
 
   /** Adds a user, without opening the log. @returns a function that removes this user */
@@ -101,7 +101,8 @@ export class DiskLog {
     return `${this.#names.log} ${++this.#visits}`
   }
 
-  async #briefly<T>(work: (open: OpenLog) => Promise<T>): Promise<T> {
+  /** Opens the log for the duration of some work. */
+  async visit<T>(work: (open: OpenLog) => Promise<T>): Promise<T> {
     const user = this.#visitor()
     const open = await this.join(user)
     try {

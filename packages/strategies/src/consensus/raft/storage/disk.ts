@@ -83,21 +83,43 @@ export interface SharedRaftLog {
 export function sharedRaftLog(disk: Disk, options: SharedRaftLogOptions): SharedRaftLog {
   requireOptions('sharedRaftLog', options, { name: isName }, { segmentBytes: is.integer(1) })
   const { name, segmentBytes = DEFAULT_SEGMENT_BYTES } = options
-  const names: LogNames = { log: `${name}.groups`, snapshotsOf: (group) => `${name}.${group}.snapshot` }
+  const names = sharedLogNames(name)
   const log = new DiskLog(disk, names, segmentBytes)
-  const storages = new Map<string, RaftStorage>()
+  const { storage, groups, drop } = groupsIn(disk, log, names, '')
   return {
     storage(group) {
       const problem = isName(group)
       if (problem !== null) throw new InvalidOptionError('sharedRaftLog.storage', 'group', problem, group)
-      const storage = storages.get(group) ?? new DiskStorage(disk, log, names, group, SMALL_BYTES)
+      return storage(group)
+    },
+    groups,
+    drop,
+    keepOpen: () => log.keepOpen(),
+    lastFileBytes: () => log.lastFileBytes,
+  }
+}
+
+export function sharedLogNames(name: string): LogNames {
+  return { log: `${name}.groups`, snapshotsOf: (group) => `${name}.${group}.snapshot` }
+}
+
+/** Some groups of a log. */
+export type LogGroups = Pick<SharedRaftLog, 'storage' | 'groups' | 'drop'>
+
+/** The groups whose names in the log begin with a prefix, by the rest of their names. */
+export function groupsIn(disk: Disk, log: DiskLog, names: LogNames, prefix: string): LogGroups {
+  const storages = new Map<string, RaftStorage>()
+  return {
+    storage(group) {
+      const storage = storages.get(group) ?? new DiskStorage(disk, log, names, prefix + group, SMALL_BYTES)
       storages.set(group, storage)
       return storage
     },
-    groups: () => log.groups(),
-    drop: (group) => log.drop(group),
-    keepOpen: () => log.keepOpen(),
-    lastFileBytes: () => log.lastFileBytes,
+    async groups() {
+      const all = await log.groups()
+      return all.filter((group) => group.startsWith(prefix)).map((group) => group.slice(prefix.length))
+    },
+    drop: (group) => log.drop(prefix + group),
   }
 }
 

@@ -18,7 +18,8 @@ export interface LogNames {
 }
 
 /** A change of the log of one group. With a `snapshot`, the log restarts behind it. */
-interface LogWrite extends Omit<Persist, 'token'> {
+interface LogWrite extends Omit<Persist, 'token' | 'snapshot'> {
+  readonly snapshot: EntryId | null
   readonly saved?: SmallSnapshot
 }
 
@@ -142,6 +143,7 @@ export class OpenLog {
     const part = `${this.#names.log}.next`
     const next = await this.#disk.open(part)
     this.#file = next
+    next.prepareSpace?.()
     try {
       await next.truncate(0)
       await next.append(whole)
@@ -231,6 +233,14 @@ export class OpenLog {
     return this.write(group, { hard: null, entries: [], snapshot, saved, sync: true })
   }
 
+  /** Replaces the log of a group by the one that it has in another log. A crash may leave a part of it. */
+  async copy(group: string, { content, saved }: GroupLog): Promise<void> {
+    const { hard, base, entries } = content
+    const writes = [this.write(group, { hard, entries: [], snapshot: base, sync: true, ...(saved && { saved }) })]
+    for (const entry of entries) writes.push(this.write(group, { hard, entries: [entry], snapshot: null, sync: true }))
+    await Promise.all(new Set(writes))
+  }
+
   /** A snapshot is in a file of its own. Makes the group known from its first one on, which the first entry follows. */
   async savedElsewhere(group: string, snapshot: SnapshotId): Promise<void> {
     const log = this.#groups.get(group)
@@ -281,12 +291,15 @@ export class OpenLog {
 
   async #beginSegment(): Promise<void> {
     if (this.#file !== null) {
+      // Only the last segment may end with prepared space.
+      await this.#file.truncate(this.#file.sizeBytes)
       await this.#sync(this.#file)
       this.#segments.at(-1)!.sizeBytes = this.#file.sizeBytes
     }
     await this.#closeFile()
     const number = (this.#segments.at(-1)?.number ?? 0) + 1
     this.#file = await this.#disk.open(this.#fileOf(number))
+    this.#file.prepareSpace?.()
     this.#segments.push({ number, sizeBytes: 0 })
     this.#isNameDurable = false
     this.#durableBytes = 0
@@ -329,7 +342,8 @@ export class OpenLog {
     if (this.#segments[0]!.number >= needed) return
     // The steps that replace their content have to be on disk first.
     if (this.#durableBytes < this.#file!.sizeBytes) await this.#sync(this.#file!)
-    if (this.#hasUnmarkedCopies) await this.#markCopies(this.#file!)
+    // Without a mark after them, corruption in the copies would look like a torn write, and their entries would be lost.
+    if (this.#hasUnmarkedCopies) await this.#markDurably(this.#file!)
     // In order: after a crash the latest of them may be back, but without a gap.
     while (this.#segments[0]!.number < needed) {
       await this.#disk.remove(this.#fileOf(this.#segments[0]!.number))
@@ -337,8 +351,7 @@ export class OpenLog {
     }
   }
 
-  /** Without a mark after them, corruption in the copies would look like a torn write, and their entries would be lost. */
-  async #markCopies(file: DiskFile): Promise<void> {
+  async #markDurably(file: DiskFile): Promise<void> {
     await this.#mark(file)
     await this.#sync(file)
     this.#hasUnmarkedCopies = false
@@ -374,10 +387,10 @@ export class OpenLog {
     return bytes
   }
 
-  /** Copies what the groups need to a new segment, and removes all others, if they are corrupt or more than half unused. */
-  async reclaim(isCorrupt: boolean): Promise<void> {
+  /** Copies what the groups need to a new segment, and removes all others, if they are more than half unused or `isForced`. */
+  async reclaim(isForced: boolean): Promise<void> {
     const last = await this.#run(async () => {
-      if (this.#file === null || (!isCorrupt && this.#excessBytes + this.#file.sizeBytes <= SPARE_BYTES)) return 0
+      if (this.#file === null || (!isForced && this.#excessBytes + this.#file.sizeBytes <= SPARE_BYTES)) return 0
       await this.#beginSegment()
       return this.#segments.at(-2)!.number
     })
@@ -407,7 +420,7 @@ export class OpenLog {
   close(): Promise<void> {
     return this.#serial.run(async () => {
       // The mark records that the last write is on disk. It holds no data, so a failure to write it is as harmless as a crash.
-      if (this.#failure === null && this.#file !== null) await this.#mark(this.#file).catch(() => {})
+      if (this.#failure === null && this.#file !== null) await this.#markDurably(this.#file).catch(() => {})
       this.#failure ??= new FileClosedError(this.#names.log, 'write to')
       await this.#closeFile()
     })

@@ -1,0 +1,109 @@
+import type { Disk, Logger } from '@troupe/core'
+import { type LogGroups, SectionedRaftLog } from '@troupe/strategies/internal'
+import { LogFiles } from './log-files.ts'
+import { stemOf } from './node-record.ts'
+import { type Release, SharedLock } from './shared-lock.ts'
+
+/** Begins the name of an empty group, which proves that the log is that of a keyspace's record. The id of the node follows. */
+const OWNER = '@'
+
+/** The log that the keyspaces in a data folder share, so that their writes share its syncs. Use it only while you hold its `lock`. */
+export class NodeLog {
+  /** Its files are called `NAME.groups.N` and `NAME.files`. */
+  readonly name: string
+  readonly lock: SharedLock
+  readonly files: LogFiles
+  readonly #disk: Disk
+  readonly #logger: Logger
+  readonly #log: SectionedRaftLog
+
+  constructor(disk: Disk, name: string, logger: Logger) {
+    this.name = name
+    this.#disk = disk
+    this.#logger = logger
+    this.files = new LogFiles(disk, name)
+    this.#log = new SectionedRaftLog(this.files.disk, name)
+    this.lock = new SharedLock(() => this.#lock())
+  }
+
+  /** The log stays open while it is locked, so that a start reads it once. */
+  async #lock(): Promise<Release> {
+    const lock = await this.#disk.lock?.(`${this.name}.groups`)
+    const close = this.#log.keepOpen()
+    return async () => {
+      try {
+        await close()
+      } finally {
+        await this.files.close().catch((error: unknown) => this.#cannotClose(error))
+        await lock?.release()
+      }
+    }
+  }
+
+  #cannotClose(error: unknown): void {
+    const what = `${this.name}.files cannot be written during shutdown`
+    this.#logger.warn(`${what}; no data is lost, but the next start cannot verify the size of the log`, error)
+  }
+
+  /** The size of the last file, which a start needs as free space. */
+  get lastFileBytes(): number {
+    return this.#log.lastFileBytes
+  }
+
+  /** Call it once for each opening of the keyspace. */
+  section(keyspace: string): LogGroups {
+    return this.#log.section(stemOf(keyspace))
+  }
+
+  /** The names of a keyspace's replicas, including those of former ids of this node. @throws {RaftStorageDamagedError} */
+  async replicasOf(keyspace: string): Promise<readonly string[]> {
+    const groups = await this.section(keyspace).groups()
+    return groups.filter(isReplica)
+  }
+
+  /** @throws {RaftStorageDamagedError} */
+  async has(keyspace: string, node: string): Promise<boolean> {
+    const groups = await this.section(keyspace).groups()
+    return groups.includes(OWNER + node)
+  }
+
+  /** Call it before the record of a keyspace names this log. */
+  async add(keyspace: string, node: string): Promise<void> {
+    await this.files.create()
+    await this.#log.addEmpty(stemOf(keyspace), OWNER + node)
+  }
+
+  /** Like `add`, for a keyspace that has a log of its own. That log stays as it is. */
+  async migrate(keyspace: string, node: string): Promise<void> {
+    await this.files.create()
+    await this.#log.copyOwnLog(stemOf(keyspace))
+    await this.add(keyspace, node)
+  }
+
+  /** Drops the groups of a keyspace. @param node the id of this node, whose groups stay; null to drop all */
+  async dropExcept(keyspace: string, node: string | null): Promise<void> {
+    const section = this.section(keyspace)
+    for (const group of await section.groups())
+      if (node === null || (group !== OWNER + node && !isReplicaOf(node, group))) await section.drop(group)
+  }
+
+  /** The names of the keyspaces that have groups. @throws {RaftStorageDamagedError} */
+  async keyspaces(): Promise<readonly string[]> {
+    const sections = await this.#log.sections()
+    return sections.map((section) => section.slice(stemOf('').length))
+  }
+
+  /** See `SectionedRaftLog`. */
+  rewrite(): Promise<void> {
+    return this.#log.rewrite()
+  }
+}
+
+export function isReplica(group: string): boolean {
+  return !group.startsWith(OWNER)
+}
+
+/** The name of a replica on the disk ends with its id, which is that of its node and a number. */
+export function isReplicaOf(node: string, file: string): boolean {
+  return file.includes(`-${node}.`)
+}

@@ -1,0 +1,166 @@
+import { type ActorSystem, type Disk, extension, FileInUseError, type Logger, Serial } from '@troupe/core'
+import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { CorruptFolderError } from '../../rows/errors.ts'
+import { type DiskMeter, diskMeterOf } from '../../shards/meters.ts'
+import { NodeLog } from './node-log.ts'
+import { keyspacesIn, type NodeRecord, nodeRecordFile } from './node-record.ts'
+import type { RecordFile } from './record-file.ts'
+import { type Release, SharedLock } from './shared-lock.ts'
+
+/** A log whose lock the receiver holds. */
+export interface HeldLog {
+  readonly log: NodeLog
+  readonly release: Release
+}
+
+const FIRST = 'store-log'
+
+const folders = /* @__PURE__ */ extension('node-logs', () => new Map<DiskMeter, NodeLogs>())
+
+export function nodeLogsOf(system: ActorSystem, disk: Disk): NodeLogs {
+  const all = system.extension(folders)
+  const meter = diskMeterOf(system, disk)
+  const logs = all.get(meter) ?? new NodeLogs(meter.timed(disk), system.log)
+  all.set(meter, logs)
+  return logs
+}
+
+/** The names of the logs that have files in a folder, the oldest first. */
+export function logsIn(files: readonly string[]): readonly string[] {
+  return [...new Set(files.flatMap((file) => logOf(file) ?? []))].sort()
+}
+
+function logOf(file: string): string | undefined {
+  return /^(store-log(?:-\d+)?)\.(?:files|groups\.\w+)$/.exec(file)?.[1]
+}
+
+/**
+ * The logs in one data folder. That is one, `store-log`, unless a keyspace has found it corrupt or in use by another owner, and has
+ * begun `store-log-2`. The record of each keyspace names its log.
+ */
+export class NodeLogs {
+  /** Times its writes. */
+  readonly disk: Disk
+  /** Guards the keyspaces that have no record yet. */
+  readonly creationLock: SharedLock
+  /** The keyspaces whose files a part of this system has claimed. */
+  readonly claimed: Set<string> = new Set()
+  readonly #logger: Logger
+  readonly #logs = new Map<string, NodeLog>()
+  readonly #records = new Map<string, RecordFile<NodeRecord>>()
+  /** Serializes choices and removals. */
+  readonly #serial = new Serial()
+
+  constructor(disk: Disk, logger: Logger) {
+    this.disk = disk
+    this.#logger = logger
+    this.creationLock = new SharedLock(async () => {
+      const lock = await disk.lock?.(`${FIRST}.new`)
+      return async () => lock?.release()
+    })
+  }
+
+  recordOf(keyspace: string): RecordFile<NodeRecord> {
+    const file = this.#records.get(keyspace) ?? nodeRecordFile(this.disk, keyspace)
+    this.#records.set(keyspace, file)
+    return file
+  }
+
+  /** @throws {FileInUseError} */
+  async hold(name: string): Promise<HeldLog> {
+    const log = this.#named(name)
+    return { log, release: await log.lock.hold() }
+  }
+
+  #named(name: string): NodeLog {
+    const log = this.#logs.get(name) ?? new NodeLog(this.disk, name, this.#logger)
+    this.#logs.set(name, log)
+    return log
+  }
+
+  /** Finds an intact log for a keyspace that has no data in one, or begins a new one. @param preferred the log that its record names */
+  choose(preferred: string | undefined): Promise<HeldLog> {
+    return this.#serial.run(async () => {
+      const open = [...this.#logs.values()].filter(({ lock }) => lock.holders > 0).map(({ name }) => name)
+      const inUse = await this.#firstUsable(open.toSorted((a, b) => Number(b === preferred) - Number(a === preferred)))
+      if (inUse !== null) return inUse
+      const existing = logsIn(await this.disk.list())
+      const found = await this.#firstUsable(existing.filter((name) => !open.includes(name)))
+      return found ?? this.#begin(new Set([...open, ...existing, ...(await this.#namedByRecords())]))
+    })
+  }
+
+  /** @param taken includes the logs whose files are lost, because an operator may put those back */
+  async #begin(taken: ReadonlySet<string | null>): Promise<HeldLog> {
+    for (let number = 1; ; number++) {
+      const name = number === 1 ? FIRST : `${FIRST}-${number}`
+      const held = taken.has(name) ? null : await this.#firstUsable([name])
+      if (held !== null) return held
+    }
+  }
+
+  async #firstUsable(names: readonly string[]): Promise<HeldLog | null> {
+    for (const name of names) {
+      const held = await this.#holdIfFree(name)
+      if (held === null) continue
+      let isUsable = false
+      try {
+        isUsable = await isIntact(held.log)
+        if (isUsable) return held
+      } finally {
+        if (!isUsable) await held.release()
+      }
+    }
+    return null
+  }
+
+  #holdIfFree(name: string): Promise<HeldLog | null> {
+    return this.hold(name).catch((error: unknown) => {
+      if (error instanceof FileInUseError) return null
+      throw error
+    })
+  }
+
+  /** Deletes a log, unless it is in use, or a keyspace may have data in it. */
+  removeIfUnused(name: string): Promise<void> {
+    return this.#serial.run(async () => {
+      const held = await this.#holdIfFree(name)
+      if (held === null) return
+      try {
+        const named = await this.#namedByRecords()
+        if (held.log.lock.holders > 1 || named.has(name) || named.has(null)) return
+        const files = (await this.disk.list()).filter((file) => logOf(file) === name)
+        // The list goes last, so that the rest of the log never passes for all of it.
+        for (const file of files.reverse()) await this.disk.remove(file)
+        await this.disk.sync()
+      } finally {
+        await held.release()
+      }
+    })
+  }
+
+  /** The logs of all keyspaces in the folder. It has null if the record of a keyspace is missing or cannot be read. */
+  async #namedByRecords(): Promise<ReadonlySet<string | null>> {
+    const names = new Set<string | null>()
+    for (const keyspace of keyspacesIn(await this.disk.list())) {
+      const record = await this.recordOf(keyspace)
+        .read()
+        .catch(() => null)
+      if (record === null) names.add(null)
+      else if (record.log !== undefined) names.add(record.log)
+    }
+    return names
+  }
+}
+
+/** Whether a log has all its files, and can be read. */
+export async function isIntact(log: NodeLog): Promise<boolean> {
+  try {
+    if ((await log.files.check()) !== null) return false
+    await log.keyspaces()
+    return true
+  } catch (error) {
+    if (error instanceof CorruptFolderError || error instanceof RaftStorageDamagedError) return false
+    throw error
+  }
+}

@@ -1,0 +1,85 @@
+import { checksum, DataCodec, type Disk, FileNotFoundError, NewerFormatError, Serial } from '@troupe/core'
+import { CorruptFolderError } from '../../rows/errors.ts'
+
+/** The checksum, which covers everything from byte 6 on, and the format. */
+const HEAD_BYTES = 8
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** Stores one value in a small file, which is replaced as a whole. */
+export class RecordFile<T> {
+  readonly name: string
+  readonly #disk: Disk
+  readonly #format: number
+  /** A file can be open only once, and cannot be replaced meanwhile. */
+  readonly #serial = new Serial()
+
+  /** @param format the one that it writes. It also reads earlier ones */
+  constructor(disk: Disk, name: string, format: number) {
+    this.#disk = disk
+    this.name = name
+    this.#format = format
+  }
+
+  /** @returns null if the file does not exist @throws {NewerFormatError | CorruptFolderError} */
+  async read(): Promise<T | null> {
+    const bytes = await this.#serial.run(() => this.#bytes())
+    if (bytes === null) return null
+    const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
+      throw new CorruptFolderError(`the file ${this.name} is corrupt`)
+    const format = head.getUint32(4)
+    if (format > this.#format) throw new NewerFormatError(this.name, format, this.#format)
+    return codec.decode(bytes.subarray(HEAD_BYTES)) as T
+  }
+
+  /** @returns null if the file is corrupt or does not exist */
+  readIntact(): Promise<T | null> {
+    return this.read().catch((error: unknown) => {
+      if (error instanceof CorruptFolderError) return null
+      throw error
+    })
+  }
+
+  /** Whether the file, which may be corrupt, contains a string. */
+  async mentions(text: string): Promise<boolean> {
+    const bytes = await this.#serial.run(() => this.#bytes())
+    return bytes !== null && new TextDecoder().decode(bytes).includes(text)
+  }
+
+  async #bytes(): Promise<Uint8Array | null> {
+    const file = await this.#disk.open(this.name, { create: false }).catch((error: unknown) => {
+      if (error instanceof FileNotFoundError) return null
+      throw error
+    })
+    try {
+      return (await file?.read(0, file.sizeBytes)) ?? null
+    } finally {
+      await file?.close()
+    }
+  }
+
+  write(value: T): Promise<void> {
+    return this.#serial.run(() => this.#write(value))
+  }
+
+  async #write(value: T): Promise<void> {
+    const encoded = codec.encode(value)
+    const bytes = new Uint8Array(HEAD_BYTES + encoded.length)
+    bytes.set(encoded, HEAD_BYTES)
+    const head = new DataView(bytes.buffer)
+    head.setUint32(4, this.#format)
+    head.setUint32(0, checksum(bytes))
+    const next = `${this.name}.next`
+    const file = await this.#disk.open(next)
+    try {
+      await file.truncate(0)
+      await file.append(bytes)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+    await this.#disk.rename(next, this.name)
+    await this.#disk.sync()
+  }
+}

@@ -1,0 +1,4 @@
+// For the other packages of Troupe: these may change with any version.
+
+export type { LogGroups } from './consensus/raft/storage/disk.ts'
+export { SectionedRaftLog } from './consensus/raft/storage/sections.ts'
