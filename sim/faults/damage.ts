@@ -1,4 +1,5 @@
 import type { Ref } from '@troupe/core'
+import { store } from '@troupe/data'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Host } from '../../packages/data/src/embedded/host/protocol.ts'
 import { hostProtocolId } from '../../packages/data/src/shards/storage.ts'
@@ -17,10 +18,10 @@ interface DamageOptions {
 const begun = (): Set<unknown> => new Set()
 
 /** Starts a loop at the first call in a run. */
-function once(
+function once<O>(
   cluster: SimulatedCluster,
-  loop: (cluster: SimulatedCluster, options: DamageOptions) => Promise<void>,
-  options: DamageOptions,
+  loop: (cluster: SimulatedCluster, options: O) => Promise<void>,
+  options: O,
 ): void {
   const loops = [...cluster.nodes.values()][0]?.outside(begun)
   if (loops === undefined || loops.has(loop)) return
@@ -49,6 +50,25 @@ async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): P
     )
     const file = files[random.below(Math.max(1, files.length))]
     if (file !== undefined && world.rot(victim, file)) cluster.nodes.get(victim)?.note('rot', { file })
+  }
+}
+
+/** Lets a node compact the cluster's files now and then, beside all faults. Call it from an invariant: the first call starts it. */
+export function compactSometimes(cluster: SimulatedCluster, endMs: number): void {
+  once(cluster, compact, endMs)
+}
+
+async function compact(cluster: SimulatedCluster, endMs: number): Promise<void> {
+  const random = cluster.world.random.stream('compactions')
+  const pause = (): Promise<void> => cluster.sleep(1 + random.below(5 * MAX_GAP_MS))
+  for (await pause(); cluster.nowMs < endMs; await pause()) {
+    const nodes = [...cluster.nodes.values()]
+    const node = nodes[random.below(Math.max(1, nodes.length))]
+    // A node that stops meanwhile rejects the call.
+    if (node !== undefined)
+      store(node.system)
+        .compact()
+        .catch(() => {})
   }
 }
 

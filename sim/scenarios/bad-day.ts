@@ -4,12 +4,12 @@ import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
 import { usePage } from '../bad-day/pages.ts'
 import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
 import { storeScenario } from '../checks/true-status.ts'
-import { rotOneDisk } from '../faults/damage.ts'
+import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 
 /**
  * An application on the embedded store or an engine: blocked handlers, bursts, poison, vanishing workers, a slow database, pages that
- * go offline, stops of all nodes, bad links, corrupt files, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
+ * go offline, stops of all nodes, bad links, corrupt files, compactions, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
  * minute after the last fault every request is answered and every page is up to date.
  */
 export const badDay = storeScenario({
@@ -30,6 +30,7 @@ export const badDay = storeScenario({
   invariant(cluster) {
     planTroubles(cluster)
     if (dayIn(cluster)?.storage === 'disks') rotOneDisk(cluster, { name: 'notes', endMs: DURATION_MS })
+    compactSometimes(cluster, DURATION_MS)
     return brokenLaw(cluster)
   },
   converged: hasRecovered,

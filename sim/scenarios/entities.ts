@@ -1,5 +1,5 @@
 import { storeScenario } from '../checks/true-status.ts'
-import { rotOneDisk } from '../faults/damage.ts'
+import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 import {
   drainOne,
@@ -32,6 +32,7 @@ export const entities = storeScenario({
   client: (client) => (client.random.below(300) === 0 ? drainOne(client) : useEntities(client)),
   invariant(cluster) {
     rotOneDisk(cluster, { name: 'cells', endMs: 12_000 })
+    compactSometimes(cluster, 12_000)
     return null
   },
   converged: reachEntities,

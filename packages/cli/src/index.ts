@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { Argument, Command, CommanderError, Option } from 'commander'
-import { type ActionOptions, ask, drain, moveReplicas, remove, tell } from './commands/actions.ts'
+import { type ActionOptions, ask, compact, drain, moveReplicas, remove, tell } from './commands/actions.ts'
 import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.ts'
 import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
@@ -165,6 +165,11 @@ export async function run(
     .option('--timeout <seconds>', 'how long to wait for the replicas to move, default 600')
     .action(async (node: string, options: ActionOptions) => {
       result = await remove(node, options, terminal)
+    })
+  querying('compact', 'rewrite the files of all nodes without their deleted data')
+    .option('--timeout <seconds>', 'how long to wait for the nodes, default 600')
+    .action(async (options: ActionOptions) => {
+      result = await compact(options, terminal)
     })
   // Commands that read data or run actors are loaded only when they are used.
   querying('backup [file]', 'back up all keyspaces and entities, to a file or standard output')

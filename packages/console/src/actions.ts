@@ -64,7 +64,15 @@ const MAX_WAITING_MS = 600_000
 /** How long a node may take to find an actor, in ms. */
 const LOOKUP_MS = 4_000
 
-const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/restore-entity', '/drain', '/undrain', '/remove']
+const STORE_PATHS: readonly string[] = [
+  '/backup',
+  '/restore',
+  '/restore-entity',
+  '/drain',
+  '/undrain',
+  '/remove',
+  '/compact',
+]
 
 /** Sends messages, stops nodes and operates the store for users of a console, where that is allowed. */
 export class Actions {
@@ -136,13 +144,14 @@ export class Actions {
 
   async #operate(path: string, action: Action, response: ServerResponse): Promise<ActionAnswer | null> {
     const { node = path === '/remove' ? null : this.#system.name, force, omit = [] } = action
-    const { timeoutMs = path === '/remove' ? MAX_WAITING_MS : 30_000 } = action
+    const { timeoutMs = path === '/remove' || path === '/compact' ? MAX_WAITING_MS : 30_000 } = action
     if (typeof node !== 'string') return refused(400, '"node" must be the name or the id of a node.')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     if (!Array.isArray(omit) || omit.some((name) => typeof name !== 'string'))
       return refused(400, '"omit" must be an array of names of keyspaces and entity types.')
     return this.#onStore(path, response, async (store) => {
       if (path === '/backup') return sendBackup(store, { timeoutMs, omit }, response)
+      if (path === '/compact') return store.compact({ timeoutMs })
       if (path === '/remove') await store.remove(node, { force: force === true, timeoutMs })
       else await (path === '/drain' ? store.drain(node) : store.undrain(node))
       return { node }

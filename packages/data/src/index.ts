@@ -5,6 +5,7 @@ export { type BackupChunks, type BackupSummary, checkBackup } from './backup/for
 export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'
 export type { Bucket } from './backup/schedule/bucket.ts'
 export type { BackupScheduleOptions } from './backup/schedule/schedule.ts'
+export type { CompactionReport } from './embedded/host/compaction/compactor.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'

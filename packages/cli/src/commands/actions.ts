@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, KeyspaceView } from '@troupe/console'
 import { counted, keyspacesOf } from '@troupe/console/internal'
+import type { CompactionReport } from '@troupe/data'
 import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
@@ -181,6 +182,19 @@ function roomWithout(node: string, { nodes = [], shards }: KeyspaceView): Readon
     left: others.filter(({ holdsCopies, isDraining }) => holdsCopies && !isDraining).length,
     needed: Math.max(0, ...shards.map(({ copies }) => copies.filter(({ isJoining }) => !isJoining).length)),
   }
+}
+
+/** `troupe compact`: ends when the files of the nodes have no deleted data. */
+export async function compact(options: ActionOptions, terminal: Terminal): Promise<number> {
+  const timeoutMs = timeoutMsOf(options.timeout ?? '600')
+  const client = new ConsoleClient(options, terminal, timeoutMs)
+  const report = (await client.post('/compact', { timeoutMs })) as CompactionReport
+  const { compacted, missed } = report
+  if (options.json) terminal.out(JSON.stringify(report))
+  else if (compacted.length > 0) terminal.out(`The files of ${plain(compacted.join(', '))} have no deleted data.`)
+  else if (missed.length === 0) terminal.out('The nodes have no files. Run VACUUM FULL in the database instead.')
+  for (const { node, reason } of missed) terminal.err(`${plain(node)} may still have deleted data: ${plain(reason)}.`)
+  return missed.length === 0 ? DONE : FAILED
 }
 
 /** `troupe remove NODE`: ends when the node has no replica. */

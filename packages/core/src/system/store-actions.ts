@@ -12,6 +12,7 @@ export interface StoreActions {
     entity: { readonly type: string; readonly key: string },
     from: (() => AsyncIterable<Uint8Array>) | Date,
   ): Promise<unknown>
+  compact(options: { readonly timeoutMs?: number }): Promise<unknown>
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>
   remove(node: string, options: { readonly force?: boolean; readonly timeoutMs?: number }): Promise<void>

@@ -9,7 +9,7 @@ import {
 } from '@troupe/strategies/consensus'
 import { type LogGroups, SectionedRaftLog } from '@troupe/strategies/internal'
 import { defectIn, defectOfListed, type LogDefect, NO_FILES, rangeFile, rangeIn } from '../embedded/folder/log-range.ts'
-import { isReplica, isReplicaOf } from '../embedded/folder/node-log.ts'
+import { replicasIn } from '../embedded/folder/node-log.ts'
 import { logsIn } from '../embedded/folder/node-logs.ts'
 import { keyspacesIn, type NodeRecord, nodeRecordFile, stemOf } from '../embedded/folder/node-record.ts'
 import { fileOf, replicaIn } from '../embedded/replicas/replica-files.ts'
@@ -116,7 +116,7 @@ export class StoppedKeyspace {
     await (await disk.lock(`${this.#stem}.node`)).release()
     const listed = { ...(record?.logs ?? NO_FILES), first: 0 }
     await this.#checkLog(folder, async () => defectIn(disk, this.#stem, listed, await disk.list()))
-    await this.#load(folder, disk, sharedRaftLog(disk, { name: this.#stem }), () => true)
+    await this.#load(folder, disk, sharedRaftLog(disk, { name: this.#stem }), null)
   }
 
   async #readNodeLog(folder: string, disk: ScratchDisk, name: string, record: NodeRecord | null): Promise<void> {
@@ -127,8 +127,7 @@ export class StoppedKeyspace {
     )
     const log = new SectionedRaftLog(disk, name)
     const close = log.keepOpen()
-    const isMeant = (file: string): boolean => (record === null ? isReplica(file) : isReplicaOf(record.node, file))
-    await this.#load(folder, disk, log.section(this.#stem), isMeant).finally(close)
+    await this.#load(folder, disk, log.section(this.#stem), record?.node ?? null).finally(close)
   }
 
   async #checkLog(folder: string, check: () => Promise<LogDefect | null>): Promise<void> {
@@ -139,9 +138,9 @@ export class StoppedKeyspace {
     this.warnings.add(`${defect.file} in ${folder} ${problem}: this folder lacks its latest writes`)
   }
 
-  async #load(folder: string, disk: ScratchDisk, log: LogGroups, isMeant: (file: string) => boolean): Promise<void> {
+  async #load(folder: string, disk: ScratchDisk, log: LogGroups, node: string | null): Promise<void> {
     const files = (await this.#attempt(folder, () => this.#groupsIn(folder, disk, log))) ?? []
-    for (const file of files.filter(isMeant)) {
+    for (const file of replicasIn(files, node)) {
       const storage = log.storage(file)
       const stored = await this.#attempt(folder, () => storage.load())
       const last = stored?.entries.at(-1) ?? stored?.snapshot

@@ -6,6 +6,7 @@ import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import { type BackupScheduleOptions, scheduleBackups, scheduledBackupAt } from '../backup/schedule/schedule.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
+import { type CompactionReport, compactNodes } from '../embedded/host/compaction/compactor.ts'
 import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -176,6 +177,20 @@ export class Store {
       node: id,
     }))
     await removeNode(this.#system, node, removals, options)
+  }
+
+  /**
+   * Rewrites the files of all nodes without the data that was deleted, forgotten or replaced before this call. Each node also does
+   * that by itself, so that such data is gone after two days. The nodes serve meanwhile. With an engine it does nothing.
+   *
+   * @param options the default timeout is 10 minutes
+   * @returns the nodes that have finished, and those that have not
+   */
+  async compact(options: AskOptions = {}): Promise<CompactionReport> {
+    if (this.#system.extension(localData).engine !== null) return { compacted: [], missed: [] }
+    const nodes = nodesIn(await this.#statuses({})).map(summaryOf)
+    const named = nodes.map(({ id, uid, lastName }) => ({ name: lastName ?? id, uid }))
+    return compactNodes(this.#system, named, options)
   }
 
   /**

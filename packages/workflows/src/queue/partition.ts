@@ -58,6 +58,8 @@ interface State extends Totals {
   /** The latest jobs that keep stalling, for reports. */
   suspects: { readonly key: string; readonly name: string; readonly crashes: number; readonly atMs: number }[]
   isPaused?: boolean
+  /** When the oldest of the latest failed attempts expires. Absent if that is unknown. */
+  failureExpiryMs?: number
 }
 
 /** The leases are part of the state, which each turn writes. */
@@ -68,6 +70,8 @@ const PAGE_JOBS = 50
 const CAUSES = 25
 /** The rows of completed jobs expire together, at multiples of this time. */
 const EXPIRY_MS = 1_000
+/** The error of a failed attempt may quote data that was deleted with its job. */
+const FAILURE_KEPT_MS = 24 * 3_600_000
 const KEPT_SUSPECTS = 10
 /** An older version may have completed a suspect, so its report expires. */
 const REPORTED_MS = 3_600_000
@@ -349,6 +353,8 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
   function requeue(job: StoredJob, error: string, delayMs: number | null): void {
     const atMs = ctx.clock.wall()
     job.error = error
+    // Attempts that an earlier version has recorded may have expired.
+    const firstExpiryMs = state.failures === 0 ? Number.POSITIVE_INFINITY : atMs
     failures.put(state.failures++ % KEPT_FAILURES, {
       id: job.id,
       group: job.group,
@@ -356,6 +362,8 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
       atMs,
       isDead: delayMs === null,
     })
+    state.failureExpiryMs = Math.min(state.failureExpiryMs ?? firstExpiryMs, atMs + FAILURE_KEPT_MS)
+    jobs.wakeAt(state.failureExpiryMs)
     if (delayMs === null) {
       jobs.move(job, 'dead', atMs)
       jobs.leaveGroup(job)
@@ -379,6 +387,22 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
       if (job.phase === 'completed') jobs.delete(job)
       else jobs.move(job, 'ready', job.atMs)
     for (const { untilMs } of state.holders) jobs.wakeAt(untilMs)
+    if ((state.failureExpiryMs ?? nowMs) <= nowMs) await dropFailures([])
+    else jobs.wakeAt(state.failureExpiryMs!)
+  }
+
+  /** Deletes the failed attempts of removed jobs, and those that have expired. */
+  async function dropFailures(removed: readonly StoredJob[]): Promise<void> {
+    if (state.failures === 0) return
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const { key, value } of await failures.list()) {
+      const expiryMs = value.atMs + FAILURE_KEPT_MS
+      const isRemoved = removed.some(({ id, group }) => id === value.id && group === value.group)
+      if (isRemoved || expiryMs <= ctx.clock.wall()) failures.delete(key)
+      else nextMs = Math.min(nextMs, expiryMs)
+    }
+    state.failureExpiryMs = nextMs
+    jobs.wakeAt(nextMs)
   }
 
   async function deadLetter(job: StoredJob): Promise<readonly [number, DeadJob<Uint8Array>]> {
@@ -398,6 +422,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const job = await jobs.get(key)
     if (job === undefined || leaseOf(key) !== undefined) return false
     drop(job)
+    if (job.error !== null) await dropFailures([job])
     await jobs.unblock([job], groupConcurrency())
     return true
   }
@@ -407,6 +432,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const found = await Promise.all(names.map((name) => jobs.get(keyOf(name))))
     const backlog = found.filter((job) => job !== undefined).filter((job) => isBacklog(infoOf(job, leased)))
     for (const job of backlog) drop(job)
+    if (backlog.some(({ error }) => error !== null)) await dropFailures(backlog)
     await jobs.unblock(backlog, groupConcurrency())
     return backlog.length
   }

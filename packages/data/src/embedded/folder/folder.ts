@@ -1,13 +1,13 @@
-import { type ActorSystem, type Disk, type Logger, Serial } from '@troupe/core'
+import { type ActorSystem, type Clock, type Disk, type Logger, Serial } from '@troupe/core'
 import { sharedRaftLog } from '@troupe/strategies/consensus'
 import type { LogGroups } from '@troupe/strategies/internal'
 import { assert, CorruptFolderError, KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
 import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { Claim } from './claim.ts'
 import { defectIn, type LogDefect, NO_FILES, rangeIn } from './log-range.ts'
-import { isReplicaOf, type NodeLog } from './node-log.ts'
+import type { NodeLog } from './node-log.ts'
 import { isIntact, type NodeLogs, nodeLogsOf } from './node-logs.ts'
-import { MARKER, type NodeRecord, stemOf } from './node-record.ts'
+import { type Compacted, MARKER, type NodeRecord, stemOf } from './node-record.ts'
 import type { RecordFile } from './record-file.ts'
 import { dataIn } from './traces.ts'
 
@@ -18,9 +18,11 @@ import { dataIn } from './traces.ts'
  * Invariants: the section exists before the record names its log, and the record has a map before a replica has data.
  */
 export class Folder {
-  readonly #logs: NodeLogs
+  /** The logs in the same folder. */
+  readonly logs: NodeLogs
   readonly #disk: Disk
   readonly #logger: Logger
+  readonly #clock: Clock
   readonly #keyspace: string
   readonly #title: string
   readonly #claim: Claim
@@ -34,13 +36,14 @@ export class Folder {
   #hasMarker = false
 
   constructor(system: ActorSystem, disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
-    this.#logs = nodeLogsOf(system, disk)
-    this.#disk = this.#logs.disk
+    this.logs = nodeLogsOf(system, disk)
+    this.#disk = this.logs.disk
     this.#logger = system.log
+    this.#clock = system.clock
     this.#keyspace = keyspace
     this.#title = titleOf({ name: keyspace, kind })
-    this.#claim = new Claim(this.#logs, keyspace)
-    this.#file = this.#logs.recordOf(keyspace)
+    this.#claim = new Claim(this.logs, keyspace)
+    this.#file = this.logs.recordOf(keyspace)
   }
 
   /** The logs of the replicas. */
@@ -63,7 +66,13 @@ export class Folder {
    * @throws {KeyspaceFolderError | RaftStorageDamagedError | FileInUseError | NewerFormatError}
    */
   open(node: string): Promise<NodeRecord> {
-    return this.#serial.run(() => this.#open(node).finally(() => this.#claim.endCreation()))
+    return this.#serial.run(async () => {
+      try {
+        return await this.#open(node)
+      } finally {
+        await this.#claim.endCreation()
+      }
+    })
   }
 
   async #open(node: string): Promise<NodeRecord> {
@@ -84,22 +93,26 @@ export class Folder {
     if (data !== undefined)
       throw this.#incomplete(`contains ${data}, but the matching file ${this.#file.name} is missing${advice}`)
     const log = await this.#claim.choose(stored?.log)
-    if (stored?.isDiscarding === true) await log.dropExcept(this.#keyspace, null)
+    if (stored?.isDiscarding === true) await log.dropAll(this.#keyspace)
     if (stored === null) await this.#warnIfRemoved(log)
-    const record = { node: stored?.node ?? ownId, map: null, log: log.name }
+    const record = { node: stored?.node ?? ownId, map: null, ...this.#firstIn(log) }
     await log.add(this.#keyspace, record.node)
     // Save the id before other nodes learn it. If the node came back under another id, replicas placed on it would be lost.
     await this.#file.write(record)
     await this.#settleIn(log)
-    if (stored?.isDiscarding === true && stored.log !== undefined) await this.#logs.removeIfUnused(stored.log)
+    if (stored?.isDiscarding === true && stored.log !== undefined) await this.logs.removeIfUnused(stored.log)
     return record
   }
 
+  #firstIn(log: NodeLog): Pick<NodeRecord, 'log' | 'compacted'> {
+    return { log: log.name, compacted: { atMs: this.#clock.wall(), replicas: [] } }
+  }
+
   async #warnIfRemoved(log: NodeLog): Promise<void> {
-    if ((await log.replicasOf(this.#keyspace)).length === 0) return
+    if ((await log.replicasOf(this.#keyspace, null)).length === 0) return
     this.#logger.warn(
       `the files of ${this.#title} were deleted, so this node starts it without data. ` +
-        'If that was a mistake, stop the node and put them back: the log keeps the rest of that data until the next purge',
+        'If that was a mistake, stop the node and put them back: the log keeps the rest of that data until the next compaction',
     )
   }
 
@@ -134,13 +147,11 @@ export class Folder {
   /** The names of the replicas that have a log, even if `open` has rejected the record. @throws {RaftStorageDamagedError} */
   async replicas(): Promise<readonly string[]> {
     const record = this.#record
-    if (record?.log !== undefined) {
-      const all = await this.#home!.log.replicasOf(this.#keyspace)
-      return all.filter((file) => isReplicaOf(record.node, file))
-    }
+    if (record?.log !== undefined) return this.#home!.log.replicasOf(this.#keyspace, record.node)
     const found = [...(await sharedRaftLog(this.#disk, { name: this.#stem }).groups())]
     if (record !== null) return found
-    for (const log of this.#claim.logs) if (await isIntact(log)) found.push(...(await log.replicasOf(this.#keyspace)))
+    for (const log of this.#claim.logs)
+      if (await isIntact(log)) found.push(...(await log.replicasOf(this.#keyspace, null)))
     return found
   }
 
@@ -170,7 +181,7 @@ export class Folder {
       const { logs, ...kept } = this.#record
       const log = await this.#claim.choose(undefined)
       await log.migrate(this.#keyspace, kept.node)
-      const record = { ...kept, log: log.name }
+      const record = { ...kept, ...this.#firstIn(log) }
       await this.#file.write(record)
       this.#record = record
       await this.#settleIn(log)
@@ -225,6 +236,20 @@ export class Folder {
       const outdated = record.outdated?.filter((id) => hasReplica(map, id))
       return { ...record, map, ...(outdated !== undefined && { outdated }) }
     })
+  }
+
+  /** Null unless the folder is open, and in format 2. */
+  get compacted(): Compacted | null {
+    return this.#record?.compacted ?? null
+  }
+
+  saveCompacted(compacted: Compacted): Promise<void> {
+    return this.#update((record) => ({ ...record, compacted }))
+  }
+
+  /** Drops the replicas of a keyspace of this name whose files an operator has deleted. */
+  async dropFormer(): Promise<void> {
+    if (this.#record !== null) await this.#home?.log.dropFormer(this.#keyspace, this.#record.node)
   }
 
   isOutdated(replica: string): boolean {

@@ -55,10 +55,9 @@ export class NodeLog {
     return this.#log.section(stemOf(keyspace))
   }
 
-  /** The names of a keyspace's replicas, including those of former ids of this node. @throws {RaftStorageDamagedError} */
-  async replicasOf(keyspace: string): Promise<readonly string[]> {
-    const groups = await this.section(keyspace).groups()
-    return groups.filter(isReplica)
+  /** See `replicasIn`. @throws {RaftStorageDamagedError} */
+  async replicasOf(keyspace: string, node: string | null): Promise<readonly string[]> {
+    return replicasIn(await this.section(keyspace).groups(), node)
   }
 
   /** @throws {RaftStorageDamagedError} */
@@ -80,11 +79,22 @@ export class NodeLog {
     await this.add(keyspace, node)
   }
 
-  /** Drops the groups of a keyspace. @param node the id of this node, whose groups stay; null to drop all */
-  async dropExcept(keyspace: string, node: string | null): Promise<void> {
+  /** Drops all groups of a keyspace. @param isMeant has the last word, once it is known which groups those are */
+  async dropAll(keyspace: string, isMeant: () => Promise<boolean> = async () => true): Promise<void> {
     const section = this.section(keyspace)
-    for (const group of await section.groups())
-      if (node === null || (group !== OWNER + node && !isReplicaOf(node, group))) await section.drop(group)
+    const groups = await section.groups()
+    // The owners go last, because they identify what a crash leaves.
+    const ordered = [...replicasIn(groups, null), ...groups.filter(isOwner)]
+    if (await isMeant()) for (const group of ordered) await section.drop(group)
+  }
+
+  /** Drops the groups that this node had in a keyspace under former ids. */
+  async dropFormer(keyspace: string, node: string): Promise<void> {
+    const section = this.section(keyspace)
+    const groups = await section.groups()
+    const own = replicasIn(groups, node)
+    const former = replicasIn(groups, null).filter((group) => !own.includes(group))
+    for (const group of [...former, ...formerOwners(groups, node)]) await section.drop(group)
   }
 
   /** The names of the keyspaces that have groups. @throws {RaftStorageDamagedError} */
@@ -99,11 +109,21 @@ export class NodeLog {
   }
 }
 
-export function isReplica(group: string): boolean {
-  return !group.startsWith(OWNER)
+/**
+ * The replicas among the groups of a section.
+ *
+ * @param node the id of this node, to omit the replicas of its former ids; null to keep them
+ */
+export function replicasIn(groups: readonly string[], node: string | null): readonly string[] {
+  // The name of a replica on the disk ends with its id, which is that of its node and a number.
+  const infixes = node === null ? [] : formerOwners(groups, node).map((owner) => `-${owner.slice(OWNER.length)}.`)
+  return groups.filter((group) => !isOwner(group) && !infixes.some((infix) => group.includes(infix)))
 }
 
-/** The name of a replica on the disk ends with its id, which is that of its node and a number. */
-export function isReplicaOf(node: string, file: string): boolean {
-  return file.includes(`-${node}.`)
+function formerOwners(groups: readonly string[], node: string): readonly string[] {
+  return groups.filter((group) => isOwner(group) && group !== OWNER + node)
+}
+
+function isOwner(group: string): boolean {
+  return group.startsWith(OWNER)
 }

@@ -121,6 +121,33 @@ export class NodeLogs {
     })
   }
 
+  /** Replaces the files of the logs by new ones. Those lack what was compacted, and the keyspaces whose files were deleted. */
+  async rewrite(): Promise<void> {
+    for (const name of logsIn(await this.disk.list())) {
+      if (this.#named(name).lock.holders === 0) await this.removeIfUnused(name)
+      else await this.#rewrite(name)
+    }
+  }
+
+  async #rewrite(name: string): Promise<void> {
+    const { log, release } = await this.hold(name)
+    try {
+      // The keyspaces of a corrupt log report that themselves.
+      if (!(await isIntact(log))) return
+      const kept = keyspacesIn(await this.disk.list())
+      for (const keyspace of await log.keyspaces())
+        if (!kept.includes(keyspace)) await log.dropAll(keyspace, () => this.#isDeleted(keyspace))
+      await log.rewrite()
+    } finally {
+      await release()
+    }
+  }
+
+  /** A new keyspace is claimed before it has groups, and has its record before it is released. */
+  async #isDeleted(keyspace: string): Promise<boolean> {
+    return !this.claimed.has(keyspace) && !keyspacesIn(await this.disk.list()).includes(keyspace)
+  }
+
   /** Deletes a log, unless it is in use, or a keyspace may have data in it. */
   removeIfUnused(name: string): Promise<void> {
     return this.#serial.run(async () => {

@@ -15,8 +15,24 @@ export interface NodeRecord {
   readonly logs?: LogRange
   /** The ids of the replicas in this folder that have stopped with a `HistoryLostError`. */
   readonly outdated?: readonly string[]
+  /** Absent in format 1. */
+  readonly compacted?: Compacted
   /** Whether the other files of the keyspace belong to a former id of this node, and are being deleted. */
   readonly isDiscarding?: boolean
+}
+
+/** The last compaction of a keyspace on this node, or else the creation of its record. */
+export interface Compacted {
+  /** By the wall clock. */
+  readonly atMs: number
+  readonly replicas: readonly CompactedReplica[]
+}
+
+export interface CompactedReplica {
+  readonly id: string
+  readonly revision: number
+  /** Whether its history had no deleted or replaced row. */
+  readonly isClean: boolean
 }
 
 const FORMAT = 2

@@ -8,6 +8,8 @@ import { type HostView, versionOf } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'
 import { termsOf } from '../replication/replication.ts'
 import type { Admission } from './admission.ts'
+import { Compaction } from './compaction/compaction.ts'
+import { compactor } from './compaction/compactor.ts'
 import type { HostNode } from './host-node.ts'
 import type { MapExchange } from './map-exchange.ts'
 import { Shutdown } from './shutdown.ts'
@@ -22,12 +24,21 @@ export class Upkeep {
   /** The last map in which nothing moved. */
   #calmMap: ShardMap | null = null
   #scrubAtMs: number
+  /** Null without a disk. */
+  readonly #compaction: Compaction | null
 
   constructor(node: HostNode, admission: Admission, maps: MapExchange) {
     this.#node = node
     this.#admission = admission
     this.#maps = maps
     this.#scrubAtMs = node.ctx.clock.now() + SCRUB_MS
+    const { folder } = node.identity
+    const { keyspaces } = node.system.extension(compactor)
+    const compaction = folder === null ? null : new Compaction(node, folder)
+    this.#compaction = compaction
+    if (compaction === null) return
+    keyspaces.add(compaction)
+    node.ctx.onStop(() => void keyspaces.delete(compaction))
   }
 
   /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
@@ -112,6 +123,7 @@ export class Upkeep {
     if (difference !== null) problems.report(difference)
     this.#reportDisputes(map.latest)
     this.#scrubRecord()
+    if ((this.#compaction?.progress ?? 0) >= 1) system.extension(compactor).schedule()
   }
 
   #reportDisputes(map: ShardMap): void {

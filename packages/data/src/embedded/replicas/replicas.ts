@@ -72,6 +72,13 @@ export interface ReplicaMessages {
   $tick: () => void
 }
 
+export interface LocalShard {
+  /** The id of the replica. */
+  readonly id: string
+  readonly raftGroup: string
+  readonly machine: RowsMachine | null
+}
+
 export interface EndedReplica {
   /** The number of its group. */
   readonly number: number
@@ -468,6 +475,16 @@ export class Replicas {
   get(shard: number): ShardRef | undefined {
     const running = this.#running.get(shard)
     return running?.state === 'running' ? (running.ref as ShardRef) : undefined
+  }
+
+  /** The replicas of shards. Those that are loading or have stopped have no machine. */
+  get shards(): readonly LocalShard[] {
+    const { name, replicate } = this.#options
+    const shardOf = ({ map, number, id, state, machine }: Running): LocalShard => {
+      const group = groupName(name, map, number)
+      return { id, raftGroup: replicate.logOf?.(group, id) ?? group, machine: state === 'running' ? machine : null }
+    }
+    return [...this.#running.values()].filter(({ number }) => number !== 0).map(shardOf)
   }
 
   /** The replicas that lead their shards. */

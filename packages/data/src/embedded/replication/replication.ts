@@ -60,6 +60,8 @@ export interface Replication {
   handOver?(options: RowsCopyOptions): Actor<object>
   /** Maps a replica's revision to the one that clients see, if replicas count independently. Absent: they are the same. */
   revisionOf?(replica: string, revision: number): number
+  /** The name of the Raft group that stores a replica, if each replica has its own. Absent: the name of its group. */
+  logOf?(group: string, replica: string): string
   /** An actor that reaches a group from any node. */
   client(group: string): Actor<RowsClient>
   /** The running replicas of a group, if each accepts writes independently. Absent if all apply one log. */

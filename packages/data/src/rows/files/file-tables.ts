@@ -82,6 +82,8 @@ export class FileTables implements RowTables, MachineFiles {
   /** Why the tables cannot be used: their file has failed, or is closed. */
   #failure: Error | null = null
   #isCorrupt = false
+  /** The file that the next checkpoint must replace, because its free pages may have deleted rows. */
+  #obsolete: RowFile | null = null
   #lastFlush: Promise<unknown> = Promise.resolve()
   #closed: Promise<void> | null = null
   #hasWarned = false
@@ -170,6 +172,20 @@ export class FileTables implements RowTables, MachineFiles {
     return this.#flush(mark, isIdle)
   }
 
+  /**
+   * Replaces the file by one that has only the present rows.
+   *
+   * @param snapshot makes the member take a snapshot, which usually writes a checkpoint too
+   * @returns false if either has failed
+   */
+  async compact(snapshot: () => Promise<boolean>): Promise<boolean> {
+    // A checkpoint in progress may write rows that have been deleted since.
+    await this.#lastFlush
+    this.#obsolete = this.#file
+    if (!(await snapshot())) return false
+    return this.#obsolete === null || this.#obsolete !== this.#file || this.#flush(null, false)
+  }
+
   /** @param mark null to free memory only; the next start then rebuilds the file */
   #flush(mark: Uint8Array | null, isIdle: boolean): Promise<boolean> {
     const done = this.#capture(mark, isIdle).catch((error: unknown) => this.#cannotWrite(error))
@@ -203,7 +219,8 @@ export class FileTables implements RowTables, MachineFiles {
     if (this.#failure !== null || this.#closed !== null || (await this.#node.folder.problem()) !== null) return null
     const old = this.#file
     const maxBytes = MAX_GROWTH[isIdle ? 'idle' : 'busy'] * this.#packing * dataBytes + SPARE_BYTES
-    if (old === null || old.sizeBytes > maxBytes) return this.#rewrite(old, flushes, dataBytes)
+    if (old === null || old === this.#obsolete || old.sizeBytes > maxBytes)
+      return this.#rewrite(old, flushes, dataBytes)
     await old.unseal()
     await old.write(changesOf(flushes), false).catch((error: unknown) => this.#failIfCorrupt(error))
     return old

@@ -81,17 +81,41 @@ export class History {
   }
 
   #dropRecords(): void {
-    while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > this.#maxBytes) {
-      const oldest = this.#records[this.#first]!
-      this.#records[this.#first++] = null
-      this.#bytes -= sizeOf(oldest)
-      this.#since = Math.max(this.#since, oldest.revision)
-    }
+    while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > this.#maxBytes) this.#dropRecord()
     // Compact only when half of the array is garbage, so that the amortized cost is low.
     if (this.#first > MAX_CHANGES) {
       this.#records = this.#records.slice(this.#first)
       this.#first = 0
     }
+  }
+
+  #dropRecord(): void {
+    const oldest = this.#records[this.#first]!
+    this.#records[this.#first++] = null
+    this.#bytes -= sizeOf(oldest)
+    this.#since = Math.max(this.#since, oldest.revision)
+  }
+
+  /**
+   * Drops the oldest changes, until none up to a revision is obsolete.
+   *
+   * @returns whether no later one is obsolete either
+   */
+  dropObsolete(upTo: number, isObsolete: (record: ChangeRecord) => boolean): boolean {
+    let last = 0
+    let isClean = true
+    for (const record of this.#after(-1)) {
+      if (!isObsolete(record)) continue
+      if (record.revision <= upTo) last = record.revision
+      else isClean = false
+    }
+    const pages = this.#pages
+    while (pages !== null && pages.all.length > 0 && this.#after(-1).next().value!.revision <= last) {
+      this.#since = Math.max(this.#since, pages.all[0]!.lastRevision)
+      pages.dropOldest()
+    }
+    while ((this.#records[this.#first]?.revision ?? Infinity) <= last) this.#dropRecord()
+    return isClean
   }
 
   get #maxBytes(): number {

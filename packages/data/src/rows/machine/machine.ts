@@ -151,6 +151,18 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     return this.#rows.entries('')
   }
 
+  /**
+   * Drops the history up to the last change that was a deletion, or whose row has changed since.
+   *
+   * @param upTo the revision after which the history stays
+   * @returns whether the history has no such change any more
+   */
+  dropObsoleteHistory(upTo: number): boolean {
+    const isObsolete = (record: ChangeRecord): boolean =>
+      'key' in record && (record.row === null || this.#rows.get(record.key)?.revision !== record.revision)
+    return this.#tables.change(() => this.#history.dropObsolete(upTo, isObsolete))
+  }
+
   apply(operation: RowOperation): RowResult {
     const before = this.#revision
     const result = this.#tables.change(() => this.#apply(operation))

@@ -91,10 +91,14 @@ export class Checkpoints implements MachineOwner {
     return memoryOf(log.from(first, Infinity)?.filter(({ index }) => index <= log.applied) ?? [])
   }
 
-  /** Takes a snapshot when it is this member's turn. */
-  async inTurn(take: () => Promise<boolean>): Promise<void> {
-    const run = async (): Promise<void> => void (await this.#exclusively(take))
+  /** Takes a snapshot when it is this member's turn. @returns false if none was taken */
+  async inTurn(take: () => Promise<boolean>): Promise<boolean> {
+    let isTaken = false
+    const run = async (): Promise<void> => {
+      isTaken = await this.#exclusively(take)
+    }
     await (this.#files.isLarge ? this.#files.inTurn(run) : run())
+    return isTaken
   }
 
   #exclusively(work: () => Promise<boolean>): Promise<boolean> {
@@ -142,10 +146,11 @@ export class Checkpoints implements MachineOwner {
   }
 
   async #release(): Promise<boolean> {
-    const { core, machine, isReceiving, takeSnapshot } = this.#parts
+    const { core, machine, storage, isReceiving, takeSnapshot } = this.#parts
     if (isReceiving()) return false
     // A state that is smaller than its log is cheaper to store whole.
-    const outcome = (machine.sizeBytes ?? 0) < this.logBytes / 2 ? 'needs-snapshot' : await this.#archive()
+    const entryBytes = this.logBytes + (storage.archive?.bytes ?? 0)
+    const outcome = (machine.sizeBytes ?? 0) < entryBytes / 2 ? 'needs-snapshot' : await this.#archive()
     if (outcome === 'failed' || (outcome === 'needs-snapshot' && !(await takeSnapshot()))) return false
     await this.#compact(core.snapshot.index)
     this.logBytes = this.#memoryFrom(core.snapshot.index + 1)

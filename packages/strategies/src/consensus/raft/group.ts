@@ -42,6 +42,8 @@ export interface RaftGroup<O, R, Q, A> {
   $write: (request: SessionWrite<O>) => R
   /** A part of a large operation of a session. Members of 9d0ad4c3 lack it. */
   $part: (request: SessionWrite<Part>) => PartResult
+  /** Stores a snapshot of this member, and removes the entries before it from its storage. Returns false if that has failed. */
+  $compact: () => boolean
   /** Tells a client whenever this member begins to lead, and at once if it leads now. */
   $follow: (client: Ref<LeaderListener>) => void
 

@@ -110,6 +110,7 @@ export function memberHandlers(
     $change: (change) => member?.changeAgain(change),
     transfer: (to) => whenLoaded((member) => member.transfer(to)),
     settle: (members) => whenLoaded((member) => member.settle(members)),
+    $compact: () => whenLoaded((member) => member.compact()),
     $follow: (client) => whenLoaded((member) => member.follow(client)),
     $left: (client) => member?.left(client),
     $id: () =>
@@ -410,6 +411,12 @@ export class Member {
 
   status(): RaftStatus {
     return statusOf(this.#core, this.#snapshots.stateBytes)
+  }
+
+  compact(): Deferred<boolean> {
+    const reply = this.#ctx.reply<boolean>()
+    this.#ctx.task(async () => reply.resolve(await this.#snapshots.compactAll()))
+    return reply
   }
 
   follow(client: Ref<LeaderListener>): void {

@@ -69,13 +69,13 @@ export class SnapshotSchedule {
 
   /**
    * Returns the last entry that a snapshot at `index` makes unnecessary; less than 1 for none. Some entries stay for members that are
-   * slightly behind, which would need the whole state otherwise.
+   * slightly behind, which would need the whole state otherwise. Entries that are larger than that state would save them nothing.
    */
   compactable(log: RaftLog, index: number, stateBytes: number): number {
     const first = Math.max(log.firstIndex, index + 1 - this.#every)
     const kept = log.from(first, Infinity)?.slice(0, Math.max(0, index + 1 - first)) ?? []
     let last = first - 1
-    let excess = bytesOf(kept) - largeLogBytes(stateBytes) / 2
+    let excess = bytesOf(kept) - Math.min(largeLogBytes(stateBytes) / 2, Math.max(SMALL_LOG_BYTES, stateBytes))
     for (let i = 0; excess > 0; i++, last++) excess -= kept[i]!.data.length
     return Math.min(last, index)
   }

@@ -2,6 +2,7 @@ import { AskError, type Context, type DataCodec, DiskFailedError, DiskFullError,
 import { logRetry, patiently } from '@troupe/core/internal'
 import { Checkpoints } from './checkpoints.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
+import type { Progress } from './core/progress.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'
 import type { Inner, SnapshotPiece } from './group.ts'
@@ -119,8 +120,7 @@ export class Snapshots {
     this.#checkpoints?.applied(entries)
     const isDue = this.#schedule.isDue(entries, log.applied, configuration, this.#stateBytes)
     // An entry may hold thousands of small rows, and a start replays those three times slower than it reads them from a snapshot.
-    const isLong =
-      this.#savedSize !== undefined && this.#schedule.bytes > Math.max(MIN_REPLAYED_BYTES, this.#stateBytes / 2)
+    const isLong = this.#savedSize !== undefined && this.#schedule.bytes > replayedBytesFor(this.#stateBytes)
     if (isLong) this.#schedule.restart(log.applied)
     if (isDue || isLong) this.takeSoon()
     if (this.#isWatchingSize || this.#savedSize === undefined) return
@@ -132,11 +132,30 @@ export class Snapshots {
     if (!this.#isSaving) this.#ctx.task(() => this.#take(false, false))
   }
 
-  async #take(isComplete: boolean, isIdle: boolean): Promise<void> {
+  /** Saves the current state, and removes all entries before it. @returns false if the state could not be saved */
+  async compactAll(): Promise<boolean> {
+    const core = this.#core
+    while (this.#isSaving) await this.#ctx.sleep(POLL_MS)
+    if (core.log.isInstalling || !(await this.#take(false, false))) return false
+    const { index } = core.snapshot
+    // A member that lacks one of those entries would need the whole state.
+    const isBehind = ({ state, match }: Progress): boolean => state === 'replicate' && match < index
+    for (let waitedMs = 0; waitedMs < CATCH_UP_MS; waitedMs += POLL_MS) {
+      if (![...(core.leadership?.progress.values() ?? [])].some(isBehind)) break
+      await this.#ctx.sleep(POLL_MS)
+    }
+    if (core.log.isInstalling) return false
+    await this.#compact(index)
+    return true
+  }
+
+  /** @returns false if the state could not be saved */
+  async #take(isComplete: boolean, isIdle: boolean): Promise<boolean> {
     this.#isSaving = true
     const write = (): Promise<boolean> => this.#write(isComplete, isIdle)
-    await (this.#checkpoints?.inTurn(write) ?? write())
+    const isSaved = await (this.#checkpoints?.inTurn(write) ?? write())
     this.#isSaving = false
+    return isSaved
   }
 
   /**
@@ -160,11 +179,15 @@ export class Snapshots {
     this.#savedSize = size
     this.#core.saved(snapshot)
     const to = isComplete ? index : this.#schedule.compactable(this.#core.log, index, this.#stateBytes)
-    if (to <= 0) return true
+    await this.#compact(to)
+    return true
+  }
+
+  async #compact(to: number): Promise<void> {
+    if (to <= 0) return
     this.#core.compact(to)
     this.#checkpoints?.compacted()
     await this.#storage.compact(to)
-    return true
   }
 
   /**
@@ -372,6 +395,11 @@ export class Snapshots {
   }
 }
 
+/** The longest log after a snapshot. A node may have hundreds of small groups, so theirs must be short too. */
+function replayedBytesFor(stateBytes: number): number {
+  return Math.max(MIN_GARBAGE_BYTES, Math.min(2 * stateBytes, MIN_REPLAYED_BYTES), stateBytes / 2)
+}
+
 /** A snapshot that is being received. Its pieces are stored as they arrive, because it may be larger than the memory. */
 class Incoming {
   readonly from: string
@@ -441,5 +469,8 @@ const QUIET_MS = 4_000
 const MIN_REPLAYED_BYTES = 8 * 1024 * 1024
 /** Less is not worth a snapshot. */
 const MIN_GARBAGE_BYTES = 1024 * 1024
+/** How long a full compaction waits for members that are slightly behind, and how often it checks. */
+const CATCH_UP_MS = 2_000
+const POLL_MS = 20
 /** Enough for a slow disk. */
 const PIECE_MS = 10_000

@@ -7,7 +7,7 @@ import type { Replication, ReplicationProgress, RowsCopyOptions } from '../repli
 import { writerClient } from './client.ts'
 import { type MergeConflict, OwnRevisions } from './machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './merge.ts'
-import { handOver, type Writer, type WriterStatus, writer, writerProtocol } from './replica.ts'
+import { handOver, storeName, type Writer, type WriterStatus, writer, writerProtocol } from './replica.ts'
 
 const STATUS_MS = 1_000
 
@@ -74,6 +74,10 @@ class MultiWriter implements Replication {
 
   revisionOf(replica: string, revision: number): number {
     return new OwnRevisions(replica).tagged({ revision }).revision
+  }
+
+  logOf(group: string, replica: string): string {
+    return storeName(group, replica)
   }
 
   client(group: string): Actor<RowsClient> {

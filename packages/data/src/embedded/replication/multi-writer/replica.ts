@@ -180,9 +180,13 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
   )
 }
 
+export function storeName(group: string, replica: string): string {
+  return `${group}/${replica}`
+}
+
 /** Each replica stores its rows in a single-member Raft group, which provides a log, snapshots and sessions. */
 function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWriterRows): Actor<Store> {
-  const store: Protocol<Store> = raftGroup(`${group}/${id}`)
+  const store: Protocol<Store> = raftGroup(storeName(group, id))
   // Without followers no heartbeat waits behind an operation, so it may be as large as a message.
   const maxOperationBytes = 16 * 1024 * 1024
   return raft(store, make, {

@@ -1,0 +1,156 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createSystem } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import test from 'ava'
+import { slowTest, times } from '../../../../../../scripts/testing/slow-suite.ts'
+import { asynchronous, consensus, keyspace, multiWriter, primaryBackup, store, voting } from '../../../index.ts'
+import { ASK } from '../../../testing/simulated.ts'
+import { StoreCluster } from '../../../testing/store-cluster.ts'
+
+const SECRET = 'ada@example.org'
+const HOUR_MS = 3_600_000
+const STRATEGIES = {
+  consensus: consensus(),
+  multiWriter: multiWriter(),
+  voting: voting({ validate: () => true }),
+  primaryBackup: primaryBackup(),
+  asynchronous: asynchronous({ copies: 3 }),
+}
+
+function filesWithSecret(cluster, nodes) {
+  const on = (node) => [...cluster.world.files(node)].filter(([, bytes]) => Buffer.from(bytes).includes(SECRET))
+  return [...nodes].flatMap((node) => on(node).map(([name]) => `${node}/${name}`))
+}
+
+async function writeAndErase(cluster) {
+  const rows = cluster.on('a')
+  await cluster.during(rows.put('deleted', SECRET, ASK))
+  await cluster.during(rows.put('replaced', SECRET, ASK))
+  await cluster.fill('a', 20)
+  await cluster.during(rows.delete('deleted', ASK))
+  await cluster.during(rows.put('replaced', 'other', ASK))
+}
+
+/** Moves the wall clocks, and lets each node poll. */
+async function passHours(cluster, nodes, hours) {
+  for (const node of nodes) cluster.world.setClockError(node, hours * HOUR_MS)
+  await cluster.world.advance(11 * 60_000)
+}
+
+// CI runs the first ones, and `npm run test:slow` all.
+for (const [name, replicate] of Object.entries(STRATEGIES).slice(0, times(3, 5)))
+  slowTest(`compact removes deleted and replaced values from the files of all nodes (${name})`, async (t) => {
+    const program = { keyspaces: { rows: { replicate, shards: 2 }, idle: {} } }
+    const cluster = await StoreCluster.start('abc', program)
+    await writeAndErase(cluster)
+    t.notDeepEqual(filesWithSecret(cluster, 'abc'), [])
+
+    t.deepEqual(await cluster.during(cluster.store('b').compact()), { compacted: ['a', 'b', 'c'], missed: [] })
+
+    t.deepEqual(filesWithSecret(cluster, 'abc'), [])
+    for (const node of 'abc') cluster.world.crash(node)
+    await cluster.start('abc', program)
+    t.is(await cluster.count('c'), 21)
+  })
+
+slowTest('compact names an offline node, and one whose disk is full', async (t) => {
+  const cluster = await StoreCluster.start('abcde', { copies: 5 })
+  await writeAndErase(cluster)
+  cluster.world.crash('d')
+  await cluster.world.advance(30_000)
+  cluster.world.setDisk('e', { capacityBytes: 0 })
+
+  const { compacted, missed } = await cluster.during(cluster.store('a').compact())
+
+  t.deepEqual(compacted, ['a', 'b', 'c'])
+  t.deepEqual(missed.map(({ node }) => node).sort(), ['d', 'e'])
+})
+
+test('a node compacts by itself within two days, also if it restarts in between', async (t) => {
+  const alone = { minMembers: 1 }
+  const cluster = await StoreCluster.start('a')
+  await writeAndErase(cluster)
+
+  for (const hours of [11, 22, 33, 44]) {
+    await cluster.restart('a', alone)
+    await passHours(cluster, 'a', hours)
+  }
+
+  t.deepEqual(filesWithSecret(cluster, 'a'), [])
+  t.is(await cluster.count('a'), 21)
+})
+
+test('a watch resumes after a scheduled compaction, and after compact if no row has changed twice', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  const rows = cluster.on('a')
+  const first = rows.watch('', () => {})
+  await cluster.world.advance(1_000)
+  const after = first.position()
+  await cluster.during(rows.put('second', 0, ASK))
+  await cluster.during(cluster.store('a').compact())
+  await cluster.during(rows.put('third', 0, ASK))
+  await cluster.during(rows.delete('third', ASK))
+  await passHours(cluster, 'a', 22)
+
+  const seen = []
+  rows.watch({ after, onLost: () => seen.push('lost') }, ({ key }) => seen.push(key))
+  await cluster.world.advance(1_000)
+
+  t.deepEqual(seen, ['second', 'third', 'third'])
+})
+
+test('the log keeps a keyspace whose files were deleted until the next compaction', async (t) => {
+  const both = { minMembers: 1, keyspaces: { rows: {}, old: {} } }
+  const cluster = await StoreCluster.start('a', both)
+  await cluster.fill('a', 3)
+  await cluster.during(cluster.on('a', 'old').put('key', SECRET, ASK))
+  await cluster.stop('a')
+  const isOld = ([name]) => /^keyspace-old\.|^store-has\.old$/.test(name)
+  const deleted = [...cluster.world.files('a')].filter(isOld)
+  const deleteOld = () => cluster.world.setFiles('a', new Map([...cluster.world.files('a')].filter((f) => !isOld(f))))
+
+  deleteOld()
+  await cluster.start('a', both)
+  t.is(await cluster.count('a', 'old'), 0)
+  t.regex(cluster.log.join('\n'), /^a: the files of keyspace "old" were deleted/)
+  await cluster.stop('a')
+  cluster.world.setFiles('a', new Map([...cluster.world.files('a'), ...deleted]))
+  await cluster.start('a', both)
+  t.is(await cluster.count('a', 'old'), 1)
+
+  await cluster.stop('a')
+  deleteOld()
+  await cluster.start('a', { minMembers: 1 })
+  t.is(await cluster.count('a'), 3)
+  await cluster.during(cluster.store('a').compact())
+  t.deepEqual(filesWithSecret(cluster, 'a'), [])
+  await cluster.restart('a', { minMembers: 1 })
+  t.is(await cluster.count('a'), 3)
+})
+
+slowTest('compact removes a deleted row from a real row file, its snapshot and its archive [real time]', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-compact-'))
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(async () => {
+    await system.stop()
+    rmSync(folder, { recursive: true })
+  })
+  const data = store(system, { disk: nodeDisk(folder), memoryBytes: 256 * 1024 })
+  const rows = keyspace(system, 'rows', { shards: 1 })
+  const having = () =>
+    readdirSync(folder, { recursive: true }).filter(
+      (name) => statSync(join(folder, name)).isFile() && readFileSync(join(folder, name)).includes(SECRET),
+    )
+  await rows.put('ada', SECRET.repeat(2_000), ASK)
+  for (let i = 0; i < 100; i++) await rows.put(`k${i}`, 'x'.repeat(20_000), ASK)
+  await data.compact()
+  t.true(having().some((name) => name.endsWith('.mdb')))
+
+  await rows.delete('ada', ASK)
+  await data.compact()
+
+  t.deepEqual(having(), [])
+  t.is((await rows.get('k99', ASK))?.value.length, 20_000)
+})
