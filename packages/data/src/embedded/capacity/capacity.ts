@@ -21,6 +21,11 @@ const HYSTERESIS = 0.95
 /** A measurement is used for this long. */
 export const MEASURE_MS = 50
 
+/** The same on a node with many keyspaces. A measurement visits all of them, and must not take a growing share of the time. */
+export function measureMsFor(keyspaces: number): number {
+  return Math.max(MEASURE_MS, 5 * keyspaces)
+}
+
 export const capacity: Extension<Capacity> = /* @__PURE__ */ extension('capacity', (system) => new Capacity(system))
 
 /** Compares the data of all keyspaces of a node with the limits of its memory. It measures on demand, and has no timer. */
@@ -53,7 +58,7 @@ export class Capacity {
   /** The worst shortage of this node; null without one. */
   get shortage(): Shortage | null {
     const nowMs = this.#system.clock.now()
-    if (nowMs - this.#measuredMs < MEASURE_MS) return this.#shortage
+    if (nowMs - this.#measuredMs < measureMsFor(this.#footprints.length)) return this.#shortage
     this.#measuredMs = nowMs
     const all = this.#measure()
     this.#changeTo(all.find(({ isFull }) => isFull) ?? all[0] ?? null)

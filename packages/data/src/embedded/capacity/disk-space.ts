@@ -1,6 +1,6 @@
 import { type ActorSystem, extension } from '@troupe/core'
 import type { DiskMeter } from '../../shards/meters.ts'
-import type { Shortage } from './capacity.ts'
+import { measureMsFor, type Shortage } from './capacity.ts'
 
 /** The free space that the replicas of one keyspace need in order to delete their data, and to start again. */
 export interface DiskNeed {
@@ -38,6 +38,7 @@ export class DiskSpace {
   readonly #needs: (() => DiskNeed)[] = []
   #room: DiskMeter['room'] = null
   #shortage: Shortage | null = null
+  #reserve = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }
 
   constructor(system: ActorSystem, meter: DiskMeter) {
     this.#system = system
@@ -70,9 +71,16 @@ export class DiskSpace {
     return next
   }
 
+  get #reserveBytes(): number {
+    const atMs = this.#system.clock.now()
+    if (atMs - this.#reserve.atMs >= measureMsFor(this.#needs.length))
+      this.#reserve = { bytes: reserveOf(this.#needs.map((need) => need())), atMs }
+    return this.#reserve.bytes
+  }
+
   #shortageAt(freeBytes: number): Shortage | null {
     const last = this.#shortage
-    const reserveBytes = reserveOf(this.#needs.map((need) => need()))
+    const reserveBytes = this.#reserveBytes
     if (freeBytes >= LOW * reserveBytes * (last === null ? 1 : HYSTERESIS)) return null
     const isFull = freeBytes < reserveBytes * (last?.isFull === true ? HYSTERESIS : 1)
     const state = isFull ? 'is out of disk space for data' : 'is low on disk space'

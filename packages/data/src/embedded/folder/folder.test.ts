@@ -94,7 +94,10 @@ test('writes to twenty keyspaces take at most twice the syncs of as many writes 
   const syncsWith = async (count) => {
     let syncs = 0
     const names = Array.from({ length: count }, (_, i) => `k${i}`)
-    const counting = (name, isFile) => ((syncs += Number(isFile && name === 'sync')), true)
+    const counting = (name, isFile) => {
+      if (isFile && name === 'sync') syncs++
+      return true
+    }
     const keyspaces = Object.fromEntries(names.map((name) => [name, {}]))
     const cluster = await StoreCluster.start('a', { keyspaces, disk: (disk) => observed(disk, counting) })
     const burst = () =>

@@ -1,6 +1,7 @@
 import { AskError, type Context, type DataCodec, DiskFailedError, DiskFullError, type Forwarded } from '@troupe/core'
 import { logRetry, patiently } from '@troupe/core/internal'
 import { Checkpoints } from './checkpoints.ts'
+import { membersOf } from './core/configuration.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
 import type { Progress } from './core/progress.ts'
 import type { RaftCore } from './core/raft-core.ts'
@@ -178,7 +179,9 @@ export class Snapshots {
     if (!(await this.#save(snapshot, state)) || this.#ctx.signal.aborted) return false
     this.#savedSize = size
     this.#core.saved(snapshot)
-    const to = isComplete ? index : this.#schedule.compactable(this.#core.log, index, this.#stateBytes)
+    // A member with files keeps entries only for other members.
+    const isAlone = this.#checkpoints !== null && membersOf(snapshot.configuration).length === 1
+    const to = isComplete || isAlone ? index : this.#schedule.compactable(this.#core.log, index, this.#stateBytes)
     await this.#compact(to)
     return true
   }

@@ -43,11 +43,12 @@ export function piecesOf(machine: SessionMachine, codec: DataCodec, pause: Pause
 
 /** Values are collected in one buffer: V8 collects the whole heap, which has the state, after each 64 MiB of buffers that it has not freed yet. */
 async function* listed(codec: DataCodec, head: Uint8Array, rows: Iterable<unknown>, pause: Pause): StatePieces {
-  let batch: Uint8Array = new Uint8Array(2 * BATCH_BYTES)
+  let batch: Uint8Array = new Uint8Array(0)
   let size = 0
   const add = (value: Uint8Array): void => {
     const end = size + LENGTH_BYTES + value.length
-    if (end > batch.length) batch = joined([batch.subarray(0, size), new Uint8Array(end - size)])
+    // It grows by doubling, because most states are small.
+    if (end > batch.length) batch = joined([batch.subarray(0, size), new Uint8Array(2 * end - size)])
     batch.set(lengthOf(value), size)
     batch.set(value, size + LENGTH_BYTES)
     size = end

@@ -151,7 +151,10 @@ export class Leadership {
   #isQuiet(): boolean {
     const { restAfterMs, heartbeatMs } = this.#options
     const { log, configuration } = this.#core
-    if (this.#quietRounds * heartbeatMs < restAfterMs || log.applied < log.lastIndex) return false
+    // The only member wakes without a message. Its host needs two rounds to store the commit index.
+    const isAlone = this.progress.size === 1 && restAfterMs < Infinity
+    const quietMs = isAlone ? Math.min(restAfterMs, 2 * heartbeatMs) : restAfterMs
+    if (this.#quietRounds * heartbeatMs < quietMs || log.applied < log.lastIndex) return false
     if (this.#transferee !== null || isJoint(configuration)) return false
     for (const { match, isAbsent } of this.progress.values()) if (match < log.lastIndex && !isAbsent) return false
     return voteResult(configuration, (id) => this.progress.get(id)?.isAbsent === false) === 'won'

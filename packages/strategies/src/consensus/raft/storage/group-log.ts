@@ -1,4 +1,4 @@
-import type { Entry } from '../core/raft-log.ts'
+import { bytesOf, type Entry } from '../core/raft-log.ts'
 import { LogContent, type LogStep, type SmallSnapshot } from './log-step.ts'
 
 /** Consecutive entries that lie in one file, up to those of the next run. */
@@ -6,6 +6,9 @@ export interface Run {
   readonly from: number
   readonly file: number
 }
+
+/** A step without entries. */
+const STEP_BYTES = 100
 
 /** The log of one group in memory, and which files have it. The entries are those of the member, so they take no space twice. */
 export class GroupLog {
@@ -44,6 +47,20 @@ export class GroupLog {
     let oldest = this.saved === null ? this.#hardFile : Math.min(this.#hardFile, this.#savedFile)
     for (const { file } of this.#runs) oldest = Math.min(oldest, file)
     return oldest
+  }
+
+  /** About the size of what it needs from one file. */
+  bytesIn(file: number): number {
+    if (this.oldestFile > file) return 0
+    const { base, entries, last } = this.content
+    let bytes = STEP_BYTES
+    if (this.#savedFile === file) for (const piece of this.saved?.state ?? []) bytes += piece.length
+    for (const [i, run] of this.#runs.entries()) {
+      if (run.file !== file) continue
+      const end = (this.#runs[i + 1]?.from ?? last.index + 1) - base.index - 1
+      bytes += bytesOf(entries.slice(Math.max(0, run.from - base.index - 1), end))
+    }
+    return bytes
   }
 
   /** A step was written to `file`. */

@@ -358,8 +358,8 @@ export class OpenLog {
   }
 
   /**
-   * Groups that write nothing keep old segments, which are full of what others have compacted. If more than half of the log is
-   * unused, this copies what is left in the two oldest segments, while writes go on.
+   * Groups that write nothing keep old segments, which are full of what others have compacted. If the oldest segment or the whole log is
+   * mostly unused, this copies what is left in the two oldest segments, while writes go on.
    */
   async #clean(): Promise<void> {
     if (this.#isCleaning) return
@@ -376,7 +376,11 @@ export class OpenLog {
 
   get #isWasteful(): boolean {
     if (this.#failure !== null || this.#groups.size < 2 || this.#segments.length <= SPARE_SEGMENTS) return false
-    return this.#excessBytes > SPARE_SEGMENTS * this.#segmentBytes
+    if (this.#excessBytes > SPARE_SEGMENTS * this.#segmentBytes) return true
+    const [oldest] = this.#segments
+    let neededBytes = 0
+    for (const log of this.#groups.values()) neededBytes += log.bytesIn(oldest!.number)
+    return neededBytes < oldest!.sizeBytes / 3
   }
 
   /** The size of the segments before the last one, beyond twice what the groups need. */
