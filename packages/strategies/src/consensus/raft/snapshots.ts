@@ -400,7 +400,7 @@ export class Snapshots {
 
 /** The longest log after a snapshot. A node may have hundreds of small groups, so theirs must be short too. */
 function replayedBytesFor(stateBytes: number): number {
-  return Math.max(MIN_GARBAGE_BYTES, Math.min(2 * stateBytes, MIN_REPLAYED_BYTES), stateBytes / 2)
+  return Math.max(SHORT_LOG_BYTES, Math.min(2 * stateBytes, MIN_REPLAYED_BYTES), stateBytes / 2)
 }
 
 /** A snapshot that is being received. Its pieces are stored as they arrive, because it may be larger than the memory. */
@@ -470,6 +470,8 @@ class Incoming {
 const QUIET_MS = 4_000
 /** A shorter log is replayed soon enough. */
 const MIN_REPLAYED_BYTES = 8 * 1024 * 1024
+/** Even the smallest state may have this much log. */
+const SHORT_LOG_BYTES = 512 * 1024
 /** Less is not worth a snapshot. */
 const MIN_GARBAGE_BYTES = 1024 * 1024
 /** How long a full compaction waits for members that are slightly behind, and how often it checks. */
