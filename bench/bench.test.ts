@@ -361,6 +361,14 @@ slowTest('the bench of entities measures the chosen figures, also with spread: f
   t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])
 })
 
+slowTest('the bench of types compares a node with many types to a node with one', async (t) => {
+  const { status, out, err } = await called('types', '--quick', '--rounds=1', '--only=mix', '--json')
+
+  t.is(status, 0, err)
+  const { changesSyncsVsOne, mixRateVsOne } = JSON.parse(out).now
+  t.true(changesSyncsVsOne > 0 && mixRateVsOne > 0, out)
+})
+
 slowTest('the bench of workflows measures runs and jobs, also behind a backlog', async (t) => {
   const { status, out, err } = await called('workflows', '--quick', '--rounds=1', '--only=troupe,waiting', '--json')
 

@@ -17,11 +17,11 @@ import type { Customer } from './node.ts'
 
 const USAGE = `usage: npm run transactions -- [--count 1000] [--rolling] [--verbose]
 
---rolling  the nodes start with 9d0ad4c3, from the Git history, and each kill updates one
+--rolling  the nodes start with b66f6e00, from the Git history, and each kill updates one
 
 status: 0 jobs, messages and rows agree, 1 otherwise, 2 wrong usage`
 
-const RELEASE = '9d0ad4c3'
+const RELEASE = 'b66f6e00'
 /** Each has its own customer, and runs its transactions one after the other. */
 const CLIENTS = 8
 const PAUSE_MS = 20

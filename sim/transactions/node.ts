@@ -1,4 +1,4 @@
-/** A node of `npm run transactions`. It also runs on 9d0ad4c3, which has no outbox. */
+/** A node of `npm run transactions`. It also runs on the previous release, there without an outbox. */
 import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'

@@ -157,6 +157,22 @@ slowTest('drain --replicas and undrain act on all keyspaces', async (t) => {
   t.regex((await troupe(['undrain', 'z'])).err, /\(a\)/)
 })
 
+slowTest('compact removes a deleted row from the files', async (t) => {
+  const { troupe, seats, folder } = await served(t)
+  const data = join(folder, 'data')
+  const isStored = () =>
+    readdirSync(data, { withFileTypes: true }).some(
+      (file) => file.isFile() && readFileSync(join(data, file.name)).includes('ada@example.org'),
+    )
+  await seats.put('12A', 'ada@example.org')
+  await seats.delete('12A')
+  t.true(isStored())
+
+  const { status, out } = await troupe(['compact'])
+
+  t.deepEqual([status, out.trim(), isStored()], [0, 'The files of a have no deleted data.', false])
+})
+
 slowTest('remove refuses to leave too few nodes, and with --force ends when the node has no replica', async (t) => {
   t.timeout(120_000)
   const network = memoryNetwork()

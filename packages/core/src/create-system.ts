@@ -100,6 +100,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     get lagMs() {
       return remoting.lagMs
     },
+    declareDown: (uid: string) => remoting.declareDown(uid),
     linkTrouble(uid?: string) {
       // A member of a table is running while it renews its lease. With gossip, it is while any member reaches it.
       const isRunning = ({ state, reachable }: Member): boolean =>

@@ -403,6 +403,27 @@ test('nodeDisk makes its folder and the parents when first needed, and its files
   t.is(await readFile(join(above, 'a', 'b', 'log'), 'utf8'), 'hi')
 })
 
+test('prepared space is zeros after the end of a file, which later appends fill, and truncate and close remove', async (t) => {
+  const folder = await newFolder()
+  t.teardown(() => rm(folder, { recursive: true }))
+  const stored = () => readFile(join(folder, 'log'), 'latin1')
+  const file = await nodeDisk(folder).open('log')
+  const write = (text) => Promise.all([file.append(Buffer.from(text), true), file.sync()])
+  file.prepareSpace()
+
+  await write('ab')
+  const { length } = await stored()
+  await write('cd')
+
+  t.true(length > 4 && (await stored()) === 'abcd'.padEnd(length, '\0'))
+  t.is(file.sizeBytes, 4)
+  await file.truncate(3)
+  t.is((await stored()).length, 3)
+  await write('e')
+  await file.close()
+  t.true((await stored()) === 'abce')
+})
+
 const withProc = existsSync('/proc') ? test : test.skip
 withProc('a folder that the host never makes is DISK_FAILED, not waited for', async (t) => {
   for (const folder of ['/proc/troupe', '/proc/troupe/below'])

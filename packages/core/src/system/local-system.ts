@@ -58,6 +58,7 @@ interface Remote {
   readonly lastFailure: string | null
   readonly lagMs: number
   linkTrouble(uid?: string): string | null
+  declareDown(uid: string): void
   stats(): RemoteStats
   stakeChanged(): void
   refTo(parts: RefParts): AnyRef
@@ -282,6 +283,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Names a broken or slow link that explains a timeout; null if there is none. @param uid the only member that matters */
   linkTrouble(uid?: string): string | null {
     return this.#remote?.linkTrouble(uid) ?? null
+  }
+
+  /** Ends the run of another node for this one. With gossip, that marks it as down in the whole cluster. */
+  declareDown(uid: string): void {
+    this.#remote?.declareDown(uid)
   }
 
   get isolation(): string | null {

@@ -714,8 +714,10 @@ for (const damage of ['truncated', 'missing'])
     await old.stop('a')
     const files = new Map(old.world.files('a'))
     const name = 'store-log.groups.1'
+    // Prepared space may follow the end of the log.
+    const end = files.get(name).findLastIndex((byte) => byte !== 0)
     if (damage === 'missing') files.delete(name)
-    else files.set(name, files.get(name).slice(0, -200))
+    else files.set(name, files.get(name).slice(0, end - 200))
     old.world.setFiles('a', files)
     await old.start('a', { minMembers: 1, keyspaces: {} })
     const { warnings, keyspaces } = await old.during(readFolders({ a: old.disk('a') }))

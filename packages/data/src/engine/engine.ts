@@ -146,9 +146,7 @@ export interface Finding {
 
 /** The fence of a shard from the start of a restore until its end. Its rows may be incomplete, so nothing may use them. */
 export const CLOSED = -1
-/** Among the offers of a node, it says that the node can run entities with large values. Nodes of 9d0ad4c3 ignore it. */
-export const LARGE_VALUES = -1
-/** Likewise, it says that the node can relay the calls of the outbox. */
+/** Among the offers of a node, beside `CURRENT`, it says that the node can relay the calls of the outbox. */
 export const RELAYS = -2
 /** Likewise, it says that the database notices the end of the node's connections. Only the database itself uses it. */
 export const IS_WATCHED = -3
@@ -172,7 +170,7 @@ export interface Heartbeat {
   readonly uid: string
   readonly name: string
   readonly leaseMs: number
-  /** The spaces whose shards the node accepts, and `LARGE_VALUES` and `RELAYS` if there are any. */
+  /** The spaces whose shards the node accepts, and `CURRENT` and `RELAYS` if there are any. */
   readonly offers: readonly number[]
   readonly problem: string | null
 }

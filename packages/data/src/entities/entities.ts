@@ -274,9 +274,9 @@ export class Entities<P> {
     return this.#saved.indexed(options)
   }
 
-  /** Whether values may have 15 MiB. It is false until all nodes are known to run a version of Troupe that supports them. */
+  /** Always true: every node that works beside this one supports values of 15 MiB. */
   get allowsLargeValues(): boolean {
-    return this.#types.joined.get(this.name)!.region.type.allowsLargeValues
+    return true
   }
 
   /** The nodes, and how many replicas are missing or rebalancing. */

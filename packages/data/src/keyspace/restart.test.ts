@@ -17,12 +17,14 @@ test('a single node serves after a restart without waiting for an election', asy
 
 test('a quiet shard saves a snapshot of the rows that only its log has', async (t) => {
   const { world, on, during } = await simulated(['a'], () => ({}))
-  for (let i = 0; i < 3; i++) await during(on('a').put(`key ${i}`, new Uint8Array(500_000), ASK))
+  // The first two make a snapshot, and the others are too few for the next one of a busy shard.
+  for (let i = 0; i < 5; i++) await during(on('a').put(`key ${i}`, new Uint8Array(500_000), ASK))
+  await world.advance(1_000)
   const disk = world.nodes.get('a').disk
-  const snapshots = async () => (await during(disk.list())).filter((name) => name.includes('snapshot')).length
+  const snapshots = async () => (await during(disk.list())).filter((name) => name.includes('snapshot'))
   const before = await snapshots()
   await world.advance(10_000)
-  t.is(await snapshots(), before + 1)
+  t.is((await snapshots()).filter((name) => !before.includes(name)).length, 1)
 })
 
 test('a page is full also when one shard has far more than its share of the rows', async (t) => {

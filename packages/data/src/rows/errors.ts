@@ -99,25 +99,30 @@ interface Place {
   readonly node?: string
 }
 
-/** The options of this node differ from those that the keyspace was created with. The node runs no replicas of it. */
+/** The options or the version of this node do not fit the keyspace. The node runs no replicas of it. */
 export class KeyspaceOptionsError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceOptionsError')
   override readonly name = 'KeyspaceOptionsError'
   readonly code = 'KEYSPACE_OPTIONS'
 
   /** @param own the options of this node @param first the options of the keyspace */
-  constructor(keyspace: string, own: Terms | Place, first: Terms | Place, kind: Named['kind'] = 'keyspace') {
-    const title = titleOf({ name: keyspace, kind })
-    const said = (terms: Terms | Place): string =>
-      'store' in terms
-        ? `${terms.store}${terms.node === undefined ? '' : ` on node "${terms.node}"`}`
-        : `partition "${terms.partition}", replicate "${terms.replicate}" and ${terms.copies} replicas`
-    const advice =
-      'store' in own
-        ? 'restart this node with the same store. To change the store, restore a backup into a new cluster'
-        : 'start all nodes with the same options'
-    super(`this node is configured with ${said(own)}, but ${title} uses ${said(first)}; ${advice}`)
+  constructor(keyspace: string, own: Terms | Place, first: Terms | Place, kind?: Named['kind'])
+  constructor(message: string)
+  constructor(text: string, own?: Terms | Place, first?: Terms | Place, kind: Named['kind'] = 'keyspace') {
+    super(own === undefined || first === undefined ? text : describeMismatch({ name: text, kind }, own, first))
   }
+}
+
+function describeMismatch(named: Named, own: Terms | Place, first: Terms | Place): string {
+  const said = (terms: Terms | Place): string =>
+    'store' in terms
+      ? `${terms.store}${terms.node === undefined ? '' : ` on node "${terms.node}"`}`
+      : `partition "${terms.partition}", replicate "${terms.replicate}" and ${terms.copies} replicas`
+  const advice =
+    'store' in own
+      ? 'restart this node with the same store. To change the store, restore a backup into a new cluster'
+      : 'start all nodes with the same options'
+  return `this node is configured with ${said(own)}, but ${titleOf(named)} uses ${said(first)}; ${advice}`
 }
 
 /** This node's folder lacks files of a keyspace, or belongs to another cluster. The node runs no replicas, and deletes nothing. */

@@ -16,11 +16,6 @@ export const MAX_STORED_KEY_BYTES = 1_950
 /** Room that the front of a partition may add to a key or a value. */
 export const FRONT_SPARE = 128
 
-/** The limits of 9d0ad4c3. They apply while a node of that version may have to handle the data. */
-export const OLD_LIMITS = { valueBytes: 1_048_576, keyLength: 512, rowKeyLength: 256 } as const
-/** Follows such a limit in an error. */
-export const UNTIL_UPDATED = 'until all nodes run this version of Troupe, so finish the update and try again'
-
 /** @throws {KeyspaceLimitError} */
 export function checkEntityKey(key: unknown): asserts key is string {
   if (typeof key === 'string' && key.length <= MAX_ENTITY_KEY_LENGTH) return

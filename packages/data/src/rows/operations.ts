@@ -76,9 +76,9 @@ export interface StoredRow {
 export type RowQuery =
   /** Returns a {@link Load}. */
   | { readonly kind: 'load' }
-  /** Returns the {@link Digest} of that round, or null until its operation is applied. Replicas of bd99a459 do not support it. */
+  /** Returns the {@link Digest} of that round, or null until its operation is applied. */
   | { readonly kind: 'digest'; readonly round: string }
-  /** Returns {@link Holdings}. Replicas of bd99a459 do not support it. */
+  /** Returns {@link Holdings}. */
   | { readonly kind: 'holdings' }
   /** Hands {@link FrozenRows} for a round of a backup to the replica's node. Returns null. */
   | { readonly kind: 'freeze'; readonly round: string }
@@ -92,7 +92,7 @@ export type RowQuery =
       readonly keys: readonly string[]
       /** The answer omits the remaining keys once its rows reach this size. Default: no limit. */
       readonly maxBytes?: number
-      /** Whether to include the replica's revision in the answer. Replicas of bd99a459 omit it. */
+      /** Whether to include the replica's revision in the answer. */
       readonly withRevision?: boolean
     }
   /** Returns a {@link Page}. */

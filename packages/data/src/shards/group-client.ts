@@ -1,4 +1,4 @@
-import { MAX_BATCH_BYTES, OLD_LIMITS } from '../rows/limits.ts'
+import { MAX_BATCH_BYTES } from '../rows/limits.ts'
 import type { Batch, RowAnswer, RowOperation, RowQuery, RowResult } from '../rows/operations.ts'
 import { MAX_WRITE_BYTES } from './shards.ts'
 
@@ -15,18 +15,17 @@ export interface GroupClient<O, R, Q, A> {
 /** The messages of a shard. */
 export type RowsClient = GroupClient<RowOperation, RowResult, RowQuery, RowAnswer>
 
+const SHORT_KEY_LENGTH = 512
+
 /** The size of the keys and values of a batch. A long key counts with the most bytes that it can have. */
 export function bytesOfBatch(batch: Batch): number {
   let bytes = 0
   for (const { key, value } of batch)
-    bytes += key.length * (key.length > OLD_LIMITS.keyLength ? 3 : 1) + (value?.length ?? 0)
+    bytes += key.length * (key.length > SHORT_KEY_LENGTH ? 3 : 1) + (value?.length ?? 0)
   return bytes
 }
 
-/**
- * Whether an operation of a keyspace, a transfer or a restore goes through the Raft log in parts. Nodes of 9d0ad4c3 cannot apply
- * parts, so this is false for all that the limits of that version allow.
- */
+/** Whether an operation of a keyspace, a transfer or a restore goes through the Raft log in parts. */
 export function goesInParts(operation: unknown): boolean {
   const known = operation as RowOperation
   if (known.kind === 'write') return known.batches.some((batch) => bytesOfBatch(batch) > MAX_BATCH_BYTES)

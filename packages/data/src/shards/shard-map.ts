@@ -29,7 +29,7 @@ export interface ShardMap {
   readonly unreplaced?: readonly string[]
   /** The locations of the nodes that have replicas or can get them. Absent in 9d0ad4c3. */
   readonly locations?: readonly Location[]
-  /** Whether values and keys may exceed `OLD_LIMITS`, because no node of 9d0ad4c3 has or can get a replica. */
+  /** Nodes of 0.1.0 store values above 1 MiB only once it is true. */
   readonly allowsLargeValues?: boolean
 }
 

@@ -4,7 +4,7 @@ import type { Range } from './shard-map.ts'
 
 /** The maximum size of an ordinary write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
 export const MAX_WRITE_BYTES: number = 4 * 1024 * 1024 - 16 * 1024
-/** The same for a storage that `allowsLargeValues`. An operation in parts has at most 64 MiB. */
+/** The same for a write with large values. An operation in parts has at most 64 MiB. */
 export const MAX_LARGE_WRITE_BYTES: number = 64 * 1024 * 1024 - 16 * 1024
 
 /** Whether a batch is kept apart from other writes, because they would have to wait too long for it. */
@@ -33,8 +33,6 @@ export type WriteResult = { readonly revision: number } | Exclude<BatchResult, {
 export interface Shards {
   /** Reads the claims of other nodes again soon. Only a storage that publishes claims has it; otherwise nodes announce their own. */
   readonly lookUpClaims?: (() => void) | undefined
-  /** Whether values, keys and writes may exceed `OLD_LIMITS`, because no node of 9d0ad4c3 may have to handle them. */
-  readonly allowsLargeValues: boolean
   /** Whether `write` settles the calls that its changes name. */
   readonly hasOutbox?: boolean
   /** Starts sending this node's notifications to `listener`. Call it once. */

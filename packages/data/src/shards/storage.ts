@@ -16,7 +16,7 @@ export interface Storage {
 }
 
 export interface Rival {
-  /** Compares two storages. Returns that of the receiver; null if it has refused the name. Hosts of bd99a459 lack it. */
+  /** Compares two storages. Returns that of the receiver; null if it has refused the name. */
   $storage: (other: Storage) => Storage | null
 }
 

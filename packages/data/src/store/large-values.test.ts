@@ -2,7 +2,6 @@ import { protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { entityTypesOf } from '../entities/api/types.ts'
 import { MAX_STAGED_BYTES, StagedPayloads } from '../entities/region/staged-payloads.ts'
 import {
   byRange,
@@ -15,7 +14,6 @@ import {
   store,
   voting,
 } from '../index.ts'
-import { localData } from '../local/local-data.ts'
 
 const MIB = 1024 * 1024
 /** The largest byte string: its length takes 5 bytes. */
@@ -182,24 +180,6 @@ slowTest('large requests that overflow the send queue reach their entities once,
   const turns = (await during(Promise.all(asks))).map((counts) => counts.map(([turn]) => turn))
   t.deepEqual([turns.toSorted().flat(), log], [[1, 2, 3, 4, 5, 6, 7, 8, 9, 10], []])
   t.true(world.nowMs - sinceMs < 1_300, `${world.nowMs - sinceMs} ms`)
-})
-
-slowTest('the limits of 9d0ad4c3 apply while one of its nodes may have to handle the data', async (t) => {
-  const { nodes, during, ask } = await start({ names: 'a' })
-  const { system, rows } = nodes.a
-  const { shards } = entityTypesOf(system).joined.get('cell').region.type
-  Object.defineProperty(shards, 'allowsLargeValues', { value: false })
-  const message = /until all nodes run this version of Troupe/
-  await t.throwsAsync(ask('a', 'x', 'put', ['k', bytesOf(MIB)]), { message })
-  await t.throwsAsync(ask('a', 'x', 'put', ['k'.repeat(257), 1]), { message })
-  await t.throwsAsync(ask('a', 'x', 'keep', bytesOf(MIB)), { message })
-  await ask('a', 'x', 'put', ['k'.repeat(256), bytesOf(MIB - 5)])
-  const { map } = system.extension(localData).keyspaces.get('rows')
-  rows.ref.tell('$map', { ...map(), allowsLargeValues: false })
-  await t.throwsAsync(during(rows.put('k', bytesOf(MIB))), { message })
-  await t.throwsAsync(during(rows.put('k'.repeat(513), 1)), { message })
-  await t.throwsAsync(during(rows.batch([...'abc'].map((key) => ({ key, value: bytesOf(MIB - 5) })))), { message })
-  await during(rows.put('k'.repeat(512), bytesOf(MIB - 5)))
 })
 
 test('a node drops the oldest slices of abandoned requests, and keeps those of a transfer that continues', (t) => {

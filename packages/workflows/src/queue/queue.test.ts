@@ -192,6 +192,22 @@ slowTest('a failing job backs off, becomes a dead letter, and runs again after r
   t.deepEqual([runs.at(-1).attempt, await counts()], [1, { ...NONE, completed: 1 }])
 })
 
+slowTest('a failed attempt leaves the status with its job, or after a day', async (t) => {
+  const { world, add, work, ran, call } = await start({ attempts: 1 })
+  const failed = async () => (await call('status')).failures.map(({ id }) => id).sort()
+  work(fail)
+  await add([1, { id: 'removed' }], [2, { id: 'kept' }])
+  await ran(1_000)
+  t.deepEqual(await failed(), ['kept', 'removed'])
+
+  await call('remove', { id: 'removed' })
+  t.deepEqual(await failed(), ['kept'])
+
+  world.setClockError('a', DAY_MS)
+  await ran(70_000)
+  t.deepEqual(await failed(), [])
+})
+
 slowTest('a job that hangs, or throws anything, fails alone with a clear error', async (t) => {
   const { add, work, ran, runs, all, counts } = await start({ attempts: 2 })
   const handlers = {

@@ -5,10 +5,6 @@ import { type RunError, runError, WorkflowError } from './errors.ts'
 const MAX_ENTRIES = 10_000
 /** A run holds all its values in memory while it is active. */
 const MAX_HISTORY_BYTES = 64 * 1024 * 1024
-/** A node of 9d0ad4c3 cannot continue a run beyond these sizes. */
-const OLD_VALUE_BYTES = 512 * 1024
-const OLD_HISTORY_BYTES = 8 * 1024 * 1024
-const UNTIL_UPDATED = 'until all nodes run this version of Troupe, so finish the update and try again'
 const MAX_SIGNALS = 1_000
 const PAGE_ROWS = 500
 
@@ -183,20 +179,18 @@ export class History {
   readonly #signalKeys = new Set<string>()
   readonly #optional: ReadonlySet<number>
   readonly #rows: EntryRows
-  readonly #allowsLargeValues: () => boolean
   #lastNumber = 0
   #lastOrder = 0
   #bytes = 0
 
-  private constructor(rows: EntryRows, rewind: Rewind | null, allowsLargeValues: () => boolean) {
+  private constructor(rows: EntryRows, rewind: Rewind | null) {
     this.#rows = rows
     this.#optional = new Set(rewind?.optional)
     this.#lastOrder = rewind?.lastOrder ?? 0
-    this.#allowsLargeValues = allowsLargeValues
   }
 
-  static async load(rows: EntryRows, rewind: Rewind | null, allowsLargeValues: () => boolean): Promise<History> {
-    const history = new History(rows, rewind, allowsLargeValues)
+  static async load(rows: EntryRows, rewind: Rewind | null): Promise<History> {
+    const history = new History(rows, rewind)
     const obsolete = new Set(rewind?.obsolete)
     const rewound = rewind?.lastNumber ?? 0
     for (let start: number | null = 1; start !== null; ) {
@@ -260,18 +254,8 @@ export class History {
 
   /** @returns null if the value fits */
   refusalOf(value: Uint8Array): WorkflowError | null {
-    const bytes = this.#bytes + value.length
-    if (bytes > MAX_HISTORY_BYTES)
-      return limit('the results and signals of a run have at most 64 MiB; store them elsewhere and pass their keys')
-    if ((value.length <= OLD_VALUE_BYTES && bytes <= OLD_HISTORY_BYTES) || this.#allowsLargeValues()) return null
-    return limit(`a value has at most 512 KiB, and all values of a run have at most 8 MiB, ${UNTIL_UPDATED}`)
-  }
-
-  /** Encodes a value that the run passes on: its result, or the input of a child. @throws {NotSerializableError | WorkflowError} */
-  encodeOutput(what: string, value: unknown): Uint8Array {
-    const bytes = encode(what, value)
-    if (bytes.length <= OLD_VALUE_BYTES || this.#allowsLargeValues()) return bytes
-    throw limit(`${what} has ${bytes.length} bytes; at most 512 KiB is allowed ${UNTIL_UPDATED}`)
+    if (this.#bytes + value.length <= MAX_HISTORY_BYTES) return null
+    return limit('the results and signals of a run have at most 64 MiB; store them elsewhere and pass their keys')
   }
 
   add(kind: Entry['kind'], name: string, startedMs: number, fields?: Partial<Entry>): Entry {

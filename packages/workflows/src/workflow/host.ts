@@ -54,8 +54,6 @@ export class RunHost {
     system.extension(local).ids.add(settings.id)
   }
 
-  readonly allowsLargeValues = (): boolean => this.runs.allowsLargeValues
-
   /** Unique among all runs of the cluster. */
   newUid(): string {
     return this.system.uid + (this.system.extension(local).starts++).toString(36)

@@ -10,7 +10,7 @@ import {
 import { toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
-import type { Entry, History } from './history.ts'
+import { type Entry, encode, type History } from './history.ts'
 import { encodePublished } from './output.ts'
 import { placeholders, QuietPromise, QuietScope } from './placeholder.ts'
 import type { StepContext, StepOptions, WaitOptions, WorkflowContext } from './workflow.ts'
@@ -208,7 +208,7 @@ export class Replay {
       const input = this.#history.resultOf(this.#history.entries.get(1)!)
       const result = await this.#program.code(this.#context(), input as never)
       this.#guarded('', null, () => {
-        this.outcome ??= { result: this.#history.encodeOutput('the result', result) }
+        this.outcome ??= { result: encode('the result', result) }
       })
     } catch (error) {
       this.thrown = toError(error)
@@ -335,7 +335,7 @@ export class Replay {
       continueAsNew: (...[input]) => {
         this.#requireRunning('continueAsNew')
         this.#guarded('', null, () => {
-          this.outcome ??= { next: this.#history.encodeOutput('the input of continueAsNew', input) }
+          this.outcome ??= { next: encode('the input of continueAsNew', input) }
         })
         return new Promise(() => {})
       },
@@ -355,7 +355,7 @@ export class Replay {
         this.#call(savedName(name, options), { kind: 'child', target: protocol?.id, options }, (operation) => {
           requireOptions('ctx.child', { protocol: protocol?.id }, { protocol: is.string })
           checkStepOptions('ctx.child', options)
-          operation.input = this.#history.encodeOutput('its input', input)
+          operation.input = encode('its input', input)
         }),
     }
     return context as never

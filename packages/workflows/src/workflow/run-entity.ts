@@ -87,7 +87,7 @@ function retention(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> 
 export function watchRetention({ system, runs, counts }: RunHost): void {
   let wasEmpty = false
   const check = async (): Promise<void> => {
-    if (!runs.allowsLargeValues || (wasEmpty && counts.started === 0)) return later()
+    if (wasEmpty && counts.started === 0) return later()
     // Nothing is written to an empty store, which must stay empty for a restore.
     for await (const _ of runs.list({ limit: 1 })) return runs.get(RETENTION_KEY).ask('$checkRetention')
     wasEmpty = true

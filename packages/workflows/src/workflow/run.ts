@@ -115,7 +115,7 @@ export class Run {
 
   async #reload(): Promise<History> {
     this.#calls.unload()
-    this.#calls.loaded = await History.load(this.#ctx.rows('history'), this.#state.rewind, this.#host.allowsLargeValues)
+    this.#calls.loaded = await History.load(this.#ctx.rows('history'), this.#state.rewind)
     return this.#calls.loaded
   }
 
@@ -166,7 +166,7 @@ export class Run {
   async #timeline(start: number): Promise<Timeline> {
     const { round, generationStart = 0, rewind } = this.#state
     // A query must not change the state, as `#load` does.
-    const history = this.#calls.loaded ?? (await History.load(this.#ctx.rows('history'), rewind, () => true))
+    const history = this.#calls.loaded ?? (await History.load(this.#ctx.rows('history'), rewind))
     return timelineOf(history, round === 0 ? null : { rows: this.#ctx.rows('retried'), start: generationStart }, start)
   }
 

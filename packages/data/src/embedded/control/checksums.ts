@@ -66,7 +66,6 @@ export class Checksums {
     const shard = cluster?.map.shards.find((one) => one.number === number)
     if (cluster?.control == null || shard === undefined) return null
     const { map, hosts, control } = cluster
-    // A host of bd99a459 has no `standing`, and computes no checksums.
     const isAsked = ({ node }: Replica): boolean =>
       hosts.some((host) => host.node === node && host.standing === 'admitted' && host.isConnected)
     const replicas = shard.copies.filter(isAsked)
@@ -122,7 +121,7 @@ export class Checksums {
     await Promise.all(replicas.map(ask))
     const client = system.spawn(replicate.client(groupName(name, map, number)))
     try {
-      // A write without changes, which replicas of bd99a459 apply too.
+      // A write without changes marks the place in the log.
       await client.ask('write', { kind: 'write', batches: [], nowMs: 0, digest: { round, start } })
     } finally {
       await system.stop(client)

@@ -136,7 +136,7 @@ export class Controller {
     for (const node of away.keys()) if (present.includes(node) || !named.includes(node)) away.delete(node)
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
     // Only a node without a disk uses its uid as its id.
-    const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)
+    const hasDisks = hosts.some(({ hasDisk }) => hasDisk)
     const successors = successorsOf(
       map,
       hosts.filter(({ isConnected }) => isConnected),
@@ -161,7 +161,7 @@ export class Controller {
       ? this.#leaders.withFirstLeaders(this.#withShards(located, options))
       : placed(located, options)
     const awaited = [...nodesOf(planned)].filter((node) => !options.lost.has(node))
-    const next = withLimits(withNames(withReplicaCount(planned, hosts, awaited), hosts), hosts, awaited)
+    const next = withLargeValues(withNames(withReplicaCount(planned, hosts, awaited), hosts))
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -221,18 +221,15 @@ function joined({ node, id, isLeaving }: Replica): readonly Replica[] {
 /** Changes the number of replicas when all `awaited` nodes are online, and all nodes request the same new number. */
 function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
-  const copies = hosts[0]!.copies ?? map.terms.copies
+  const copies = hosts[0]!.copies
   if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
   const areAll = awaited.every((node) => following.some((host) => host.node === node))
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
 }
 
-/** Allows large values once all `awaited` nodes are known to be updated. The map remembers that while a node is offline. */
-function withLimits(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
-  const wereAllowed = map.allowsLargeValues === true
-  const areAllKnown = awaited.every((node) => hosts.some((host) => host.node === node))
-  const allowsLargeValues = hosts.every((host) => host.allowsLargeValues) && (wereAllowed || areAllKnown)
-  return allowsLargeValues === wereAllowed || map.shards.length === 0 ? map : { ...map, allowsLargeValues }
+/** Sets the flag that the previous release waits for. */
+function withLargeValues(map: ShardMap): ShardMap {
+  return map.allowsLargeValues === true || map.shards.length === 0 ? map : { ...map, allowsLargeValues: true }
 }
 
 /** @returns the same map if it already has the names of its nodes */
@@ -256,7 +253,7 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
-    const { node, name, priority = 0, isStarting, behind = [], problem, cpu = null, needsSpread = null } = host
+    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
     const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
     return { node, name, priority, isHealthy, cpu, needsSpread: isUp ? needsSpread : null }

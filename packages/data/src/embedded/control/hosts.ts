@@ -19,7 +19,7 @@ export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
 /** A replica that has lacked writes of its leader for 5 s. */
 export type LaggingReplica = readonly [group: number, id: string]
 
-/** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in bd99a459. */
+/** The facts about its node that the host of a keyspace shares with its peers. */
 export interface HostFacts {
   /** The id of the node in shard maps. */
   readonly node: string
@@ -27,50 +27,48 @@ export interface HostFacts {
   readonly uid: string
   /** The name of its system. */
   readonly name: string
-  /** A host of bd99a459 counts as admitted. */
-  readonly standing?: Standing
+  readonly standing: Standing
   /** The id of the keyspace whose shards it has or knows; null for none. */
-  readonly keyspace?: string | null
+  readonly keyspace: string | null
   /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
-  readonly elsewhere?: string | null
+  readonly elsewhere: string | null
   readonly holdsCopies: boolean
-  readonly hasDisk?: boolean
-  /** See `Location`. Absent in 9d0ad4c3. */
-  readonly zone?: string | null
-  /** See `Location`. Absent in 9d0ad4c3. */
-  readonly machine?: string | null
-  /** See `ShardMap`. Absent in 9d0ad4c3. */
+  readonly hasDisk: boolean
+  /** See `Location`. */
+  readonly zone: string | null
+  /** See `Location`. */
+  readonly machine: string | null
+  /** See `isOutdatedHost`. */
   readonly allowsLargeValues?: true
   /** The number of replicas that its program requests. */
-  readonly copies?: number
+  readonly copies: number
   /** See `LeaderOptions`. */
-  readonly priority?: number
+  readonly priority: number
   /** Whether its replicas are still reading their rows from the disk. */
   readonly isStarting: boolean
   /** Whether the node is about to stop. */
-  readonly isStopping?: boolean
+  readonly isStopping: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
-  readonly behind?: readonly number[]
+  readonly behind: readonly number[]
   /** The numbers of the groups whose replica on that node has stopped itself. Absent in 0.1.0. */
   readonly broken?: readonly number[]
   /** The replicas on other nodes that lag behind its leaders. Absent in 0.1.0. */
   readonly lagging?: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
-  readonly isStalled?: boolean
+  readonly isStalled: boolean
   /** The revisions of its replicas. */
-  readonly revisions?: readonly (readonly [shard: number, revision: number])[]
+  readonly revisions: readonly (readonly [shard: number, revision: number])[]
   /** See `NodeStatus`. */
   readonly problem: string | null
-  /** Absent in 9d0ad4c3. */
-  readonly shortage?: Shortage | null
+  readonly shortage: Shortage | null
   /** The same for the disk of the keyspace. */
-  readonly diskShortage?: Shortage | null
+  readonly diskShortage: Shortage | null
   /** Empty unless it is the controller. */
-  readonly moves?: readonly SlowMove[]
-  /** Null if its runtime does not measure the load. Absent in 9d0ad4c3. */
-  readonly cpu?: CpuLoad | null
-  /** Whether the load calls for spread leaders; null unless it is the controller. Absent in 9d0ad4c3. */
-  readonly needsSpread?: boolean | null
+  readonly moves: readonly SlowMove[]
+  /** Null if its runtime does not measure the load. */
+  readonly cpu: CpuLoad | null
+  /** Whether the load calls for spread leaders; null unless it is the controller. */
+  readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null
 }

@@ -13,7 +13,7 @@ export interface LeaderOptions {
   readonly leaders: 'spread' | 'together' | 'by-need'
   /**
    * A node takes leadership from nodes with a lower priority, and never transfers it to them. So a rolling update can prefer the
-   * updated nodes. Hosts of bd99a459 have priority 0.
+   * updated nodes.
    */
   readonly priority: number
 }
@@ -153,7 +153,7 @@ export class LeaderPlacement {
     const { leaders } = this.#options
     const targets = this.#targets(map)
     if (leaders === 'together') return togetherMoves(map, loads, targets, this.#own)
-    // Nodes of 9d0ad4c3 report no load. They spread the leaders whenever one of them is the controller.
+    // Some runtimes measure no load.
     const isLoadUnknown = this.#holders.some(({ cpu }) => cpu === null)
     if (leaders === 'spread' || isLoadUnknown || this.#need.isSpread) return spreadMoves(map, loads, targets)
     return gatherMoves(map, loads, targets, home)

@@ -119,7 +119,7 @@ export interface ShardLoad {
   readonly bytes: number
   readonly writesPerSecond: number
   readonly readsPerSecond: number
-  /** Whether a restore has locked the shard. Nodes of bd99a459 omit it. */
+  /** Whether a restore has locked the shard. */
   readonly isRestoring?: boolean
 }
 
@@ -145,9 +145,7 @@ function toSplit(map: ShardMap, loads: readonly ShardLoad[], limits: ResizeLimit
     rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
   const due = loads.filter((load) => excess(load) > 1).sort((a, b) => excess(b) - excess(a))
   const first = map.transfers.length === 0 ? due.splice(0, 1) : []
-  // Nodes of 9d0ad4c3 run only the first transfer of a map. A span that another one has fenced would wait for it.
-  const areAllUpdated = map.allowsLargeValues === true
-  const overdue = areAllUpdated ? due.filter(({ bytes }) => bytes > OVERDUE * limits.bytes) : []
+  const overdue = due.filter(({ bytes }) => bytes > OVERDUE * limits.bytes)
   return [...first, ...overdue].slice(0, Math.max(0, MAX_SPLITS - map.transfers.length))
 }
 

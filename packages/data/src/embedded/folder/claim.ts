@@ -60,7 +60,7 @@ export class Claim {
     }
   }
 
-  /** Like those below, it returns whether it has taken a further lock. */
+  /** @returns whether it has taken a further lock, as do the two methods below */
   async #lockFor(record: NodeRecord | null): Promise<boolean> {
     if (record !== null) return record.log === undefined ? this.#lockRecord() : this.#lockLog(record.log)
     if (this.#locks.has(CREATION)) return false

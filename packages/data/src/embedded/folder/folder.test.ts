@@ -1,21 +1,15 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { gunzipSync } from 'node:zlib'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { consensus, KeyspaceFolderError, keyspace, readFolders } from '../../index.ts'
+import { FORMAT_1 } from '../../testing/folder-of-format-1.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
-/** The gzipped files that 0.1.0 has left after a crash: 23 rows in `rows`, one of its shards with a snapshot file, and 5 in `other`. */
-const FORMAT_1 = new Map(
-  Object.entries(JSON.parse(readFileSync(new URL('../../testing/folder-of-format-1.json', import.meta.url)))).map(
-    ([name, text]) => [name, new Uint8Array(gunzipSync(Buffer.from(text, 'base64')))],
-  ),
-)
 const BOTH = { minMembers: 1, keyspaces: { rows: {}, other: {} } }
 const NONE = { minMembers: 1, keyspaces: {} }
 
@@ -160,6 +154,39 @@ for (const copies of [3, 1])
     },
   )
 
+test('a new keyspace does not take the name of a lost log, which an operator may put back', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  await cluster.fill('a', 3)
+  await cluster.stop('a')
+  const files = [...cluster.world.files('a')]
+  const isLog = ([name]) => name.startsWith('store-log.')
+  cluster.world.setFiles('a', new Map(files.filter((file) => !isLog(file))))
+  await cluster.start('a', BOTH)
+  await cluster.fill('a', 5, 'other')
+  await cluster.stop('a')
+
+  cluster.world.setFiles('a', new Map([...cluster.world.files('a'), ...files.filter(isLog)]))
+  await cluster.start('a', BOTH)
+
+  t.deepEqual(await counts(cluster), [3, 5])
+})
+
+test('a log that is cut back to before a split is refused, also after a crash', async (t) => {
+  const program = { minMembers: 1, keyspaces: { rows: { maxShardBytes: 20_000 } } }
+  const cluster = await StoreCluster.start('a', program)
+  await cluster.fill('a', 3)
+  const { length } = cluster.world.files('a').get('store-log.groups.1')
+  for (let i = 0; i < 20; i++) await cluster.during(cluster.on('a').put(`large ${i}`, new Uint8Array(2_000), ASK))
+  await cluster.world.advance(10_000)
+  cluster.world.crash('a')
+  const files = new Map(cluster.world.files('a'))
+  cluster.world.setFiles('a', files.set('store-log.groups.1', files.get('store-log.groups.1').slice(0, length)))
+
+  await cluster.start('a', program)
+
+  await t.throwsAsync(cluster.count('a'), { message: /contains a truncated file store-log\.groups\.1/ })
+})
+
 function realFolder(t) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-folder-'))
   const systems = []
@@ -185,7 +212,9 @@ slowTest('keyspaces with a nodeDisk each share the log of their folder, and its 
 slowTest('two systems can keep different keyspaces in one folder, but not the same one [real time]', async (t) => {
   const { start, open, stopAll } = realFolder(t)
   await open(await start('a'), 'x').put('key', 'x', ASK)
+  await stopAll()
   await open(await start('b'), 'y').put('key', 'y', ASK)
+  t.is((await open(await start('a'), 'x').get('key', ASK)).value, 'x')
   await t.throwsAsync(open(await start('c'), 'x').put('key', 'second', { timeoutMs: 1_500 }))
   await stopAll()
 

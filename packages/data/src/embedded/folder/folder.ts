@@ -1,10 +1,10 @@
-import { type ActorSystem, type Clock, type Disk, type Logger, Serial } from '@troupe/core'
+import { type ActorSystem, type Clock, type Disk, DiskFullError, type Logger, Serial } from '@troupe/core'
 import { sharedRaftLog } from '@troupe/strategies/consensus'
 import type { LogGroups } from '@troupe/strategies/internal'
 import { assert, CorruptFolderError, KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
 import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { Claim } from './claim.ts'
-import { defectIn, type LogDefect, NO_FILES, rangeIn } from './log-range.ts'
+import { defectIn, type LogDefect, NO_FILES, numberIn, rangeIn } from './log-range.ts'
 import type { NodeLog } from './node-log.ts'
 import { isIntact, type NodeLogs, nodeLogsOf } from './node-logs.ts'
 import { type Compacted, MARKER, type NodeRecord, stemOf } from './node-record.ts'
@@ -21,6 +21,7 @@ export class Folder {
   /** The logs in the same folder. */
   readonly logs: NodeLogs
   readonly #disk: Disk
+  readonly #room: Disk['room']
   readonly #logger: Logger
   readonly #clock: Clock
   readonly #keyspace: string
@@ -38,6 +39,7 @@ export class Folder {
   constructor(system: ActorSystem, disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
     this.logs = nodeLogsOf(system, disk)
     this.#disk = this.logs.disk
+    this.#room = disk.room?.bind(disk)
     this.#logger = system.log
     this.#clock = system.clock
     this.#keyspace = keyspace
@@ -52,7 +54,7 @@ export class Folder {
     return this.#home.groups
   }
 
-  /** See `NodeLog`. */
+  /** The size of the log's last file, which a start needs as free space. */
   get lastFileBytes(): number {
     return this.#home?.log.lastFileBytes ?? 0
   }
@@ -60,7 +62,7 @@ export class Folder {
   // Opening
 
   /**
-   * Locks the folder until `close`, and reads the record. An empty folder gets a new record. Call `migrate` afterwards.
+   * Locks the folder until `close`, and reads the record. An empty folder gets a new record. Replicas need `migrate` first.
    *
    * @param node the id of this node if the folder is empty
    * @throws {KeyspaceFolderError | RaftStorageDamagedError | FileInUseError | NewerFormatError}
@@ -79,7 +81,7 @@ export class Folder {
     const stored = await this.#claim.take()
     if (stored?.isDiscarding === true) await this.#removeFiles(/\.(groups|snapshot)\.\w+$/, this.#marker)
     const files = await this.#disk.list()
-    const record = stored?.map == null ? await this.#begin(stored, node, files) : await this.#check(stored, files)
+    const record = stored?.map == null ? await this.#create(stored, node, files) : await this.#check(stored, files)
     this.#hasMarker = files.includes(this.#marker)
     await this.#mark(record)
     this.#record = record
@@ -87,7 +89,7 @@ export class Folder {
   }
 
   /** Gives a keyspace without data its section of a log. */
-  async #begin(stored: NodeRecord | null, ownId: string, files: readonly string[]): Promise<NodeRecord> {
+  async #create(stored: NodeRecord | null, ownId: string, files: readonly string[]): Promise<NodeRecord> {
     const data = dataIn(this.#keyspace, files)
     const advice = data === this.#marker ? ` (to discard this data on this node, delete ${data} too)` : ''
     if (data !== undefined)
@@ -174,11 +176,16 @@ export class Folder {
     if (isCut) throw this.#incomplete(`${what}: files ${this.#stem}.groups.N are missing`)
   }
 
+  get needsMigration(): boolean {
+    return this.#record !== null && this.#record.log === undefined
+  }
+
   /** Moves a keyspace of format 1 into the node's log. The new record ends the migration; a crash before that leaves the old files valid. */
   migrate(): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#record === null || this.#record.log !== undefined) return
       const { logs, ...kept } = this.#record
+      await this.#checkRoom()
       const log = await this.#claim.choose(undefined)
       await log.migrate(this.#keyspace, kept.node)
       const record = { ...kept, ...this.#firstIn(log) }
@@ -187,6 +194,20 @@ export class Folder {
       await this.#settleIn(log)
       await this.#removeFiles(/\.groups\.\w+$/)
     })
+  }
+
+  /** A copy that fills the disk would fail the writes of all keyspaces. @throws {DiskFullError} */
+  async #checkRoom(): Promise<void> {
+    let neededBytes = 0
+    for (const name of (await this.#disk.list()).filter((file) => numberIn(this.#stem, file) > 0)) {
+      const file = await this.#disk.open(name, { create: false })
+      neededBytes += file.sizeBytes
+      await file.close()
+    }
+    const room = await this.#room?.()
+    // A file system without a size reports no blocks.
+    if (room !== undefined && room.totalBytes > 0 && room.freeBytes < neededBytes)
+      throw new DiskFullError(`${this.#stem}.groups.N`, 'copy')
   }
 
   // Repairs
@@ -231,8 +252,10 @@ export class Folder {
 
   // Changes of the record
 
-  save(map: ShardMap): Promise<void> {
-    return this.#update((record) => {
+  async save(map: ShardMap): Promise<void> {
+    // A log that is cut back to an earlier map would pass for one whose new replicas have yet to write.
+    if (map.shards.length > 0) await this.#home?.log.files.saveSize()
+    await this.#update((record) => {
       const outdated = record.outdated?.filter((id) => hasReplica(map, id))
       return { ...record, map, ...(outdated !== undefined && { outdated }) }
     })

@@ -25,6 +25,8 @@ export class LogFiles {
   #synced = { number: Number.NaN, bytes: 0 }
   /** The number that the file got by a rename that is not durable yet. */
   #renamed: number | null = null
+  /** The call of `saveSize` that has not started yet. */
+  #savingSize: Promise<void> | null = null
 
   constructor(disk: Disk, log: string) {
     this.#disk = disk
@@ -58,7 +60,12 @@ export class LogFiles {
     })
   }
 
-  /** Writes the list of a new log. Call it before each write that may be the first. */
+  /** Whether the log has passed its check, and has been created. */
+  get exists(): boolean {
+    return typeof this.#listed !== 'string'
+  }
+
+  /** Writes the list of a new log. */
   create(): Promise<void> {
     return this.#serial.run(async () => {
       assert(this.#listed !== 'unchecked', 'only a checked log is written')
@@ -77,9 +84,18 @@ export class LogFiles {
     })
   }
 
-  /** Records the size of the last file, so that truncation after a graceful stop is detected. Call it when the log has closed. */
+  /** Records the durable size of the last file, so that a start notices if it is shorter. Calls that wait share one write. */
+  saveSize(): Promise<void> {
+    this.#savingSize ??= this.#serial.run(() => {
+      this.#savingSize = null
+      return this.#replace((listed) => this.#withSize(listed))
+    })
+    return this.#savingSize
+  }
+
+  /** Call it when the log has closed. */
   close(): Promise<void> {
-    return this.#update((listed) => this.#withSize(listed)).finally(() => {
+    return this.saveSize().finally(() => {
       this.#listed = 'unchecked'
     })
   }
@@ -132,11 +148,13 @@ export class LogFiles {
   }
 
   #update(change: (listed: LogRange) => LogRange): Promise<void> {
-    return this.#serial.run(async () => {
-      if (typeof this.#listed === 'string') return
-      const listed = change(this.#listed)
-      if (listed !== this.#listed) await this.#file.write(listed)
-      this.#listed = listed
-    })
+    return this.#serial.run(() => this.#replace(change))
+  }
+
+  async #replace(change: (listed: LogRange) => LogRange): Promise<void> {
+    if (typeof this.#listed === 'string') return
+    const listed = change(this.#listed)
+    if (listed !== this.#listed) await this.#file.write(listed)
+    this.#listed = listed
   }
 }

@@ -55,7 +55,7 @@ export class NodeLog {
     return this.#log.section(stemOf(keyspace))
   }
 
-  /** See `replicasIn`. @throws {RaftStorageDamagedError} */
+  /** @param node omits the replicas of the former ids of this node; null keeps them @throws {RaftStorageDamagedError} */
   async replicasOf(keyspace: string, node: string | null): Promise<readonly string[]> {
     return replicasIn(await this.section(keyspace).groups(), node)
   }
@@ -67,25 +67,23 @@ export class NodeLog {
   }
 
   /** Call it before the record of a keyspace names this log. */
-  async add(keyspace: string, node: string): Promise<void> {
-    await this.files.create()
-    await this.#log.addEmpty(stemOf(keyspace), OWNER + node)
+  add(keyspace: string, node: string): Promise<void> {
+    return this.#log.addEmpty(stemOf(keyspace), OWNER + node)
   }
 
   /** Like `add`, for a keyspace that has a log of its own. That log stays as it is. */
   async migrate(keyspace: string, node: string): Promise<void> {
-    await this.files.create()
     await this.#log.copyOwnLog(stemOf(keyspace))
     await this.add(keyspace, node)
   }
 
-  /** Drops all groups of a keyspace. @param isMeant has the last word, once it is known which groups those are */
-  async dropAll(keyspace: string, isMeant: () => Promise<boolean> = async () => true): Promise<void> {
+  /** Drops all groups of a keyspace. @param mayDrop asked once the groups are listed */
+  async dropAll(keyspace: string, mayDrop: () => Promise<boolean> = async () => true): Promise<void> {
     const section = this.section(keyspace)
     const groups = await section.groups()
     // The owners go last, because they identify what a crash leaves.
     const ordered = [...replicasIn(groups, null), ...groups.filter(isOwner)]
-    if (await isMeant()) for (const group of ordered) await section.drop(group)
+    if (await mayDrop()) for (const group of ordered) await section.drop(group)
   }
 
   /** Drops the groups that this node had in a keyspace under former ids. */
@@ -103,7 +101,7 @@ export class NodeLog {
     return sections.map((section) => section.slice(stemOf('').length))
   }
 
-  /** See `SectionedRaftLog`. */
+  /** Replaces the files by new ones, without what was compacted or dropped. */
   rewrite(): Promise<void> {
     return this.#log.rewrite()
   }

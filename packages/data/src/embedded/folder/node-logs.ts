@@ -36,7 +36,7 @@ function logOf(file: string): string | undefined {
 
 /**
  * The logs in one data folder. That is one, `store-log`, unless a keyspace has found it corrupt or in use by another owner, and has
- * begun `store-log-2`. The record of each keyspace names its log.
+ * created `store-log-2`. The record of each keyspace names its log.
  */
 export class NodeLogs {
   /** Times its writes. */
@@ -78,40 +78,55 @@ export class NodeLogs {
     return log
   }
 
-  /** Finds an intact log for a keyspace that has no data in one, or begins a new one. @param preferred the log that its record names */
+  /** Finds an intact log for a keyspace that has no data in one, or creates one. @param preferred the log that its record names */
   choose(preferred: string | undefined): Promise<HeldLog> {
     return this.#serial.run(async () => {
       const open = [...this.#logs.values()].filter(({ lock }) => lock.holders > 0).map(({ name }) => name)
-      const inUse = await this.#firstUsable(open.toSorted((a, b) => Number(b === preferred) - Number(a === preferred)))
-      if (inUse !== null) return inUse
+      for (const name of open.toSorted((a, b) => Number(b === preferred) - Number(a === preferred))) {
+        const held = await this.#holdIf(name, isComplete)
+        if (held !== null) return held
+      }
       const existing = logsIn(await this.disk.list())
-      const found = await this.#firstUsable(existing.filter((name) => !open.includes(name)))
-      return found ?? this.#begin(new Set([...open, ...existing, ...(await this.#namedByRecords())]))
+      for (const name of existing.filter((one) => !open.includes(one))) {
+        const held = await this.#holdIf(name, async (log) => (await isComplete(log)) && (await this.#isOwn(log)))
+        if (held !== null) return held
+      }
+      return this.#create(new Set([...open, ...existing, ...(await this.#namedByRecords())]))
     })
   }
 
+  /** A log of keyspaces that this system does not use may belong to another process, which is stopped now. */
+  async #isOwn(log: NodeLog): Promise<boolean> {
+    const kept = keyspacesIn(await this.disk.list())
+    const keyspaces = (await log.keyspaces()).filter((keyspace) => kept.includes(keyspace))
+    return keyspaces.length === 0 || keyspaces.some((keyspace) => this.claimed.has(keyspace))
+  }
+
   /** @param taken includes the logs whose files are lost, because an operator may put those back */
-  async #begin(taken: ReadonlySet<string | null>): Promise<HeldLog> {
+  async #create(taken: ReadonlySet<string | null>): Promise<HeldLog> {
+    const create = async (log: NodeLog): Promise<boolean> => {
+      // Another process may have created it meanwhile.
+      if (!(await isIntact(log)) || log.files.exists) return false
+      await log.files.create()
+      return true
+    }
     for (let number = 1; ; number++) {
       const name = number === 1 ? FIRST : `${FIRST}-${number}`
-      const held = taken.has(name) ? null : await this.#firstUsable([name])
+      const held = taken.has(name) ? null : await this.#holdIf(name, create)
       if (held !== null) return held
     }
   }
 
-  async #firstUsable(names: readonly string[]): Promise<HeldLog | null> {
-    for (const name of names) {
-      const held = await this.#holdIfFree(name)
-      if (held === null) continue
-      let isUsable = false
-      try {
-        isUsable = await isIntact(held.log)
-        if (isUsable) return held
-      } finally {
-        if (!isUsable) await held.release()
-      }
+  /** @returns null if the log is locked by another owner, or is not accepted */
+  async #holdIf(name: string, accepts: (log: NodeLog) => Promise<boolean>): Promise<HeldLog | null> {
+    const held = await this.#holdIfFree(name)
+    let isAccepted = false
+    try {
+      isAccepted = held !== null && (await accepts(held.log))
+      return isAccepted ? held : null
+    } finally {
+      if (!isAccepted) await held?.release()
     }
-    return null
   }
 
   #holdIfFree(name: string): Promise<HeldLog | null> {
@@ -133,7 +148,7 @@ export class NodeLogs {
     const { log, release } = await this.hold(name)
     try {
       // The keyspaces of a corrupt log report that themselves.
-      if (!(await isIntact(log))) return
+      if (!(await isComplete(log))) return
       const kept = keyspacesIn(await this.disk.list())
       for (const keyspace of await log.keyspaces())
         if (!kept.includes(keyspace)) await log.dropAll(keyspace, () => this.#isDeleted(keyspace))
@@ -178,6 +193,11 @@ export class NodeLogs {
     }
     return names
   }
+}
+
+/** Whether a log has been created, and is intact. */
+async function isComplete(log: NodeLog): Promise<boolean> {
+  return (await isIntact(log)) && log.files.exists
 }
 
 /** Whether a log has all its files, and can be read. */

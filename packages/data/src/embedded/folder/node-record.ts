@@ -21,7 +21,7 @@ export interface NodeRecord {
   readonly isDiscarding?: boolean
 }
 
-/** The last compaction of a keyspace on this node, or else the creation of its record. */
+/** The last complete compaction of a keyspace on this node, or else the creation of its record. */
 export interface Compacted {
   /** By the wall clock. */
   readonly atMs: number
@@ -30,9 +30,8 @@ export interface Compacted {
 
 export interface CompactedReplica {
   readonly id: string
+  readonly atMs: number
   readonly revision: number
-  /** Whether its history had no deleted or replaced row. */
-  readonly isClean: boolean
 }
 
 const FORMAT = 2

@@ -16,6 +16,7 @@ export class Admission {
   readonly #node: HostNode
   readonly #startedMs: number
   readonly #storage: Storage
+  #isMigrating = false
 
   constructor(node: HostNode) {
     const { ctx, system } = node
@@ -69,9 +70,28 @@ export class Admission {
       return false
     }
     if (identity.standing === 'admitted') return false
+    if (identity.needsMigration) {
+      this.#migrate()
+      return false
+    }
     identity.admit()
     listener.admit()
     return true
+  }
+
+  /** A tick follows when it has ended. */
+  #migrate(): void {
+    if (this.#isMigrating) return
+    this.#isMigrating = true
+    const { ctx, identity, replicas, problems } = this.#node
+    ctx.task(async () => {
+      await identity.migrate(replicas).catch((error: unknown) => {
+        problems.report('this node cannot move its replicas into the shared log; retrying every second', error)
+        return ctx.sleep(RETRY_MS)
+      })
+      this.#isMigrating = false
+      ctx.self.tell('$tick')
+    })
   }
 
   /** Answers a node that keeps this keyspace in an engine. @returns null if this node does not use the keyspace */

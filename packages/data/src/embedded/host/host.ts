@@ -16,6 +16,7 @@ import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { changeMap } from '../control/control-group.ts'
 import { Admission } from './admission.ts'
+import { compactor } from './compaction/compactor.ts'
 import { HostNode } from './host-node.ts'
 import { MapExchange } from './map-exchange.ts'
 import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './protocol.ts'
@@ -29,13 +30,15 @@ const POLL_MS = 1_000
 /** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
 export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {
   const token: Protocol<Inner> = { id: hostProtocolId(options.name) }
+  // The setup may run during a stop, when the system spawns no more actors.
+  const { keyspaces } = system.extension(compactor)
   return actor(
     token,
     (ctx) => {
       const node = new HostNode(ctx, system, options, listener)
       const admission = new Admission(node)
       const maps = new MapExchange(node, admission)
-      const upkeep = new Upkeep(node, admission, maps)
+      const upkeep = new Upkeep(node, admission, maps, keyspaces)
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       const quiescence = new Quiescence(system, {

@@ -1,5 +1,6 @@
 import type { Ref } from '@troupe/core'
 import type { ShardMap } from '../../shards/shard-map.ts'
+import { isOutdatedHost, refuseLater } from '../../shards/versions.ts'
 import { replaces } from '../control/bootstrap.ts'
 import { type MapVersion, versionOf } from '../control/hosts.ts'
 import type { EndedReplica } from '../replicas/replicas.ts'
@@ -48,7 +49,12 @@ export class MapExchange {
 
   /** @returns whether the host may have news for the controller */
   meet(host: Met): boolean {
-    const { peers, map, identity } = this.#node
+    const { system, options, peers, map, identity } = this.#node
+    if (isOutdatedHost(host)) {
+      const refusal = identity.refusal === null ? refuseLater(system, options, host) : null
+      if (refusal !== null) this.#admission.refuse(refusal)
+      return false
+    }
     const wasCurrent = peers.isCurrent(host.ref, versionOf(map.latest))
     peers.meet(host)
     if (identity.standing === 'waiting' || host.node === identity.node) this.startIfAdmitted()

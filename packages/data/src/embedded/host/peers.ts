@@ -2,6 +2,7 @@ import type { Context, Member, Ref } from '@troupe/core'
 import { withLag } from '@troupe/core/internal'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
+import { isOutdatedHost } from '../../shards/versions.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
@@ -14,9 +15,9 @@ export interface HostMessages extends FeedMessages {
   $map: (map: ShardMap) => void
   /** The load of the shards that the receiver leads. */
   $loads: () => readonly ShardLoad[]
-  /** The sender has work or a problem: see `Quiescence`. Hosts of bd99a459 do not support it. */
+  /** The sender has work or a problem: see `Quiescence`. */
   $wake: () => void
-  /** See `ReadDigest`. Hosts of bd99a459 do not support it. */
+  /** See `ReadDigest`. */
   $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
 }
 
@@ -96,7 +97,7 @@ export class Peers {
   isCurrent({ id }: Ref<HostMessages>, known: MapVersion | null): boolean {
     const host = this.#known.get(id)
     if (host === undefined) return false
-    const { version, isStarting, behind = [], lagging = [], problem, moves = [] } = host
+    const { version, isStarting, behind, lagging = [], problem, moves } = host
     const isSteady = !isStarting && behind.length + lagging.length + moves.length === 0 && problem === null
     return isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
   }
@@ -137,22 +138,16 @@ export class Peers {
   }
 
   meet({ map, ...host }: Met): void {
-    // A host of bd99a459 does not report its keyspace id. It sends its map unless the caller already has it.
-    const { keyspace = map?.shards.length === 0 ? null : (map?.id ?? null) } = host
-    const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
-    if (this.#refs.some(({ id }) => id === host.ref.id))
-      this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
+    if (!isOutdatedHost(host) && this.#refs.some(({ id }) => id === host.ref.id)) this.#known.set(host.ref.id, host)
   }
 
-  /** Whether the facts of a host may change without a `$wake`: it has yet to report that it is current, or is of bd99a459. */
+  /** Whether the facts of a host may change without a `$wake`: it has yet to report that it is current. */
   needPolling(known: MapVersion | null): boolean {
-    if (this.known.some(({ standing }) => standing === undefined)) return true
     return this.#refs.some((ref) => this.#connected.has(ref.id) && !this.isCurrent(ref, known))
   }
 
   wake(): void {
-    for (const { ref, standing } of this.#known.values())
-      if (standing !== undefined && this.#connected.has(ref.id)) ref.tell('$wake')
+    for (const { ref } of this.#known.values()) if (this.#connected.has(ref.id)) ref.tell('$wake')
   }
 
   tell(map: ShardMap): void {

@@ -27,18 +27,18 @@ export class Upkeep {
   /** Null without a disk. */
   readonly #compaction: Compaction | null
 
-  constructor(node: HostNode, admission: Admission, maps: MapExchange) {
+  /** @param compactions those of the node's compactor, which this host joins */
+  constructor(node: HostNode, admission: Admission, maps: MapExchange, compactions: Set<Compaction>) {
     this.#node = node
     this.#admission = admission
     this.#maps = maps
     this.#scrubAtMs = node.ctx.clock.now() + SCRUB_MS
     const { folder } = node.identity
-    const { keyspaces } = node.system.extension(compactor)
     const compaction = folder === null ? null : new Compaction(node, folder)
     this.#compaction = compaction
     if (compaction === null) return
-    keyspaces.add(compaction)
-    node.ctx.onStop(() => void keyspaces.delete(compaction))
+    compactions.add(compaction)
+    node.ctx.onStop(() => void compactions.delete(compaction))
   }
 
   /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */

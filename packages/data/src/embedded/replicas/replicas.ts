@@ -76,6 +76,8 @@ export interface LocalShard {
   /** The id of the replica. */
   readonly id: string
   readonly raftGroup: string
+  /** Whether it is an initial member of its group, and so has not got its rows from another replica. */
+  readonly isFounder: boolean
   readonly machine: RowsMachine | null
 }
 
@@ -482,7 +484,9 @@ export class Replicas {
     const { name, replicate } = this.#options
     const shardOf = ({ map, number, id, state, machine }: Running): LocalShard => {
       const group = groupName(name, map, number)
-      return { id, raftGroup: replicate.logOf?.(group, id) ?? group, machine: state === 'running' ? machine : null }
+      const raftGroup = replicate.logOf?.(group, id) ?? group
+      const isFounder = map.shards.some((shard) => shard.number === number && shard.founders.includes(id))
+      return { id, raftGroup, isFounder, machine: state === 'running' ? machine : null }
     }
     return [...this.#running.values()].filter(({ number }) => number !== 0).map(shardOf)
   }

@@ -12,8 +12,9 @@ import { type ActorRef, internalsOf, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
+import { CURRENT } from '../../shards/versions.ts'
 import { sleep } from '../../time/sleep.ts'
-import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '../engine.ts'
+import { type Engine, type Heartbeat, type Move, RELAYS } from '../engine.ts'
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
 import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
 import { Lease } from './lease.ts'
@@ -236,7 +237,7 @@ export class EngineNode {
       .filter(({ isOpen, isOffered }) => isOpen && isOffered)
       .map(({ id }) => id)
       .filter((id) => !withheld.includes(id))
-    if (offers.length > 0) offers.push(LARGE_VALUES, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]))
+    if (offers.length > 0) offers.push(CURRENT, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]))
     return { uid, name, leaseMs: engine.leaseMs, offers, problem: breakers.problem }
   }
 

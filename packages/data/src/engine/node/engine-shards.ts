@@ -8,7 +8,7 @@ import {
   type WriteResult,
 } from '../../shards/shards.ts'
 import type { Operations } from '../../shards/status.ts'
-import { CLOSED, type Commit, type Committed, LARGE_VALUES, type ShardClaim } from '../engine.ts'
+import { CLOSED, type Commit, type Committed, type ShardClaim } from '../engine.ts'
 import { Queue, type Queued } from '../queue.ts'
 import type { EngineNode } from './engine-node.ts'
 import { type EntitySpace, encodeHolder } from './entity-space.ts'
@@ -59,14 +59,6 @@ export class EngineShards implements Shards {
     this.#reads = new ShardReads(space)
     this.keyspace = node.operationsOf(space)
     this.lookUpClaims = lease.hasTable ? () => node.lookUp() : undefined
-  }
-
-  get allowsLargeValues(): boolean {
-    if (!this.#space.isOpen) return false
-    const { id, lease } = this.#space
-    return [...lease.peers.census.live.values()].every(
-      ({ offers }) => !offers.includes(id) || offers.includes(LARGE_VALUES),
-    )
   }
 
   get hasOutbox(): boolean {

@@ -3,6 +3,7 @@ import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
+import { describeOutdated, isOutdatedOffer } from '../../shards/versions.ts'
 import type { KeyspaceView } from '../../shards/views.ts'
 import { CLOSED, type Leases, type OwnedShard, type Space } from '../engine.ts'
 import type { CallKind } from '../outbox.ts'
@@ -55,6 +56,9 @@ export abstract class EngineSpace {
   #shards: readonly OwnedShard[] | null = null
   /** The result of `candidates`, and its input. */
   #offering: { readonly census: Census; readonly uids: readonly string[] } | null = null
+  /** The result of `#outdated`, and its input. */
+  #checked: { readonly census: Census; readonly outdated: string | null } | null = null
+  #wasFirst = false
 
   constructor(lease: Lease, { name, partition, shards, takes }: SpaceOptions) {
     this.lease = lease
@@ -139,7 +143,25 @@ export abstract class EngineSpace {
   get isOffered(): boolean {
     const { phase, peers, clock } = this.lease
     const isConnected = peers.mismatch === null && !peers.isIsolated
-    return this.#refusal === null && phase === 'running' && isConnected && clock.isCompared
+    return this.#refusal === null && phase === 'running' && isConnected && clock.isCompared && !this.#yields
+  }
+
+  /** Describes an outdated node that accepts the work of this space; null without one. */
+  get #outdated(): string | null {
+    if (!this.isOpen) return null
+    const { id } = this
+    const { census } = this.lease.peers
+    if (this.#checked?.census !== census) {
+      const node = [...census.live.values()].find(({ offers }) => isOutdatedOffer(offers, id))
+      this.#checked = { census, outdated: node === undefined ? null : describeOutdated(this, node) }
+    }
+    return this.#checked.outdated
+  }
+
+  /** Whether an outdated node was there first. The database cannot exclude one that comes later, which is only reported. */
+  get #yields(): boolean {
+    if (this.#shards !== null && this.#outdated === null) this.#wasFirst = true
+    return !this.#wasFirst && this.#outdated !== null
   }
 
   /** The nodes that should do that work, in order. Drained nodes do so only while there is no other. */
@@ -195,7 +217,7 @@ export abstract class EngineSpace {
     if (this.#shards?.length === 0)
       return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to start without data`
     if (this.isClosed) return this.closed().message
-    return peers.mismatch
+    return peers.mismatch ?? this.#outdated
   }
 
   /** The work that keeps this node from being ready; null for none. */
@@ -203,7 +225,7 @@ export abstract class EngineSpace {
     const { hasLapsed, engine, clock } = this.lease
     if (hasLapsed || this.#shards === null) return `this node is waiting for ${engine.name}`
     if (!clock.isCompared || this.#state.phase !== 'ready') return 'this node is joining its cluster'
-    return null
+    return this.#yields ? this.#outdated : null
   }
 
   /** The status as of the last heartbeat. */

@@ -1,6 +1,6 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
-import { type Claim, isUpdated, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
+import { type Claim, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
 import type { Mark } from '../format/row-format.ts'
 import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
@@ -58,7 +58,7 @@ async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: 
   const router = own.types.joined.get(type)?.router
   for (let position: string | null = from; position !== null && (to === null || position < to); ) {
     const claim: Claim | null = router === undefined ? null : await claimAt(own, router, position)
-    if (!isUpdated(claim)) return false
+    if (claim === null) return false
     const span: Span | null = await claim.region
       .ask('$delivered', packOutboxQuery({ shard: claim.shard, position, receiver }))
       .catch((error) => own.retries(`ask whether ${receiver} still needs its deduplication records`, error))

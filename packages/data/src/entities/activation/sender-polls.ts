@@ -46,15 +46,13 @@ function pollSender(activation: Activation, session: Session, isAwaited: boolean
   activation.gate.release(() => void poll())
 }
 
-/** @returns null for a client that has stopped, or is a node of bd99a459; all numbers if it does not answer */
+/** @returns null for a client that has stopped; all numbers if it does not answer */
 async function pendingOf(
-  { type, streams }: ClaimedShard,
+  { type }: ClaimedShard,
   client: string,
   numbers: readonly number[],
 ): Promise<readonly number[] | null> {
   const region = type.router.regionOf(client)
-  if (region === undefined || streams.isOld(client)) return null
-  return region
-    .ask('$pending', numbers, { timeoutMs: withLag(region, ANSWER_MS) })
-    .catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
+  if (region === undefined) return null
+  return region.ask('$pending', numbers, { timeoutMs: withLag(region, ANSWER_MS) }).catch(() => numbers)
 }

@@ -17,7 +17,6 @@ export interface JoinedType {
   readonly polls: LongPolls
   readonly feeds: Feeds
   readonly region: {
-    readonly type: { readonly allowsLargeValues: boolean }
     /** Finds the actor of an entity that runs on this node. */
     actorOf(key: string): ActorRef<never> | null
   }

@@ -9,7 +9,6 @@ import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
 import { job } from '../api/handlers.ts'
 import { entityTypesOf } from '../api/types.ts'
-import { regionProtocol } from '../format/region-protocol.ts'
 import { entities } from './client.ts'
 
 const [Room, Desk] = [protocol('room'), protocol('desk')]
@@ -367,25 +366,6 @@ test('a repeated request stays unknown if its client is refused before the secon
   token = undefined
   cluster.world.network.reset('a', 'page-ada')
   t.like(await cluster.during(asked), { outcome: 'unknown' })
-})
-
-test('messages with a caller wait while their shard is on a node of bd99a459', async (t) => {
-  const { cluster, visit } = await setUp()
-  const ada = await visit('ada')
-  await cluster.ask('tea', 'lines')
-  const seen = []
-  const old = cluster.system.spawn(actor('old', () => ({ unhandled: (name) => seen.push(name) })))
-  const { router } = entityTypesOf(cluster.system).joined.get('room')
-  const { shard, fence } = router.claimAt('')
-  router.applyClaim({ shard, fence: fence + 0.5, region: old })
-  ada.rooms.get('tea').tell('say', 'told')
-  const follower = ada.follow('tea', 'mine')
-  t.like(await ada.ask('hall', 'say', 'asked', { timeoutMs: 2_000 }), { reason: 'timeout' })
-  t.deepEqual([seen, follower.values], [[], []])
-
-  cluster.system.findAll(regionProtocol('room'))[0].tell('$claimed', { shard, fence: fence + 0.5, region: old })
-  await cluster.world.advance(3_000)
-  t.deepEqual(follower.values.at(-1), ['told'])
 })
 
 test('balancers, their nodes and pools pass the caller on', async (t) => {

@@ -8,7 +8,7 @@ import { placed, storedBound } from '../format/placed-keys.ts'
 import { after, collectionRows, encodedRowKey, type RowKey, rowKeyAt } from '../format/row-keys.ts'
 import { overlaid, RowChanges } from '../row/collections.ts'
 import type { Life } from '../runner/life.ts'
-import { checkListed, checkNewRowKey, checkRowKey, checkValue, encoded } from '../turn/limits.ts'
+import { checkListed, checkRowKey, checkValue, encoded } from '../turn/limits.ts'
 
 const MAX_NAME_LENGTH = 64
 
@@ -86,7 +86,6 @@ class Collection {
     const { type, row } = this.#life.activation
     const what = `a row in "${this.#name}"`
     const bytes = encoded(row, what, () => type.codec.encodeStored(value))
-    checkNewRowKey(row, this.#name, key)
     checkValue(row, what, bytes)
     const lost = lostClassIn(value)
     if (lost !== null)

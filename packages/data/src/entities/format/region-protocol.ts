@@ -1,8 +1,4 @@
-/*
- * The messages between the nodes of one entity type. They travel as tuples, which are compact, and are named on both ends.
- *
- * Nodes of bd99a459 speak version 1 of this protocol. It has the first four messages, and no request ids, durable messages or callers.
- */
+// The messages between the nodes of one entity type. They travel as tuples, which are compact, and are named on both ends.
 import { type Caller, type Protocol, protocol, type Ref } from '@troupe/core'
 import type { Span } from '../../rows/operations.ts'
 import type { EntityCodec } from './codec.ts'
@@ -53,7 +49,7 @@ export function regionProtocol(type: string): Protocol<Region> {
   return protocol<Region>(`entities/${type}`)
 }
 
-/** Regions that speak version 2 also register under this protocol. */
+/** Each region also registers under this protocol. Nodes of 0.1.0 take one that does not for outdated. */
 export function updatedProtocol(type: string): Protocol<Region> {
   return protocol<Region>(`entities/${type}/2`)
 }
@@ -69,17 +65,12 @@ export interface Claim {
   /** The fencing token, which exceeds those of all earlier claims of the shard. */
   readonly fence: number
   readonly region: Ref<Region>
-  /** The version of the protocol; absent in version 1. */
-  readonly version?: 2
-  /** Identifies the storage, because fencing tokens of different storages are not comparable. Absent in version 1. */
+  /** Nodes of 0.1.0 take a claim without it for outdated. */
+  readonly version: 2
+  /** Identifies the storage, because fencing tokens of different storages are not comparable. Absent if the storage publishes it. */
   readonly storage?: string
   /** Whether the shard is assigned to another node, whose program cannot run some of its entities. */
   readonly isBorrowed?: boolean
-}
-
-/** Whether there is a claim, and its node speaks version 2. */
-export function isUpdated(claim: Claim | null | undefined): claim is Claim & { readonly version: 2 } {
-  return claim?.version !== undefined
 }
 
 /** The parts of a claim that a storage publishes beside its fencing token. */
@@ -108,7 +99,7 @@ export interface EntityRequest extends Addressed {
   readonly number: number
   /** The client retries no request to this key with a lower number. */
   readonly answered: number
-  /** The client retries no request at all with a lower number. 0 in version 1. */
+  /** The client retries no request at all with a lower number. */
   readonly settled: number
   /** Whether it may have been handled before. */
   readonly isRepeated: boolean
@@ -141,7 +132,6 @@ export type Mode =
 export const ASK: Mode = { kind: 'ask', id: null }
 export const TELL: Mode = { kind: 'tell' }
 
-/** Version 1 ends with `trace`. */
 export type PackedRequest = readonly [
   shard: number,
   fence: number,
@@ -154,10 +144,10 @@ export type PackedRequest = readonly [
   key: string,
   name: string,
   payload: unknown,
-  trace?: Uint8Array | undefined,
-  settled?: number,
-  mode?: PackedMode,
-  caller?: Caller | null,
+  trace: Uint8Array | undefined,
+  settled: number,
+  mode: PackedMode,
+  caller: Caller | null,
   stagedBytes?: number | null,
 ]
 
@@ -199,9 +189,9 @@ export function unpackRequest(packed: PackedRequest): EntityRequest {
     name: packed[9],
     payload: packed[10],
     trace: packed[11],
-    settled: packed[12] ?? 0,
-    mode: unpackMode(packed[13] ?? null),
-    caller: packed[14] ?? null,
+    settled: packed[12],
+    mode: unpackMode(packed[13]),
+    caller: packed[14],
     stagedBytes: packed[15] ?? null,
   }
 }

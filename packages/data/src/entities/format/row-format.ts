@@ -1,11 +1,8 @@
 /*
- * The stored form of an entity's row, version 1. Nodes of bd99a459 read it during a rolling update, and write it back:
- * - They ignore the fifth field of a record, and keep the record unless 512 KiB of later answers follow it.
- * - They ignore and drop the fields after `keptEvents`. That is correct for `declared` and `deleted`: those nodes set the alarms
- *   of each setup, and save the defaults of deleted fields.
- * So while such a node is a member, the inbox and the garbage are written to a side row instead, which that node never touches.
- * - They keep an alarm that is never due, and delete it in `forget`. So the extension is stored as such an alarm: it survives their
- *   writes and a rollback, and ends with the entity.
+ * The stored form of an entity's row, version 1. Its shape lets bd99a459 read it and write it back:
+ * - That version keeps a record whose fifth field it does not know, so the inbox is stored as records.
+ * - It keeps an alarm that is never due, and deletes it in `forget`. So the extension is stored as such an alarm.
+ * Beside such nodes, versions up to 0.1.0 have written the inbox and the garbage to a side row, which is still read.
  */
 import {
   type Alarm,
@@ -139,26 +136,16 @@ const INBOX = '@'
 
 // Encoding
 
-/** @param hasSideRow whether the inbox is in the side row */
-export function encodeRow(row: SavedRow, codec: EntityCodec, hasSideRow: boolean): Uint8Array {
+export function encodeRow(row: SavedRow, codec: EntityCodec): Uint8Array {
   const { state, stateVersion, lastEvent, keptEvents, declared, garbage, deleted } = row
   const records = packSessions(row.sessions)
-  if (!hasSideRow) packInbox(row, records)
+  packInbox(row, records)
   const alarms: PackedRow[3][number][] = packPlainAlarms(row.alarms.filter(isPlain), codec)
   const extension = packExtension(row)
   if (extension !== null) alarms.push([null, NEVER, extension])
   const fields: unknown[] = [1, state, records, alarms, stateVersion, lastEvent, keptEvents]
   if (declared.length + garbage.length + deleted.length > 0) fields.push(declared, garbage.map(packRange), deleted)
   return codec.encodeStored(fields)
-}
-
-/** @returns null if the entity needs no side row */
-export function encodeSideRow(row: SavedRow, codec: EntityCodec): Uint8Array | null {
-  const inbox: PackedRecord[] = []
-  packInbox(row, inbox)
-  if (inbox.length + row.garbage.length === 0) return null
-  const side: PackedSide = [1, inbox, row.garbage.map(packRange)]
-  return codec.encodeStored(side)
 }
 
 /** The payloads of alarms are nested deeper in a row than when they were encoded alone. @throws {NotSerializableError} */

@@ -74,7 +74,7 @@ export function eventNumberOf(row: string): number {
   return numberAt(row, row.length - NUMBER_LENGTH)
 }
 
-/** A side row holds the parts of an entity's row that a node of bd99a459 could drop. */
+/** Earlier versions have stored some parts of an entity's row in a side row. */
 export function sideRow(key: string): string {
   return SIDE_ROWS + key + ordered(0)
 }

@@ -2,7 +2,7 @@ import { AskError, type TerminationReason } from '@troupe/core'
 import { logRetry, type Watcher } from '@troupe/core/internal'
 import { pause } from '../../time/sleep.ts'
 import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
-import { isUpdated, pathOf } from '../format/region-protocol.ts'
+import { pathOf } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import { isFinal } from '../routing/pending.ts'
 import type { Router } from '../routing/router.ts'
@@ -27,15 +27,14 @@ export class LongPolls {
   async next(poll: Poll): Promise<Shown | null> {
     const router = this.#router
     const { system } = router
-    const { key, name, caller } = poll
+    const { key, name } = poll
     // After an await, asks are no longer attributed to the calling actor.
     await undefined
     const untilMs = system.clock.now() + POLL_MS
     for (let timeoutMs = POLL_MS; timeoutMs > 0; timeoutMs = untilMs - system.clock.now()) {
       const claim = router.claimAt(positionOf(key))
       try {
-        // A node of bd99a459 would evaluate the message without its caller.
-        if (claim !== null && (caller === null || isUpdated(claim))) {
+        if (claim !== null) {
           this.#rosters.polled(key, claim)
           const shown = await claim.region.ask('$follow', packPoll(claim, poll), { timeoutMs })
           return shown && unpackShown(shown)

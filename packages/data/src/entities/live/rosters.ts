@@ -2,7 +2,7 @@ import type { Caller, Cancellable } from '@troupe/core'
 import { logRetry } from '@troupe/core/internal'
 import { sleep } from '../../time/sleep.ts'
 import { packReport, ROSTER_LEASE_MS, type RosterChange, unpackSizes } from '../format/following.ts'
-import { type Claim, isUpdated } from '../format/region-protocol.ts'
+import type { Claim } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
 
@@ -122,8 +122,8 @@ class Roster {
     const claim = this.#latestClaim
     if (claim !== this.#claim) this.#changeAll()
     this.#claim = claim
-    // The entity has no node yet, or one of bd99a459. A poll finds the next claim.
-    if (!isUpdated(claim)) {
+    // The entity has no node yet. A poll finds the next claim.
+    if (claim === null) {
       this.#changed.clear()
       return 0
     }

@@ -25,11 +25,9 @@ export class Acquittals {
     while (!type.isStopping && clock.now() < untilMs) {
       const claim = router.claimAt(positionOf(acquittal.key))
       if (claim !== null && claim.fence !== fence) {
-        const isDone = await claim.region.ask('$acquit', packAcquittal(acquittal)).catch((error) => {
-          // Nodes up to 9d0ad4c3 count no crashes.
-          if (error?.reason === 'unhandled') return true
-          return type.retries(`report the interrupted jobs of "${acquittal.key}"`, error)
-        })
+        const isDone = await claim.region
+          .ask('$acquit', packAcquittal(acquittal))
+          .catch((error) => type.retries(`report the interrupted jobs of "${acquittal.key}"`, error))
         if (isDone === true) return
       }
       await sleep(type.system, RETRY_MS)

@@ -5,14 +5,7 @@ import type { Span } from '../../rows/operations.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
 import { fire } from '../activation/alarms.ts'
-import {
-  type Claim,
-  decodeDescription,
-  encodeDescription,
-  type Region,
-  regionProtocol,
-  updatedProtocol,
-} from '../format/region-protocol.ts'
+import { type Claim, decodeDescription, encodeDescription, type Region } from '../format/region-protocol.ts'
 import { ClaimedShard, type ShardOwner } from '../shard/claimed-shard.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import { Acquittals } from './acquittals.ts'
@@ -209,12 +202,11 @@ export class Claims implements ShardListener, ShardOwner {
 
   /** @param regions the regions of the other nodes */
   setRegions(regions: readonly Ref<Region>[]): void {
-    const { router, system, name, oldMembers } = this.#type
+    const { router } = this.#type
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
-    // The storage has no nodes of bd99a459, and shows each claim.
+    // The storage shows each claim.
     if (this.#arePublished) return
-    oldMembers.listed(system.findAll(regionProtocol(name)).length > system.findAll(updatedProtocol(name)).length)
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)
     // A node may have claimed a shard, and stopped before it could announce that.
     if (known.size > 0) for (const { shard } of this.claimed.values()) shard.confirm()

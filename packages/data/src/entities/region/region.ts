@@ -136,7 +136,7 @@ export class RegionNode {
     const { system, router, shards } = type
     this.#ctx = ctx
     type.start(ctx.self, ctx.signal)
-    // Register this first, so that no other node mistakes this one for a node of bd99a459 in between.
+    // Register this first, so that no node of 0.1.0 takes this one for outdated in between.
     ctx.register({ id: updatedProtocol(type.name).id })
     ctx.register(token)
     router.lookUpClaims = shards.lookUpClaims

@@ -80,7 +80,7 @@ export class ShardEntities implements RunnerHost {
     return this.#runners.size > 0 || this.shard.evicted.needsTidying
   }
 
-  /** Drops expired requests, records and streams, and the side rows after a rolling update. Checks the claim for waiting requests. */
+  /** Drops expired requests, records and streams, and the side rows of earlier versions. Checks the claim for waiting requests. */
   tidy(nowMs: number, wallMs: number): void {
     const { type, evicted, streams } = this.shard
     for (const runner of this.#untidy) {
@@ -88,7 +88,7 @@ export class ShardEntities implements RunnerHost {
       runner.life?.tidy()
       if (!runner.needsTidying) this.#untidy.delete(runner)
     }
-    let left = type.oldMembers.mayExist ? 0 : SIDE_ROWS_PER_TIDY
+    let left = SIDE_ROWS_PER_TIDY
     for (const key of evicted.sideRows.keys()) {
       if (left-- === 0) break
       const activation = this.activationOf(key)

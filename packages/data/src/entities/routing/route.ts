@@ -5,7 +5,6 @@ import type { Claim } from '../format/region-protocol.ts'
 import type { Pending } from './pending.ts'
 import type { Router } from './router.ts'
 import { Staging } from './staging.ts'
-import { UpdateWait } from './update-wait.ts'
 
 /** Failures further apart than this are not a series: the requests were waiting in their entities meanwhile. */
 const SERIES_MS = 60_000
@@ -30,7 +29,6 @@ export class Route {
   retry: Cancellable | null = null
   /** Explains a timeout of a request that was sent. */
   readonly whyLate: () => string | null
-  readonly updateWait: UpdateWait
   readonly staging: Staging
   #lastNumber = 0
   /** The first and the latest of a series of failures without an answer; null while the route works. */
@@ -38,7 +36,6 @@ export class Route {
 
   constructor(router: Router) {
     this.whyLate = () => router.problem() ?? router.linkTrouble(this)
-    this.updateWait = new UpdateWait(router, this)
     this.staging = new Staging(router, (pending) => router.resume(this, pending))
   }
 
@@ -79,7 +76,6 @@ export class Route {
     this.retry = null
     this.stream++
     this.place = 0
-    this.updateWait.reset()
     this.staging.reset()
   }
 }

@@ -18,7 +18,6 @@ import type { DurableMessage, Source } from '../format/durable-message.ts'
 import {
   ASK,
   type Claim,
-  isUpdated,
   type Mode,
   NOT_STAGED,
   packRequest,
@@ -163,7 +162,6 @@ export class Router {
 
   /** Control continues in the region's `$request`, and comes back to `answered` or `failed` through the `Transmission`. */
   #send(route: Route, claim: Claim, pending: Pending): void {
-    if (!isUpdated(claim) && route.updateWait.holds(pending.message)) return
     const { key, name, payload, trace, mode, caller, ask } = pending.message
     ask?.explain(route.whyLate)
     if (route.staging.holds(pending, claim)) return
@@ -280,7 +278,6 @@ export class Router {
     const route = this.#routeTo(pending.shard)
     route.pending.delete(pending.number)
     if (message.mode === TELL) this.tells.ended(pending.number)
-    if (route.updateWait.isCausedBy(message)) this.#interrupt(route)
     return true
   }
 

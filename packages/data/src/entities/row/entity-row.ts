@@ -2,7 +2,7 @@ import type { Change, StoredRow } from '../../rows/operations.ts'
 import { type Alarm, type CrashRecord, isPlain } from '../format/alarm.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { pathOf } from '../format/region-protocol.ts'
-import { bytesOfRow, decodeRow, encodeRow, encodeSideRow, NEVER, NONE, type SavedRow } from '../format/row-format.ts'
+import { bytesOfRow, decodeRow, encodeRow, NEVER, NONE, type SavedRow } from '../format/row-format.ts'
 import { alarmRow, indexRow, sideRow, stateRow } from '../format/row-keys.ts'
 import { bytesOfCollections, Collections } from './collections.ts'
 import { Deduplication } from './deduplication.ts'
@@ -22,8 +22,6 @@ const CLEAN_UP_MS = 60_000
 export interface RowType {
   readonly name: string
   readonly codec: EntityCodec
-  /** See `Shards`. */
-  readonly allowsLargeValues: boolean
   /** See `Entity`. */
   readonly wrapsValues: boolean
 }
@@ -56,7 +54,7 @@ export class EntityRow {
   inbox: Inbox | null = null
   /** Only the `CrashGuard` changes them. */
   crashes: Map<string, CrashRecord> | null = null
-  /** The side row, encoded; null if there is none. */
+  /** The side row of an earlier version, encoded, until the next write deletes it; null if there is none. */
   side: Uint8Array | null
   #indexed: readonly number[] = NONE
   /** The terms that have a row. */
@@ -136,8 +134,8 @@ export class EntityRow {
   // The alarm index
 
   /**
-   * The index times of the first plain alarm and of the first other one. A node of bd99a459 deletes the index row of a plain alarm,
-   * so the other one is a millisecond late: alarms at round times must not share a row.
+   * The index times of the first plain alarm and of the first other one. The stored format has the other one a millisecond late, so
+   * that alarms at round times share no row.
    */
   get alarmTimes(): readonly number[] {
     if (this.alarms.length === 0) return NONE
@@ -178,10 +176,9 @@ export class EntityRow {
    *
    * @param changes receives the changes to the entity's other rows
    * @param spareBytes room for the deletion of old events
-   * @param usesSideRow whether a node of bd99a459 may write the row back
    * @returns the change to the row itself
    */
-  takeChanges(changes: Change[], wallMs: number, spareBytes: number, usesSideRow: boolean): Change {
+  takeChanges(changes: Change[], wallMs: number, spareBytes: number): Change {
     const { key, type } = this
     this.log?.takeChanges(key, changes, spareBytes)
     const saved = this.#saved(wallMs)
@@ -191,10 +188,9 @@ export class EntityRow {
     const mustCleanUp = garbage.length > 0 || (isOver && keptUntilMs === NEVER) || this.inbox?.needsCheck === true
     this.#cleanUpMs = mustCleanUp ? (this.#cleanUpMs ?? Math.ceil(wallMs) + CLEAN_UP_MS) : null
     this.#index(changes)
-    const side = usesSideRow ? encodeSideRow(saved, type.codec) : null
-    if (side !== null || this.side !== null) changes.push(changeOf(sideRow(key), side, keptUntilMs))
-    this.side = side
-    const value = keptUntilMs > 0 ? encodeRow(saved, type.codec, usesSideRow) : null
+    if (this.side !== null) changes.push({ key: sideRow(key), value: null })
+    this.side = null
+    const value = keptUntilMs > 0 ? encodeRow(saved, type.codec) : null
     return changeOf(stateRow(key), value, keptUntilMs)
   }
 

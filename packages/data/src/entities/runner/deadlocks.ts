@@ -1,6 +1,6 @@
 import { type ActorRef, spawnedActor } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
-import { entityAt, isUpdated, packProbe } from '../format/region-protocol.ts'
+import { entityAt, packProbe } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 
 /** A probe starts when a request has waited this long behind a handler that awaits an ask. */
@@ -45,7 +45,6 @@ export function chase({ activation, actor }: Suspect, paths: readonly string[], 
   for (const { target, message } of paths.length === 0 ? asks : asks.slice(0, MAX_CHASED_ASKS)) {
     const { type = '', key = '' } = entityAt(target) ?? {}
     const claim = types.joined.get(type)?.router.claimAt(positionOf(key))
-    if (isUpdated(claim))
-      claim.region.tell('$probe', packProbe({ key, paths: [...paths, path], messages: [...messages, message] }))
+    claim?.region.tell('$probe', packProbe({ key, paths: [...paths, path], messages: [...messages, message] }))
   }
 }

@@ -128,7 +128,6 @@ export class ClaimedShard {
     const messages = rows.filter(([row]) => row >= OUTBOX)
     this.outbox = new Outbox(this, messages)
     for (const [row, { value }] of rows) if (row < OUTBOX) this.evicted.sideRows.set(keyOf(row), value)
-    if (this.evicted.sideRows.size > 0) type.oldMembers.foundSideRows()
   }
 
   /** Starts delivering messages and alarms. */

@@ -11,8 +11,6 @@ import type { Router } from '../routing/router.ts'
 
 /** The region's timer fires at least once a second, so a longer gap means that the process was blocked or paused. */
 const BLOCKED_MS = 2_000
-/** A node of bd99a459 counts as a member for this long after it has left, because it may restart with the same program. */
-const OLD_MEMBER_MS = 15 * 60_000
 
 /** The message by which a shard waits for the requests that its region has already received, so that they share its operations. */
 export interface Flushing {
@@ -33,7 +31,6 @@ export class HostedType {
   readonly codec: EntityCodec
   readonly clock: ClusterClock
   readonly eventLoop: EventLoopWatch
-  readonly oldMembers: OldMembers
   /** In a rehearsal, entities handle only requests. */
   readonly isRehearsal: boolean
   /** The name of the storage; empty before its first layout. */
@@ -56,17 +53,12 @@ export class HostedType {
     this.codec = types.codec
     this.clock = clusterClockOf(types.system)
     this.eventLoop = new EventLoopWatch(this.clock)
-    this.oldMembers = new OldMembers(this.clock)
     this.isRehearsal = types.system.extension(localData).defaults?.rehearsal === true
   }
 
   start(region: Ref<Flushing>, signal: AbortSignal): void {
     this.#region = region
     this.#signal = signal
-  }
-
-  get allowsLargeValues(): boolean {
-    return this.shards.allowsLargeValues
   }
 
   get wrapsValues(): boolean {
@@ -143,29 +135,5 @@ class EventLoopWatch {
   wasBlockedSince(sinceMs: number): boolean {
     this.tick()
     return this.#unblockedMs > sinceMs
-  }
-}
-
-/** Tracks whether a node of bd99a459 may run one of the shards next. Entities then write side rows. */
-class OldMembers {
-  readonly #clock: Clock
-  #untilMs = Number.NEGATIVE_INFINITY
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
-
-  get mayExist(): boolean {
-    return this.#untilMs > this.#clock.now()
-  }
-
-  /** Called when the list of regions has changed. */
-  listed(hasOldRegion: boolean): void {
-    this.#untilMs = hasOldRegion ? Number.POSITIVE_INFINITY : Math.min(this.#untilMs, this.#clock.now() + OLD_MEMBER_MS)
-  }
-
-  /** Side rows show that an earlier claim saw such a node, which may be restarting. */
-  foundSideRows(): void {
-    this.#untilMs = Math.max(this.#untilMs, this.#clock.now() + OLD_MEMBER_MS)
   }
 }

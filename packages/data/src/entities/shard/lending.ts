@@ -1,5 +1,5 @@
 /** Finds a node whose program has what an entity needs, during a rolling update or after a rollback. */
-import { AskError, type Ref } from '@troupe/core'
+import type { Ref } from '@troupe/core'
 import { handlerOf } from '../api/handlers.ts'
 import { type Need, packProgramQuery, type Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
@@ -34,12 +34,7 @@ async function canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, ne
   const untilMs = clock.now() + CAN_RUN_MS
   const isOver = (): boolean =>
     shard.isOver || clock.now() >= untilMs || router.regions.every(({ id }) => id !== other.id)
-  const ask = (): Promise<boolean> =>
-    other.ask('$canRun', packProgramQuery({ key, need }), ASK).catch((error) => {
-      // A node of bd99a459 does not know the message.
-      if (error instanceof AskError && error.reason === 'unhandled') return false
-      throw error
-    })
+  const ask = (): Promise<boolean> => other.ask('$canRun', packProgramQuery({ key, need }), ASK)
   const what = `ask ${other.address} which handlers and state version it supports`
   return !isOver() && (await type.retry(what, ask, { delayMs: 100, isOver })) === true
 }

@@ -121,9 +121,9 @@ export class OutputGate implements Writer {
     const row = this.#row
     const { outbox, type } = this.#shard
     const usedBytes = write.rowBytes + write.otherBytes
-    const spareBytes = maxWriteBytes(row, usedBytes + RESERVED_BYTES) - usedBytes - RESERVED_BYTES / 2
+    const spareBytes = maxWriteBytes(usedBytes + RESERVED_BYTES) - usedBytes - RESERVED_BYTES / 2
     const changes: Change[] = []
-    write.rowChange = row.takeChanges(changes, type.clock.wall(), spareBytes, type.oldMembers.mayExist)
+    write.rowChange = row.takeChanges(changes, type.clock.wall(), spareBytes)
     for (const change of write.changes) changes.push(change)
     write.entries = write.messages.map((message) => outbox.add(row.key, message, changes))
     write.changes = changes

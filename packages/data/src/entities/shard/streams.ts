@@ -7,7 +7,7 @@ export class Stream {
   readonly client: string
   /** The requests that have no outcome yet, by number. */
   readonly held: RenewedMap<number, ReturnAddress> = new RenewedMap()
-  /** The client retries no request with a lower number. 0 for a client of bd99a459, which does not send it. */
+  /** The client retries no request with a lower number. */
   settled = 0
   #number = -1
   #place = 0
@@ -86,11 +86,6 @@ export class Streams {
 
   /** The number below which a client retries no request. */
   readonly settledOf = (client: string): number => this.#streams.get(client)?.settled ?? 0
-
-  /** Whether a client is a node of bd99a459. */
-  isOld(client: string): boolean {
-    return this.#streams.get(client)?.settled === 0
-  }
 
   /** Drops the idle streams of the clients that have left. */
   prune(hasLeft: (client: string) => boolean): void {

@@ -80,7 +80,7 @@ export class ReplicatedShards implements Shards {
           this.#listener?.assigned(shard, isLeading)
         },
         leaders: leadersOf(spread),
-        // Nodes of bd99a459, with priority 0, do not deliver durable messages.
+        // The same as in the previous release, so that neither takes the leadership from the other.
         priority: 1,
       },
     )
@@ -135,10 +135,6 @@ export class ReplicatedShards implements Shards {
     return clients.large
   }
 
-  get allowsLargeValues(): boolean {
-    return this.#map?.allowsLargeValues === true
-  }
-
   growthRefusal(): Error | null {
     return this.#growth.refusal()
   }
@@ -156,7 +152,7 @@ export class ReplicatedShards implements Shards {
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
     if (this.#pause.ended !== null) await this.#pause.ended
     const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
-    const isLarge = this.allowsLargeValues && batches.some(isLargeBatch)
+    const isLarge = batches.some(isLargeBatch)
     const client = isLarge ? this.#largeClientOf(shard) : this.#clientsOf(shard).leader
     return (await client.ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
   }

@@ -103,7 +103,7 @@ export function recordResults(row: EntityRow, turn: Turn, write: Write | null, l
     }
     if (receipt?.kind !== 'request') continue
     recordRequest(row, receipt, result, write !== null, latestWallMs)
-    if (write !== null) recordId(row, write, receipt, result, latestWallMs)
+    if (write !== null) recordId(write, receipt, result, latestWallMs)
   }
   if (write !== null) row.requests?.persistDeferred()
 }
@@ -127,22 +127,16 @@ export function recordRequest(
   if (isSaved) session.persist()
 }
 
-function recordId(
-  row: EntityRow,
-  write: Write,
-  { id, name }: RequestReceipt,
-  result: Result,
-  latestWallMs: number,
-): void {
+function recordId(write: Write, { id, name }: RequestReceipt, result: Result, latestWallMs: number): void {
   if (id === null || result === 'stashed') return
-  const outcome = typeof result === 'string' ? null : keptForId(row, result, write)
+  const outcome = typeof result === 'string' ? null : keptForId(result, write)
   write.changes.push(id.change(name, outcome, latestWallMs))
 }
 
-function keptForId(row: EntityRow, outcome: Outcome, write: Write): Outcome | null {
+function keptForId(outcome: Outcome, write: Write): Outcome | null {
   const bytes = bytesOfOutcome(outcome)
   const usedBytes = RESERVED_BYTES + write.rowBytes + write.otherBytes
-  const roomBytes = maxWriteBytes(row, usedBytes) - usedBytes
+  const roomBytes = maxWriteBytes(usedBytes) - usedBytes
   if (bytes > Math.min(MAX_ID_ANSWER_BYTES, roomBytes)) return null
   write.otherBytes += bytes
   return outcome

@@ -1,6 +1,6 @@
 import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
-import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB, OLD_LIMITS, UNTIL_UPDATED } from '../../rows/limits.ts'
+import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB } from '../../rows/limits.ts'
 import { bytesOfChange, MAX_LARGE_WRITE_BYTES, MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import { type Alarm, isPlain, slotOf } from '../format/alarm.ts'
 import { bytesOfMessage } from '../format/durable-message.ts'
@@ -20,12 +20,13 @@ const MAX_OWN_BYTES = MAX_VALUE_BYTES + 256 * 1024
 const MAX_OWN_ROW_BYTES = 16 * MIB - 64 * 1024
 /** Four of the largest values. Both limits leave room in a write for the deduplication records. */
 const MAX_TURN_BYTES = 62 * MIB
-const OLD_TURN_BYTES = 3 * MIB
-/** The rows, events and messages of a turn. Each replica applies them without a pause. A turn of `OLD_TURN_BYTES` has fewer. */
+/** The rows, events and messages of a turn. Each replica applies them without a pause. */
 const MAX_CHANGES = 50_000
 const MAX_OUTBOX_BYTES = 64 * MIB
 /** An index entry of PostgreSQL has 2,704 bytes, and stores 2 for each character. This leaves room for the generation and the suffix. */
 const MAX_TOTAL_KEY_LENGTH = 1_300
+/** A row key up to this length fits beside any key of an entity. */
+const SHORT_KEY_LENGTH = 256
 /** The row that records a call of an outbox, with the longest key and error. */
 const CALL_BYTES = 16 * 1024
 /** Each write of an entity contains all of its alarms. */
@@ -86,19 +87,18 @@ export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, al
   check(row, 'the state, alarms, jobs and stashed messages', rowBytes, MAX_OWN_BYTES)
   check(row, whole, rowBytes + otherBytes, MAX_TURN_BYTES)
   checkChanges(row, turn)
-  checkOld(row, whole, rowBytes + otherBytes, OLD_TURN_BYTES)
 
   rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
   otherBytes += idBytes
   const writeBytes = rowBytes + otherBytes + RESERVED_BYTES
   check(row, 'the state and the deduplication records', rowBytes, MAX_OWN_ROW_BYTES, 'batch')
-  check(row, 'a turn and the deduplication records', writeBytes, maxWriteBytes(row, writeBytes), 'batch')
+  check(row, 'a turn and the deduplication records', writeBytes, maxWriteBytes(writeBytes), 'batch')
   return { rowBytes, otherBytes, messageBytes }
 }
 
 /** The size that a write may reach, if it needs `bytes` now. Only a write that needs it exceeds the size of an ordinary one. */
-export function maxWriteBytes(row: EntityRow, bytes: number): number {
-  return bytes > MAX_WRITE_BYTES && row.type.allowsLargeValues ? MAX_LARGE_WRITE_BYTES : MAX_WRITE_BYTES
+export function maxWriteBytes(bytes: number): number {
+  return bytes > MAX_WRITE_BYTES ? MAX_LARGE_WRITE_BYTES : MAX_WRITE_BYTES
 }
 
 /** Whether a turn stores more than before, and deletes nothing. */
@@ -143,7 +143,6 @@ export function checkAnswer(row: EntityRow, answer: Uint8Array): void {
 /** Checks a state, or a row of a collection. @throws {KeyspaceLimitError} */
 export function checkValue(row: EntityRow, what: string, value: Uint8Array): void {
   check(row, what, value.length, maxValueBytes(row))
-  checkOld(row, what, value.length, OLD_LIMITS.valueBytes)
 }
 
 function maxValueBytes({ type }: EntityRow): number {
@@ -157,21 +156,12 @@ export function checkRowKey(row: EntityRow, collection: string, key: unknown): v
   }
   const isValid = typeof key === 'string' ? key.length <= MAX_KEY_LENGTH : Number.isSafeInteger(key) && Number(key) >= 0
   if (!isValid) refuse('must be a string of at most 1,024 characters, or an integer from 0 to 2 ** 53 - 1')
-  if (typeof key !== 'string' || key.length <= OLD_LIMITS.rowKeyLength) return
+  if (typeof key !== 'string' || key.length <= SHORT_KEY_LENGTH) return
   // A zero character is stored as two.
   if (row.key.length + collection.length + key.replaceAll('\0', '\0\0').length > MAX_TOTAL_KEY_LENGTH)
     refuse(
       "is too long; at most 1,300 characters are allowed, including the entity's key and the name of the collection",
     )
-}
-
-/** Checks the key of a row that is written. @throws {KeyspaceLimitError} */
-export function checkNewRowKey(row: EntityRow, collection: string, key: string | number): void {
-  if (typeof key === 'number' || key.length <= OLD_LIMITS.rowKeyLength || row.type.allowsLargeValues) return
-  throw new KeyspaceLimitError(
-    'key',
-    `a key in "${collection}" of ${row.path} may have only 256 characters ${UNTIL_UPDATED}`,
-  )
 }
 
 /** One row can always be listed. @throws {KeyspaceLimitError} */
@@ -213,13 +203,6 @@ function check(
   if (bytes <= maxBytes) return
   const limit = `at most ${Math.round(maxBytes / MIB)} MiB is allowed, so spread the data over several turns or keys`
   throw new KeyspaceLimitError(reason, `${tooLarge(row, what, bytes)}; ${limit}`)
-}
-
-/** Checks a limit of 9d0ad4c3. Its nodes would fail each later turn of an entity that has exceeded one. */
-function checkOld(row: EntityRow, what: string, bytes: number, maxBytes: number): void {
-  if (bytes <= maxBytes || row.type.allowsLargeValues) return
-  const limit = `at most ${maxBytes / MIB} MiB is allowed ${UNTIL_UPDATED}`
-  throw new KeyspaceLimitError('value', `${tooLarge(row, what, bytes)}; ${limit}`)
 }
 
 function tooLarge(row: EntityRow, what: string, bytes: number): string {

@@ -7,14 +7,7 @@ import {
   WriteRejectedError,
 } from '../../rows/errors.ts'
 import type { DeleteRequest, PutRequest } from '../../rows/keyspace-messages.ts'
-import {
-  checkKey,
-  encodedValue,
-  MAX_BATCH_BYTES,
-  MAX_VALUE_BYTES,
-  OLD_LIMITS,
-  UNTIL_UPDATED,
-} from '../../rows/limits.ts'
+import { checkKey, encodedValue, MAX_BATCH_BYTES, MAX_VALUE_BYTES } from '../../rows/limits.ts'
 import type { Batch, BatchResult, Change, RowOperation } from '../../rows/operations.ts'
 import { bytesOfBatch } from '../../shards/group-client.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
@@ -120,7 +113,7 @@ export class Writes {
       this.#writes = this.#routing.unexpired(writes, clockNotChecked)
       return void this.#routing.tryLater()
     }
-    const valid = writes.filter((request) => this.#isInOneShard(map, request) && this.#isAllowed(map, request))
+    const valid = writes.filter((request) => this.#isInOneShard(map, request))
     if (this.#isPaused(valid)) {
       this.#writes = valid
       return void this.#routing.tryLater()
@@ -156,13 +149,6 @@ export class Writes {
     const what = `the keys "${batch[0]!.key}" and "${other.key}" of a batch are in different shards`
     reply.reject(new KeyspaceLimitError('shards', `${what}; write them separately, or store both values under one key`))
     return false
-  }
-
-  /** Rejects a batch that a node of 9d0ad4c3 might have to apply or read, and could not. */
-  #isAllowed(map: ShardMap, { batch, bytes, reply }: WriteRequest): boolean {
-    const refusal = map.allowsLargeValues === true ? null : oldRefusalOf(batch, bytes, this.#routing.spare)
-    if (refusal !== null) reply.reject(refusal)
-    return refusal === null
   }
 
   #windowOf(shard: number): ShardWrites<WriteRequest> {
@@ -217,19 +203,6 @@ function checkLargeBatch(batch: Batch): void {
     'batch',
     `the batch is too large (${bytes} bytes); at most 15 MiB is allowed, so split the batch`,
   )
-}
-
-/** @returns null if a batch is within the limits of 9d0ad4c3 */
-function oldRefusalOf(batch: Batch, bytes: number, spare: number): KeyspaceLimitError | null {
-  for (const { key, value } of batch) {
-    if (key.length > OLD_LIMITS.keyLength + spare)
-      return new KeyspaceLimitError('key', `a key may have only 512 characters ${UNTIL_UPDATED}`)
-    if (value !== null && value.length > OLD_LIMITS.valueBytes + spare)
-      return new KeyspaceLimitError('value', `the value of "${key}" may have only 1 MiB ${UNTIL_UPDATED}`)
-  }
-  return bytes > MAX_BATCH_BYTES
-    ? new KeyspaceLimitError('batch', `a batch may have only 2 MiB ${UNTIL_UPDATED}`)
-    : null
 }
 
 /** Whether the result of a batch depends on the wall clock. A row that has expired has the revision 0. */

@@ -64,8 +64,6 @@ export class EngineKeyspace {
           transfers: [],
           lastNumber: numbers.length,
           draining: [],
-          // Older nodes can read any row in the database.
-          allowsLargeValues: true,
         }
         follow(this.#map)
       },

@@ -95,13 +95,11 @@ export class Sources {
    * Finds a recent revision of a shard that is older than every change since `callMs`. The age of a mark counts from the arrival of
    * the answer, so a slow answer only makes the watch start earlier.
    *
-   * @returns null, after a delay, if no host can tell now; `now` if all hosts are of bd99a459
+   * @returns null, after a delay, if no host can tell now
    */
-  async revisionAt(shard: number, callMs: number): Promise<number | 'now' | null> {
+  async revisionAt(shard: number, callMs: number): Promise<number | null> {
     const { clock } = this.#ctx
-    const all = this.#hostsOf(shard)
-    const hosts = all.filter(isUpdated)
-    if (all.length > 0 && hosts.length === 0) return 'now'
+    const hosts = this.#hostsOf(shard)
     const ask = async (host: KnownHost) => {
       const request = { shard, ageMs: clock.now() - callMs }
       const marks: Marks | null = await this.#answerOf(host, (ref) =>
@@ -130,7 +128,7 @@ export class Sources {
   async sourceOf(transfer: number): Promise<{ readonly shard: number; readonly revision: number } | null> {
     const ask = (host: KnownHost) =>
       this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$sourceOf', transfer, { timeoutMs: withLag(ref, BRIEF_MS) }))
-    return (await Promise.all(this.#hosts.filter(isUpdated).map(ask))).find((source) => source !== null) ?? null
+    return (await Promise.all(this.#hosts.map(ask))).find((source) => source !== null) ?? null
   }
 
   /** The reachable hosts that have the same keyspace as this node, the local one first. */
@@ -162,8 +160,4 @@ export class Sources {
     ask(ref).then(end, () => end(null))
     return answer.finally(() => this.#asks.delete(request))
   }
-}
-
-function isUpdated({ revisions }: KnownHost): boolean {
-  return revisions !== undefined
 }

@@ -207,9 +207,7 @@ export class Watcher {
     const own = revisions.get(shard)
     if (own !== undefined && this.#sources.isHere(shard)) return own
     const revision = await this.#sources.revisionAt(shard, atMs)
-    if (revision !== 'now') return revision === null ? null : revision || (own ?? 0)
-    const listing = { start: '', end: '', reverse: false, limit: 1 }
-    return (await this.#sources.rows(shard, listing))?.revision ?? null
+    return revision === null ? null : revision || (own ?? 0)
   }
 
   /** Delivers the rows of a shard, from the next page on. @returns the revision to watch from; null if no host answers now */

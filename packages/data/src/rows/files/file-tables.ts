@@ -173,7 +173,7 @@ export class FileTables implements RowTables, MachineFiles {
   }
 
   /**
-   * Replaces the file by one that has only the present rows.
+   * Replaces the file by one that has only the current rows.
    *
    * @param snapshot makes the member take a snapshot, which usually writes a checkpoint too
    * @returns false if either has failed

@@ -74,6 +74,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   #revision = 0
   #reads = 0
   #writes = 0
+  #updates = 0
   /** The revision of the last claim or transfer. */
   #fence = 0
 
@@ -133,6 +134,11 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     return this.#history
   }
 
+  /** Counts the operations of this object that have carried or changed rows. Rejected writes and transfers change no revision. */
+  get updates(): number {
+    return this.#updates
+  }
+
   get ownsNothing(): boolean {
     return this.#ownership.spans.length === 0
   }
@@ -166,6 +172,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   apply(operation: RowOperation): RowResult {
     const before = this.#revision
     const result = this.#tables.change(() => this.#apply(operation))
+    const isCheck = operation.kind === 'expire' || (operation.kind === 'write' && operation.batches.length === 0)
+    if (this.#revision !== before || !isCheck) this.#updates++
     if (this.#revision !== before) this.#onChange()
     return result
   }

@@ -68,6 +68,25 @@ slowTest('compact names an offline node, and one whose disk is full', async (t) 
   t.deepEqual(missed.map(({ node }) => node).sort(), ['d', 'e'])
 })
 
+test('a system that stops right after it has opened its first keyspace logs no error', async (t) => {
+  const lines = []
+  const system = await createSystem({ name: 'a', log: (level, _, line) => level === 'error' && lines.push(line) })
+  keyspace(system, 'rows')
+
+  await system.stop()
+
+  t.deepEqual(lines, [])
+})
+
+test('compact names a keyspace of the folder that the program does not open', async (t) => {
+  const cluster = await StoreCluster.start('a', { keyspaces: { rows: {}, old: {} } })
+  await cluster.restart('a', { minMembers: 1 })
+
+  const { missed } = await cluster.during(cluster.store('a').compact())
+
+  t.deepEqual(missed, [{ node: 'a', reason: 'it could not compact "old", which its program does not open' }])
+})
+
 test('a node compacts by itself within two days, also if it restarts in between', async (t) => {
   const alone = { minMembers: 1 }
   const cluster = await StoreCluster.start('a')

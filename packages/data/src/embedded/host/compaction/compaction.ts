@@ -15,10 +15,17 @@ interface Parts {
   readonly replicas: Replicas
 }
 
+export interface CompactionResult {
+  /** Whether a replica was not compacted. */
+  readonly hasFailed: boolean
+  /** What to save once the log is rewritten. */
+  readonly compacted: Compacted
+}
+
 const HOUR_MS = 3_600_000
 /**
- * With up to an hour more, which keeps the nodes apart. Deleted data must be gone after two days: a reply is kept for one day before
- * it is deleted, and the history of a row leaves with the second compaction.
+ * The time between two compactions. Each node adds up to an hour, which keeps the nodes apart. Deleted data must be gone after two
+ * days: a reply is kept for one day before it is deleted, and the history of a row leaves with the second compaction.
  */
 const PERIOD_MS = 20 * HOUR_MS
 /** Longer than the largest replica takes to write its snapshot and its row file. */
@@ -33,6 +40,8 @@ export const SETTLE_MS = 1_000
 export class Compaction {
   readonly folder: Folder
   readonly #host: Parts
+  /** The `updates` of each machine when its files last had no deleted data. An idle replica needs no compaction. */
+  readonly #cleanAt = new WeakMap<object, number>()
 
   constructor(host: Parts, folder: Folder) {
     this.#host = host
@@ -70,44 +79,46 @@ export class Compaction {
   /**
    * @param upTo the revisions up to which obsolete history is dropped. Default: those of the last compaction, so that a watch can
    *   still resume after hours
-   * @returns what to save once the log is rewritten; null if a replica has failed
    */
-  async run(upTo?: ReadonlyMap<string, number>): Promise<Compacted | null> {
+  async run(upTo?: ReadonlyMap<string, number>): Promise<CompactionResult> {
     const { system, replicas } = this.#host
-    const atMs = system.clock.wall()
-    const earlier = new Map(this.folder.compacted?.replicas.map((replica) => [replica.id, replica]))
+    const nowMs = system.clock.wall()
+    const before = this.folder.compacted
     const done: CompactedReplica[] = []
     let hasFailed = false
     for (const { id } of replicas.shards) {
-      const last = earlier.get(id)
       // The replicas before this one may have taken minutes.
       const shard = replicas.shards.find((one) => one.id === id)
       if (shard === undefined) continue
-      const compacted = await this.#compact(shard, last, upTo?.get(id) ?? last?.revision ?? 0).catch((error) =>
-        this.#failed(error),
-      )
-      if (compacted === null) hasFailed = true
-      else done.push(compacted)
+      const last = before?.replicas.find((replica) => replica.id === id)
+      // A run that another replica has failed is repeated soon.
+      const isRecent = upTo === undefined && last !== undefined && Math.abs(nowMs - last.atMs) < PERIOD_MS / 2
+      // The history of a moved replica may be as old as the limit.
+      const oldest = upTo?.get(id) ?? last?.revision ?? (shard.isFounder ? 0 : Number.POSITIVE_INFINITY)
+      const compacted = isRecent ? last : await this.#compact(shard, oldest).catch((error) => this.#failed(error))
+      hasFailed ||= compacted === null
+      const kept = compacted ?? last
+      if (kept !== undefined) done.push(kept)
     }
     await this.folder.dropFormer()
-    return hasFailed ? null : { atMs, replicas: done }
+    return { hasFailed, compacted: { atMs: hasFailed ? (before?.atMs ?? 0) : nowMs, replicas: done } }
   }
 
-  async #compact(
-    { id, raftGroup, machine }: LocalShard,
-    last: CompactedReplica | undefined,
-    upTo: number,
-  ): Promise<CompactedReplica | null> {
-    const member = localMember(this.#host.system, raftGroup)
+  /** @returns null if it has failed */
+  async #compact({ id, raftGroup, machine }: LocalShard, upTo: number): Promise<CompactedReplica | null> {
+    const { system, replicas } = this.#host
+    const member = localMember(system, raftGroup)
     if (machine === null || member === undefined) return null
-    const { revision, files } = machine
-    if (last?.isClean === true && last.revision === revision) return last
+    const { revision, updates, files } = machine
+    const compacted = { id, atMs: system.clock.wall(), revision }
+    if (this.#cleanAt.get(machine) === updates) return compacted
     const isClean = machine.dropObsoleteHistory(upTo)
     const snapshot = (): Promise<boolean> => member.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS })
     const isDone = await (files?.compact(snapshot) ?? snapshot())
     // A restart, or a snapshot from the leader, has brought the history back.
-    const isSame = this.#host.replicas.shards.some((shard) => shard.machine === machine)
-    return isDone && isSame ? { id, revision, isClean } : null
+    if (!isDone || replicas.shards.every((shard) => shard.machine !== machine)) return null
+    if (isClean) this.#cleanAt.set(machine, updates)
+    return compacted
   }
 
   #failed(error: unknown): null {

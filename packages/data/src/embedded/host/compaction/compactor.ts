@@ -11,8 +11,8 @@ import {
 } from '@troupe/core'
 import { logRetry, nodeOf } from '@troupe/core/internal'
 import { replyWith } from '../../../shards/replies.ts'
-import type { Compacted } from '../../folder/node-record.ts'
-import { type Compaction, SETTLE_MS } from './compaction.ts'
+import { nodeWitness } from '../../folder/witness.ts'
+import { type Compaction, type CompactionResult, SETTLE_MS } from './compaction.ts'
 
 /** The result of `store.compact`. */
 export interface CompactionReport {
@@ -87,16 +87,18 @@ export class Compactor {
     }
     await Promise.all([...this.keyspaces].map(catchUp))
     await this.#settle()
-    return [...behind, ...(await this.#compact(plan))]
+    const unjoined = await this.#system.extension(nodeWitness).unjoined()
+    const unused = unjoined.map((name) => `"${name}", which its program does not open`)
+    return [...behind, ...(await this.#compact(plan)), ...unused]
   }
 
   /** @param plan the argument of each `Compaction.run` @returns the titles of the keyspaces that have failed */
   async #compact(plan: ReadonlyMap<Compaction, ReadonlyMap<string, number> | undefined>): Promise<readonly string[]> {
-    const results = new Map<Compaction, Compacted | null>()
+    const results = new Map<Compaction, CompactionResult>()
     for (const [keyspace, upTo] of plan) results.set(keyspace, await keyspace.run(upTo))
     for (const logs of new Set([...plan.keys()].map(({ folder }) => folder.logs))) await logs.rewrite()
-    await Promise.all([...results].map(([{ folder }, compacted]) => compacted && folder.saveCompacted(compacted)))
-    return [...results].flatMap(([{ title }, compacted]) => (compacted === null ? title : []))
+    await Promise.all([...results].map(([{ folder }, { compacted }]) => folder.saveCompacted(compacted)))
+    return [...results].flatMap(([{ title }, { hasFailed }]) => (hasFailed ? title : []))
   }
 
   #settle(): Promise<void> {
@@ -118,7 +120,7 @@ export async function compactNodes(
     const agent = agents.find((ref) => nodeOf(ref) === uid)
     if (agent === undefined) return 'it cannot be reached, or runs an earlier version of Troupe'
     const failed = await agent.ask('compact', undefined, { timeoutMs, ...options })
-    return failed.length === 0 ? null : `it could not compact ${failed.join(', ')}; see its log and its status`
+    return failed.length === 0 ? null : `it could not compact ${failed.join(' and ')}`
   }
   const reasons = await Promise.all(nodes.map(({ uid }) => reasonOn(uid).catch((error: Error) => error.message)))
   const results = nodes.map(({ name }, i) => ({ node: name, reason: reasons[i] ?? null }))

@@ -78,6 +78,6 @@ export function rivalsOf([own, ...others]: readonly HostView[]): readonly HostVi
   )
 }
 
-function isAdmitted({ standing = 'admitted' }: HostView): boolean {
+function isAdmitted({ standing }: HostView): boolean {
   return standing === 'admitted'
 }

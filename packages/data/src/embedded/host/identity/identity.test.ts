@@ -92,7 +92,7 @@ for (const [what, change, message] of [
   [
     'the end of its log',
     (files: Files) =>
-      new Map([...files].map(([name, bytes]) => [name, /\.groups\./.test(name) ? bytes.slice(0, -500) : bytes])),
+      new Map([...files].map(([name, bytes]) => [name, /\.groups\./.test(name) ? bytes.slice(0, -1_000) : bytes])),
     /contains a truncated file store-log\.groups\.1 \(\d+ bytes, expected at least \d+\)/,
   ],
   [

@@ -30,6 +30,8 @@ export class Identity {
   /** The id of the keyspace that has shards in the folder, or in the map in use. */
   #keyspace: string | null = null
   #elsewhere: string | null = null
+  /** What `migrate` has to sweep; null unless the folder has format 1. */
+  #unswept: { readonly map: ShardMap; readonly removed: readonly string[] } | null = null
 
   constructor(system: ActorSystem, options: ReplicasOptions) {
     this.#system = system
@@ -92,8 +94,8 @@ export class Identity {
           `${titleOf(this.#options)}: ignoring logs that are not listed in the file keyspace-${name}.node: ${unknownLogs.join(', ')}`,
         )
       this.#warnIfCutOff(map, log)
-      await folder.migrate()
-      await replicas.sweep(map, removed)
+      if (folder.needsMigration) this.#unswept = { map, removed }
+      else await replicas.sweep(map, removed)
       return map
     } catch (error) {
       if (!(error instanceof RaftStorageDamagedError)) throw error
@@ -102,6 +104,18 @@ export class Identity {
         ? new KeyspaceFolderError('incomplete', what, error)
         : new CorruptFolderError(what, error)
     }
+  }
+
+  get needsMigration(): boolean {
+    return this.#unswept !== null
+  }
+
+  /** Call it just before `admit`. A folder that is refused then stays usable for its earlier version. */
+  async migrate(replicas: Replicas): Promise<void> {
+    const { map, removed } = this.#unswept!
+    await this.folder!.migrate()
+    await replicas.sweep(map, removed)
+    this.#unswept = null
   }
 
   /** Reads what a corrupt folder still says about itself, and takes its id. @returns its map; null if the record is corrupt */
