@@ -67,7 +67,7 @@ export function scheduleOf(id: string, { cron, timeZone, everyMs }: StoredSchedu
 }
 
 /**
- * @param alarms the names of their messages. An interval has an alarm of its own, which waits after a rollback. A node of 9d0ad4c3 would not set it again
+ * @param alarms the names of their messages. An interval has an alarm of its own
  * @param fire gets the template, and the suffix for the id of its job or run
  */
 export function scheduleHandlers<T, Name extends string>(

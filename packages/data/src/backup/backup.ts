@@ -138,10 +138,8 @@ async function round(system: ActorSystem, agents: readonly Agent[], omit: readon
   const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
   // With `multiWriter` each replica has a view. One is enough.
   const views = new Map<string, HeldView>()
-  // A node of 9d0ad4c3 also freezes the omitted keyspaces.
   for (const { agent, answer } of verified.toReversed())
-    for (const view of answer)
-      if (!omit.includes(view.keyspace)) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
+    for (const view of answer) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
   return { round, agents, views: [...views.values()] }
 }
 

@@ -141,7 +141,7 @@ export async function answersOf<T>(
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
 }
 
-/** @throws {BackupError} if a node of bd99a459 has one of the keyspaces */
+/** @throws {BackupError} if a node without an agent has one of the keyspaces. It is outdated, and not yet refused */
 export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>, action: string): void {
   const updated = new Set(system.findAll(BackupAgent).map(({ address }) => address))
   const hosts = [...keyspaces].flatMap((name) => system.findAll(hostProtocol(name)))

@@ -16,7 +16,7 @@ import { WritePause } from '../shards/write-pause.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
 import { type ShardView, Views } from './views.ts'
 
-/** The messages by which each node takes part in a backup or a restore. Nodes of bd99a459 have no agent. */
+/** The messages by which each node takes part in a backup or a restore. */
 export interface BackupAgent {
   keyspaces: () => readonly KnownKeyspace[]
   /** Describes all keyspaces of its program and of its folders. It needs the disk, which may hang. */

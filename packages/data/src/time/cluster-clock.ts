@@ -134,7 +134,7 @@ export class ClusterClock implements Clock {
     return this.#problem
   }
 
-  /** False while a newly started node may have a wrong clock without knowing it. Nodes of bd99a459 do not report their time. */
+  /** False while a newly started node may have a wrong clock without knowing it. */
   get isCompared(): boolean {
     if (this.#isCompared || this.#hasTable) return this.#isCompared
     const { members, uid } = this.#system

@@ -87,7 +87,7 @@ const MAX_MIRRORED = 256
  * Invariants:
  * - A job is in the index of its phase, unless it is blocked or leased.
  * - A job of a group is in `groups` until it is completed or dead. All but the first `groupConcurrency` of each group are blocked.
- * - A job in `resumed` is also in `ready`, unless a node of 9d0ad4c3 has taken it.
+ * - A job in `resumed` is also in `ready`, unless a version before 0.1.0 has taken it.
  */
 export class JobStore {
   readonly #ctx: QueueContext

@@ -84,7 +84,7 @@ export interface NewJob extends JobName {
   readonly delayMs: number
   /** Encoded. */
   readonly payload: Uint8Array
-  /** The earliest start. A node of 9d0ad4c3 ignores this field and the next two, and uses `delayMs`. */
+  /** The earliest start. Without it, `delayMs` applies. */
   readonly atMs?: number
   readonly retries?: Retries
   readonly replaces?: true
@@ -138,7 +138,6 @@ export interface LeasedJob extends JobName {
   /** Both absent for a job that has never stalled. */
   readonly stalls?: number
   readonly isSuspect?: boolean
-  /** The next three are absent from a node of 9d0ad4c3. */
   readonly priority?: number
   readonly starts?: number
   /** Whether a failure makes it a dead letter. */
@@ -203,7 +202,6 @@ export interface PartitionMessages {
   causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
-  /** Nodes of 9d0ad4c3 lack this message and the next three. */
   pause: (isPaused: boolean) => void
   /** Removes those of the jobs that are waiting or delayed. @returns their number */
   purge: (jobs: readonly JobName[]) => number

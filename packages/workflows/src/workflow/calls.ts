@@ -84,7 +84,7 @@ export class Calls {
     const { open } = this.history
     const isLate = replay.missing(false) !== undefined
     // A wait that newer code has added takes a signal only here, because a rollback may have removed its call.
-    // A wait with a list checks here too, because a node of 9d0ad4c3 saves its signals without giving them to it.
+    // A wait with a list checks here too, because versions before 0.1.0 have saved its signals without giving them to it.
     const waits = [...open].filter(
       ({ isLate, kind, name, choices }) => kind === 'wait' && (isLate || choices !== null) && replay.calls.has(name),
     )
@@ -121,7 +121,7 @@ export class Calls {
     const { open } = this.history
     let room = MAX_OPEN_WORK
     for (const entry of open) if (!isTimer(entry)) room--
-    // A node of 9d0ad4c3 may have given 500 sleeps their own alarms.
+    // A version before 0.1.0 may have given 500 sleeps their own alarms.
     return open.size <= MAX_OWN_TIMERS ? room : Math.min(room, MAX_ALARMS - this.#ctx.alarms().length)
   }
 

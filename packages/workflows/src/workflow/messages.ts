@@ -76,7 +76,7 @@ export interface RunMessages {
   $signal: (signal: { name: string; payload: Uint8Array; id: string | null }) => RunError | null
   $cancel: (reason: string) => boolean
   $retry: () => boolean
-  /** Nodes of 9d0ad4c3 lack this message and the next three. @returns the reason for a rejection, or the same as `$retry` */
+  /** @returns the reason for a rejection, or the same as `$retry` */
   $retryFrom: (name: string) => RunError | boolean
   $terminate: (reason: string) => boolean
   $remove: () => boolean
@@ -84,7 +84,7 @@ export interface RunMessages {
   /** Checks a run against the current code, or applies the current `keepMs` if it has ended. */
   $advance: () => void
   $attempt: (number: number) => void
-  /** The result of a step that an earlier owner of the run may have failed to save. Nodes of 9d0ad4c3 lack it. */
+  /** The result of a step that an earlier owner of the run may have failed to save. */
   $stepEnded: (step: { id: string; value: Uint8Array }) => void
   $due: (number: number) => void
   $childEnded: (ended: Outcome & { id: string }) => void

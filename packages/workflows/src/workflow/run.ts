@@ -106,7 +106,7 @@ export class Run {
   async #load(): Promise<History> {
     if (this.#calls.loaded !== null) return this.#calls.loaded
     const history = await this.#reload()
-    // A node of 9d0ad4c3 does not save `passed`. Only added calls can keep results from the code of a running run.
+    // Runs from before 0.1.0 have no `passed`. Only added calls can keep results from the code of a running run.
     const calls = [...history.calls.values()]
     if (this.#state.status === 'running' && calls.length > 0 && !calls.some(({ isLate }) => isLate))
       this.#state.passed = history.lastOrder

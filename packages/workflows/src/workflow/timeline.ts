@@ -2,13 +2,13 @@
 
 import { decode, type Entry, type EntryRows, entryOf, type History, type HistoryEntry, rowOf } from './history.ts'
 
-/** The values in one page, unless it has one entry. A history of 9d0ad4c3 fits in one page. */
+/** The values in one page, unless it has one entry. */
 const PAGE_BYTES = 8 * 1024 * 1024
 const PAGE_RETRIED = 500
 /** Retries must not let a run grow by its whole size each time. */
 const RETRIED_VALUE_BYTES = 4 * 1024
 
-/** A page of a run's entries. The last one is an array, which is all that a node of 9d0ad4c3 sends or expects. */
+/** A page of a run's entries. The last one is an array. */
 export type Timeline = HistoryEntry[] | { readonly entries: HistoryEntry[]; readonly next: number }
 
 /** Moves entries from the rows of the history to those of the retried entries. */

@@ -5,10 +5,7 @@ import { replyWith } from '../../shards/replies.ts'
 import type { Replicas } from './replicas.ts'
 import type { Marks, Revisions } from './revisions.ts'
 
-/**
- * The requests of watchers to the hosts of replicas. The answer is null if no local replica of the shard can serve them. Hosts of
- * bd99a459 support only `$changes` and `$rows`.
- */
+/** The requests of watchers to the hosts of replicas. The answer is null if no local replica of the shard can serve them. */
 export interface FeedMessages {
   /** Answers as soon as there are changes after the revision, or after 10 s without any. */
   $changes: (request: FeedRequest) => Changes | null

@@ -16,7 +16,7 @@ export interface Features {
 }
 
 /**
- * A part of a schema with a format of its own. Nodes of 9d0ad4c3 refuse a higher number in `troupe_format`, but they ignore further
+ * A part of a schema with a format of its own. Older nodes refuse a higher number in `troupe_format`, but they ignore further
  * tables. So an optional part can be added while they run.
  */
 export interface Part {

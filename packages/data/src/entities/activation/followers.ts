@@ -18,7 +18,7 @@ export interface Follower {
   /** Encoded. */
   readonly payload: Uint8Array
   readonly caller: Caller | null
-  /** Whether it comes from a node of bd99a459, which wants only changes of the answer itself. */
+  /** Whether its poll has no field for a caller. It then gets only changes of the answer itself. */
   readonly isPlain: boolean
   /** Null on the first poll. */
   cursor: Cursor | null

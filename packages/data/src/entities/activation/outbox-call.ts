@@ -119,7 +119,7 @@ function isFailure(result: Result | null): result is Failure {
   return isObject && !(result instanceof Uint8Array || result instanceof UnencodedAnswer)
 }
 
-/** Whether a node of 9d0ad4c3 has handled the call, and could not store its answer. */
+/** Whether the call was handled, but its answer could not be stored. Versions before 0.1.0 have stored such outcomes. */
 export function isUnencoded({ outcome, reason }: Pick<Failure, 'outcome' | 'reason'>): boolean {
   return outcome === 'unknown' && reason === 'not-serializable'
 }

@@ -95,7 +95,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     )
   }
 
-  /** The options of an ask without `id`. Unknown options only log a warning, because bd99a459 ignored them. @internal */
+  /** The options of an ask without `id`. Unknown options only log a warning, because released programs may pass them. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
     const defaults = this.#defaultOptions
     if (options === undefined) return defaults

@@ -278,7 +278,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       while (!signal.aborted) {
         try {
           const shown = await this.#gates.ask(ask, this.key, name, { timeoutMs: FOLLOW_MS, signal })
-          // A server of bd99a459 answers with the next value. It cannot serve a stream.
+          // A server with long polls answers with the next value. It cannot serve a stream.
           if (shown !== null && !isStream) {
             push(shown)
             continue

@@ -89,7 +89,7 @@ export abstract class ClientSubscription extends Subscription {
   }
 }
 
-/** A long poll of a client of bd99a459: the answer is the next value, or null after a while. */
+/** The long poll of an older client: the answer is the next value, or null after a while. */
 export class PolledSubscription extends ClientSubscription {
   #timer: Cancellable | null = null
 

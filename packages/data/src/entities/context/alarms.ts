@@ -70,7 +70,7 @@ export function checkHandlers(type: HostedType, alarm: Alarm, handlers: object):
     const wayOut = 'start its name with $, or list the allowed messages in entitiesOf'
     if (!isPlain(alarm))
       throw new InvalidOptionError(call, 'name', `a handler that clients cannot call (${wayOut})`, name)
-    // Programs for bd99a459 may rely on it.
+    // Released programs may rely on it.
     type.warn(`clients can call the alarm handler "${name}" of "${type.name}"; ${wayOut}`, `exposed ${name}`)
   }
 }

@@ -16,7 +16,7 @@ export interface Cursor {
   readonly isPersonal: boolean
 }
 
-/** A `Cursor` on the wire, which is opaque to clients. Nodes of bd99a459 have only the first two parts. */
+/** A `Cursor` on the wire, which is opaque to clients. The answer to a plain poll has only the first two parts. */
 export type Seen = readonly [
   version: string,
   digest: string | null,
@@ -44,7 +44,7 @@ export interface Poll {
 }
 
 export interface ReceivedPoll extends Poll, Addressed {
-  /** Whether it comes from a node of bd99a459, which wants only changes of the answer itself. */
+  /** Whether its poll has no field for a caller. It then gets only changes of the answer itself. */
   readonly isPlain: boolean
 }
 
@@ -61,7 +61,7 @@ export type PackedPoll = readonly [
   name: string | null,
   payload: unknown,
   seen: Seen | null,
-  /** Nodes of bd99a459 do not send it. */
+  /** Absent in a plain poll. */
   caller?: Caller | null,
 ]
 
@@ -105,7 +105,7 @@ export function unpackCursor([version, digest, generation = null, personal]: See
   return { version, digest, generation, isPersonal: personal === PERSONAL }
 }
 
-/** @param isPlain whether the receiver is a node of bd99a459 */
+/** @param isPlain see `ReceivedPoll` */
 export function packShown({ cursor, answer }: Shown, isPlain = false): PackedShown {
   return [isPlain ? [cursor.version, cursor.digest] : packCursor(cursor), answer]
 }

@@ -22,7 +22,7 @@ type PackedEntry = readonly [id: string, name: string, keptUntilMs: number, outc
 
 const codec = /* @__PURE__ */ new DataCodec()
 
-/** A call from the outbox of an engine travels as an ask with an id, so that nodes of 9d0ad4c3 handle it once too. */
+/** A call from the outbox of an engine travels as an ask with an id, so that nodes without an outbox handle it once too. */
 export interface CallId {
   readonly token: string
   readonly createdMs: number

@@ -1,4 +1,4 @@
-/** The steps by which a node sends an entity from a backup to the region that runs it. Nodes of 9d0ad4c3 do not have them. */
+/** The steps by which a node sends an entity from a backup to the region that runs it. */
 import type { PackedAlarm } from './alarm.ts'
 import type { Addressed } from './following.ts'
 

@@ -97,7 +97,7 @@ export class Feeds {
 
   #idOf({ id, cursor }: Position, caller: Caller | null): string {
     if (cursor?.isPersonal === true) return id + identityOf(caller, this.#codec)
-    // A node of bd99a459 answers polls without a caller, and does not report whether its handler has read one.
+    // Followers without a caller share no poll with those that have one.
     return caller === null ? `${id}.` : id
   }
 

@@ -127,7 +127,7 @@ export class IndexFill {
     return hasStarted
   }
 
-  /** Nodes of 9d0ad4c3 drop the terms of a sorted index from an entity, but leave their rows. */
+  /** Versions without sorted indexes have dropped the terms from an entity, but left their rows. */
   async #deleteOrphans(rows: readonly Row[]): Promise<void> {
     const deleteIfOrphan = async ([row, { revision }]: Row): Promise<void> => {
       const key = keyOf(row)

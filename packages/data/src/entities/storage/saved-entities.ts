@@ -246,7 +246,7 @@ export class SavedEntities {
   ): Promise<MergedPage | null> {
     const { shards } = this.#type
     const owned = new Map<number, string[]>([...revisions.keys()].map((shard) => [shard, []]))
-    // An entity has two rows here if a node of 9d0ad4c3 has left one.
+    // An entity has two rows here if a version without sorted indexes has left one.
     const keys = new Set(page.rows.map(([row]) => keyOf(row)))
     for (const key of keys) owned.get(layout.ranges[rangeAt(layout, positionOf(key))]!.shard)!.push(stateRow(key))
     const found = new Map<string, StoredRow | null>()
