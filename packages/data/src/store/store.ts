@@ -17,6 +17,7 @@ import { localData, type StoreOptions } from '../local/local-data.ts'
 import { mapChanged } from '../rows/errors.ts'
 import type { KeyspaceStatus, NodeStatus, ZoneStatus } from '../shards/status.ts'
 import type { OutboxBacklog } from '../shards/views.ts'
+import { sleep } from '../time/sleep.ts'
 import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
 
 /** Any value of a Kubernetes label fits. */
@@ -100,6 +101,9 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
 export function offerStore(system: ActorSystem): void {
   system.extension(storeActions).store ??= new Store(system)
 }
+
+/** How long `compact` waits for a node that has just started. */
+const READY_MS = 30_000
 
 /** All keyspaces and entity types of a node. */
 export class Store {
@@ -188,7 +192,20 @@ export class Store {
    */
   async compact(options: AskOptions = {}): Promise<CompactionReport> {
     if (this.#system.extension(localData).engine !== null) return { compacted: [], missed: [] }
-    const nodes = nodesIn(await this.#statuses({})).map(summaryOf)
+    const { name, clock } = this.#system
+    const untilMs = clock.now() + Math.min(options.timeoutMs ?? READY_MS, READY_MS)
+    let statuses = await this.#statuses({})
+    const isReady = (): boolean => [...statuses.values()].every((status) => status.isReady)
+    while (!isReady() && clock.now() < untilMs) {
+      await sleep(this.#system, 200)
+      statuses = await this.#statuses({})
+    }
+    if (statuses.size === 0 || !isReady()) {
+      const why = statuses.size === 0 ? 'has opened no keyspace or entity type' : 'is not ready'
+      const reason = `it ${why}, so it does not know the nodes; compact from a ready node that stores data`
+      return { compacted: [], missed: [{ node: name, reason }] }
+    }
+    const nodes = nodesIn(statuses).map(summaryOf)
     const named = nodes.map(({ id, uid, lastName }) => ({ name: lastName ?? id, uid }))
     return compactNodes(this.#system, named, options)
   }

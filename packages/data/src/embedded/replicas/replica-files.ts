@@ -8,6 +8,12 @@ export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): 
   return `${hash32(keyspace).toString(36)}-${number}-${id}`
 }
 
+/** Whether a name from `fileOf` is of the keyspace of a map, rather than of an earlier one with the same name. */
+export function isFileOf(map: ShardMap, file: string): boolean {
+  const { number, id } = replicaIn(file)
+  return file === fileOf(map, number, id)
+}
+
 /** The number of the group and the id of the replica in a name from `fileOf`. The number is NaN for any other name. */
 export function replicaIn(file: string): { readonly number: number; readonly id: string } {
   const { number, id = '' } = /^\w+-(?<number>\d+)-(?<id>.+)$/.exec(file)?.groups ?? {}
@@ -46,9 +52,8 @@ export class ReplicaFiles {
 
   /** Whether the log has replicas, and all of them are of the keyspace of a map. Rejects if it is corrupt. */
   async belongTo(map: ShardMap): Promise<boolean> {
-    const isOwn = (file: string): boolean => file === fileOf(map, replicaIn(file).number, replicaIn(file).id)
     const shards = (await this.#folder.replicas()).filter((file) => replicaIn(file).number !== 0)
-    return shards.length > 0 && shards.every(isOwn)
+    return shards.length > 0 && shards.every((file) => isFileOf(map, file))
   }
 
   async inventory(map: ShardMap, node: string): Promise<Inventory> {

@@ -20,6 +20,7 @@ export class FileRows implements RowStore {
     const closeEarlier = async (): Promise<void> =>
       void (await Promise.all([...closed, ...kept.map((tables) => tables.close(false))]))
     const tables = new FileTables(this.node, replica, closeEarlier)
+    kept[0]?.handOverTo(tables)
     this.#tables.set(replica, [...kept, tables])
     return tables
   }
@@ -28,6 +29,11 @@ export class FileRows implements RowStore {
     const closed = (this.#tables.get(replica) ?? []).map((tables) => tables.close(true))
     this.#tables.delete(replica)
     void Promise.all(closed).then(() => this.remove((name) => name === replica))
+  }
+
+  /** Whether a replica of this node has used these files. */
+  has(replica: string): boolean {
+    return this.#tables.has(replica)
   }
 
   /** Deletes the files of replicas that are not running. A failure is logged, because it only costs space. */

@@ -155,6 +155,12 @@ export class FileTables implements RowTables, MachineFiles {
     return this.#node.budget.snapshots.run(snapshot)
   }
 
+  /** A snapshot is loaded into new tables, which then end the rebuild that these have begun. */
+  handOverTo(next: FileTables): void {
+    next.#doubt = this.#doubt
+    this.#doubt = null
+  }
+
   attach(owner: MachineOwner): void {
     this.#owner = owner
     void this.#doubt?.rebuilt?.()
@@ -286,6 +292,7 @@ export class FileTables implements RowTables, MachineFiles {
   // Starting and ending
 
   async reopen(accepts: (mark: Uint8Array) => boolean): Promise<boolean> {
+    this.#doubt = null
     await this.#closeEarlier()
     let note!: Note
     const found = await this.#node.folder.reopen(this.#replica, (bytes) => {

@@ -161,12 +161,13 @@ slowTest('a row file of 0.1.0 is kept until its replica has loaded the snapshot'
   seal.writeUint32BE(checksum(seal))
   writeFileSync(`${file()}-seal`, seal)
   const names = readdirSync(path)
-  const { files } = node(path).machine()
+  const { machine } = node(path)
 
-  t.false(await files!.reopen(() => true))
+  t.false(await machine().files!.reopen(() => true))
   t.deepEqual(readdirSync(path), names)
 
-  files!.attach({ logBytes: 0 })
+  // A snapshot is loaded into a new machine.
+  machine().files!.attach({ logBytes: 0 })
   while (readdirSync(path).length > 0) await new Promise(setImmediate)
 })
 

@@ -68,6 +68,26 @@ slowTest('compact names an offline node, and one whose disk is full', async (t) 
   t.deepEqual(missed.map(({ node }) => node).sort(), ['d', 'e'])
 })
 
+test('compact on a node that has just restarted waits until it knows the others', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await writeAndErase(cluster)
+  await cluster.restart('c')
+
+  const { compacted, missed } = await cluster.during(cluster.store('c').compact())
+
+  t.deepEqual([...compacted, ...missed.map(({ node }) => node)].sort(), ['a', 'b', 'c'])
+  t.deepEqual(filesWithSecret(cluster, compacted), [])
+})
+
+test('compact on a member without keyspaces says that it has missed the data', async (t) => {
+  const cluster = await StoreCluster.start('ab')
+  await cluster.start('c', { keyspaces: {} })
+
+  const { missed } = await cluster.during(cluster.store('c').compact())
+
+  t.regex(missed[0].reason, /has opened no keyspace/)
+})
+
 test('a system that stops right after it has opened its first keyspace logs no error', async (t) => {
   const lines = []
   const system = await createSystem({ name: 'a', log: (level, _, line) => level === 'error' && lines.push(line) })
@@ -173,3 +193,28 @@ slowTest('compact removes a deleted row from a real row file, its snapshot and i
   t.deepEqual(having(), [])
   t.is((await rows.get('k99', ASK))?.value.length, 20_000)
 })
+
+for (const later of [['rows'], ['rows', 'old']])
+  slowTest(
+    `compact removes the row files of a deleted keyspace, in a program with ${later.join(' and ')} [real time]`,
+    async (t) => {
+      const folder = mkdtempSync(join(tmpdir(), 'troupe-compact-'))
+      t.teardown(() => rmSync(folder, { recursive: true }))
+      const rowFiles = () => readdirSync(join(folder, 'rows')).filter((name) => name.startsWith('old.'))
+      const run = async (names, value) => {
+        const system = await createSystem({ name: 'a', log: false })
+        const data = store(system, { disk: nodeDisk(folder) })
+        for (const name of names) await keyspace(system, name, { shards: 1 }).put('key', value, ASK)
+        const { missed } = await data.compact().finally(() => system.stop())
+        t.deepEqual(missed, [])
+      }
+      await run(['old'], 'x'.repeat(1_500_000))
+      t.notDeepEqual(rowFiles(), [])
+      for (const name of readdirSync(folder))
+        if (/^(keyspace-old\.|store-has\.old$)/.test(name)) rmSync(join(folder, name))
+
+      await run(later, 'small')
+
+      t.deepEqual(rowFiles(), [])
+    },
+  )

@@ -1,8 +1,12 @@
 import { type ActorSystem, hash32 } from '@troupe/core'
 import { logRetry } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../../rows/errors.ts'
+import { FileRows } from '../../../rows/files/file-rows.ts'
+import type { RowStore } from '../../../rows/table.ts'
+import type { ShardMap } from '../../../shards/shard-map.ts'
 import type { Folder } from '../../folder/folder.ts'
-import type { Compacted, CompactedReplica } from '../../folder/node-record.ts'
+import { type Compacted, type CompactedReplica, keyspacesIn } from '../../folder/node-record.ts'
+import { isFileOf } from '../../replicas/replica-files.ts'
 import type { LocalShard, Replicas } from '../../replicas/replicas.ts'
 import { localMember } from '../../replication/consensus.ts'
 import type { Identity } from '../identity/identity.ts'
@@ -10,7 +14,8 @@ import type { Identity } from '../identity/identity.ts'
 /** The parts of a host that a compaction uses. */
 interface Parts {
   readonly system: ActorSystem
-  readonly options: Named
+  readonly options: Named & { readonly rows: RowStore | null }
+  readonly map: { readonly saved: ShardMap | null }
   readonly identity: Identity
   readonly replicas: Replicas
 }
@@ -101,7 +106,21 @@ export class Compaction {
       if (kept !== undefined) done.push(kept)
     }
     await this.folder.dropFormer()
+    await this.#removeFormerRows()
     return { hasFailed, compacted: { atMs: hasFailed ? (before?.atMs ?? 0) : nowMs, replicas: done } }
+  }
+
+  /** Deletes the row files of keyspaces whose other files an operator has deleted. */
+  async #removeFormerRows(): Promise<void> {
+    const { options, map } = this.#host
+    const { name, rows } = options
+    if (!(rows instanceof FileRows)) return
+    const stored = keyspacesIn(await this.folder.logs.disk.list())
+    await rows.remove((replica) => {
+      const [keyspace = '', file = ''] = replica.split('/')
+      if (rows.has(replica)) return false
+      return keyspace === name ? map.saved !== null && !isFileOf(map.saved, file) : !stored.includes(keyspace)
+    })
   }
 
   /** @returns null if it has failed */

@@ -108,13 +108,22 @@ export class Compactor {
 
 export const compactor: Extension<Compactor> = /* @__PURE__ */ extension('compactor', (system) => new Compactor(system))
 
-/** Compacts some nodes of a cluster at the same time. @param nodes each with its uid, which is null if it is offline */
+/**
+ * Compacts the nodes of a cluster at the same time.
+ *
+ * @param known the nodes of this node's keyspaces, each with its uid, which is null if it is offline
+ */
 export async function compactNodes(
   system: ActorSystem,
-  nodes: readonly { readonly name: string; readonly uid: string | null }[],
+  known: readonly { readonly name: string; readonly uid: string | null }[],
   { timeoutMs = TIMEOUT_MS, ...options }: AskOptions,
 ): Promise<CompactionReport> {
   const agents = system.findAll(CompactorAgent)
+  // A member may store only keyspaces that this node does not use.
+  const others = system.members.filter(
+    ({ uid }) => agents.some((ref) => nodeOf(ref) === uid) && !known.some((node) => node.uid === uid),
+  )
+  const nodes = [...known, ...others]
   const reasonOn = async (uid: string | null): Promise<string | null> => {
     if (uid === null) return 'it is offline'
     const agent = agents.find((ref) => nodeOf(ref) === uid)
