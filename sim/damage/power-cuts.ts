@@ -14,16 +14,19 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { SeededRandom } from '@troupe/core'
+import { type Random, SeededRandom } from '@troupe/core'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { RELEASE, releasedProgram } from '../../scripts/testing/released-program.ts'
 import { Ledger } from './ledger.ts'
-import { logsOf, Machine, untilWhole } from './processes.ts'
+import { logsOf, Machine, until, untilWhole } from './processes.ts'
 
-const USAGE = `usage: npm run power-cuts -- [--cuts 5]
+const USAGE = `usage: npm run power-cuts -- [--cuts 5] [--migration]
+
+--migration  ${RELEASE}, from the Git history, writes the folders, and the first cuts interrupt their migration
 
 status: 0 no acknowledged write was lost, or the run was skipped; 1 otherwise, 2 wrong usage`
 
@@ -39,6 +42,20 @@ type FileSystem = keyof typeof FILE_SYSTEMS
 const IMAGE_BYTES = 512 * 1024 * 1024
 /** Names the folder of the images, in the process that has a mount namespace of its own. */
 const ROOT = 'TROUPE_POWER_CUTS'
+
+const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
+
+interface Options {
+  readonly cuts: number
+  readonly hasMigration: boolean
+}
+
+interface Plan {
+  readonly cuts: number
+  readonly program: string
+  /** The program that writes the folders first; null without a migration. */
+  readonly released: string | null
+}
 
 /** A file system in an image. The loop device of `mount -o loop` ends with its mount. */
 class Drive {
@@ -105,8 +122,47 @@ function command(name: string, ...args: readonly string[]): string {
   return execFileSync(name, args, { encoding: 'utf8', stdio: 'pipe' })
 }
 
+/** Whether a node has begun the one log, and still has the log of a single keyspace. */
+function isMigrating({ options }: Machine): boolean {
+  return hasOwnLogs(options.folder) && readdirSync(options.folder).some((name) => name.startsWith('store-log.'))
+}
+
+function hasOwnLogs(folder: string): boolean {
+  return readdirSync(folder).some((name) => /^keyspace-.*\.groups\./.test(name))
+}
+
+/** Starts the nodes, and cuts their power shortly after a node has changed its log, until all are migrated. @returns the cuts that hit a migration */
+async function interruptMigration(
+  machines: readonly Machine[],
+  cut: () => Promise<void>,
+  random: Random,
+): Promise<number> {
+  const logs = (): string => machines.map(({ options }) => sizesOfLogs(options.folder)).join()
+  const isDone = (): boolean => !machines.some(({ options }) => hasOwnLogs(options.folder))
+  let hits = 0
+  for (let longestMs = 4; !isDone(); longestMs *= 2) {
+    const before = logs()
+    for (const machine of machines) machine.start()
+    await until(machines, 'the migration goes on', () => logs() !== before, 1)
+    await sleep(random.below(longestMs))
+    await cut()
+    if (machines.some(isMigrating)) hits++
+  }
+  return hits
+}
+
+function sizesOfLogs(folder: string): string {
+  const names = readdirSync(folder).filter((name) => name.includes('.groups.'))
+  return names.map((name) => `${name} ${statSync(join(folder, name), { throwIfNoEntry: false })?.size}`).join()
+}
+
 /** Cuts the power of all nodes together, repeatedly, and reads everything after each start. */
-async function cutPower(program: string, root: string, kind: FileSystem, size: number, cuts: number): Promise<void> {
+async function cutPower(
+  { program, released, cuts }: Plan,
+  root: string,
+  kind: FileSystem,
+  size: number,
+): Promise<void> {
   const random = new SeededRandom(size)
   const drives: Drive[] = []
   const machines = await Machine.all(program, size, (name) => {
@@ -115,27 +171,34 @@ async function cutPower(program: string, root: string, kind: FileSystem, size: n
   })
   const ledger = new Ledger(machines, random)
   const killAll = (): Promise<unknown> => Promise.all(machines.map((machine) => machine.kill()))
-  const startAll = (): Promise<void> => {
-    for (const machine of machines) machine.start()
+  const startAll = (version: string): Promise<void> => {
+    for (const machine of machines) machine.start(version)
     return untilWhole(machines)
   }
-  let lossy = 0
+  let [made, lossy] = [0, 0]
+  const cut = async (): Promise<void> => {
+    await killAll()
+    for (const drive of drives) drive.copy()
+    await ledger.stopLoad()
+    lossy += drives.filter((drive) => drive.restart()).length
+    made++
+  }
+  let hits: number | null = null
   try {
-    await startAll()
+    await startAll(released ?? program)
     await ledger.fill()
-    for (let cut = 0; cut < cuts; cut++) {
+    for (let round = 0; round < cuts; round++) {
       ledger.startLoad()
       await sleep(1_000 + random.below(4_000))
-      await killAll()
-      for (const drive of drives) drive.copy()
-      await ledger.stopLoad()
-      lossy += drives.filter((drive) => drive.restart()).length
-      await startAll()
+      await cut()
+      if (released !== null) hits ??= await interruptMigration(machines, cut, random)
+      await startAll(program)
       await ledger.audit()
     }
     const { wrong, figures } = ledger
+    const all = hits === null ? `${made} cuts` : `${made} cuts (${hits} in the migration)`
     const lost = `${wrong.length} of ${figures.writes} acknowledged writes lost`
-    console.log(`${kind}, ${size} node(s): ${cuts} cuts, ${lossy} of ${cuts * size} disks lost unsynced data, ${lost}`)
+    console.log(`${kind}, ${size} node(s): ${all}, ${lossy} of ${made * size} disks lost unsynced data, ${lost}`)
     if (wrong.length > 0) throw new Error(wrong.slice(0, 10).join('\n'))
   } catch (error) {
     console.error(logsOf(machines))
@@ -161,14 +224,16 @@ function obstacleTo(kind: FileSystem, root: string): string | null {
   }
 }
 
-async function runAll(root: string, cuts: number): Promise<void> {
-  const programs = await bundlePrograms([fileURLToPath(new URL('node.ts', import.meta.url))])
+async function runAll(root: string, { cuts, hasMigration }: Options): Promise<void> {
+  const programs = await bundlePrograms([NODE])
   process.on('exit', () => programs.remove())
   for (const signal of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(signal, () => process.exit(130))
+  const program = programs.path('node.ts')
+  const released = hasMigration ? await releasedProgram(NODE, dirname(program)) : null
   for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
     const obstacle = obstacleTo(kind, root)
     if (obstacle !== null) console.log(`${kind}: skipped, because ${obstacle}`)
-    else for (const size of [1, 3]) await cutPower(programs.path('node.ts'), root, kind, size, cuts)
+    else for (const size of [1, 3]) await cutPower({ program, released, cuts }, root, kind, size)
   }
 }
 
@@ -192,17 +257,18 @@ async function runIsolated(): Promise<number> {
   return status ?? 1
 }
 
-function cutsIn(args: readonly string[]): number | null {
+function optionsIn(args: readonly string[]): Options | null {
   try {
-    const { cuts = '5' } = parseArgs({ args: [...args], options: { cuts: { type: 'string' } } }).values
-    return /^[1-9]\d{0,3}$/.test(cuts) ? Number(cuts) : null
+    const options = { cuts: { type: 'string' }, migration: { type: 'boolean' } } as const
+    const { cuts = '5', migration = false } = parseArgs({ args: [...args], options }).values
+    return /^[1-9]\d{0,3}$/.test(cuts) ? { cuts: Number(cuts), hasMigration: migration } : null
   } catch {
     return null
   }
 }
 
-const cuts = cutsIn(process.argv.slice(2))
+const options = optionsIn(process.argv.slice(2))
 const root = process.env[ROOT]
-if (cuts === null) console.error(USAGE)
-else if (root !== undefined) await runAll(root, cuts)
-process.exit(cuts === null ? 2 : root === undefined ? await runIsolated() : 0)
+if (options === null) console.error(USAGE)
+else if (root !== undefined) await runAll(root, options)
+process.exit(options === null ? 2 : root === undefined ? await runIsolated() : 0)

@@ -40,8 +40,8 @@ export class Machine {
     return this.#isServing
   }
 
-  start(): void {
-    const args = [this.#program, JSON.stringify(this.options)]
+  start(program: string = this.#program): void {
+    const args = [program, JSON.stringify(this.options)]
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     this.#process = child
     child.on('message', (message: Answer | { readonly log: string }) => {
@@ -85,8 +85,9 @@ export async function until(
   machines: readonly Machine[],
   what: string,
   isSo: () => Promise<boolean> | boolean,
+  pollMs = 250,
 ): Promise<void> {
-  for (const untilMs = performance.now() + PATIENT_MS; !(await isSo()); await sleep(250)) {
+  for (const untilMs = performance.now() + PATIENT_MS; !(await isSo()); await sleep(pollMs)) {
     const dead = machines.find(({ death }) => death !== null)
     if (dead !== undefined) throw new Error(`${dead.options.name} has ended by itself (${dead.death})`)
     if (performance.now() > untilMs) throw new Error(`waited in vain until ${what}`)

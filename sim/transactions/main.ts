@@ -1,7 +1,7 @@
 /** `npm run transactions`: transactions add jobs and send messages, while real nodes are killed and their database restarts. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,21 +13,20 @@ import type { QueueStatus } from '@troupe/workflows'
 import pg from 'pg'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
+import { RELEASE, releasedProgram } from '../../scripts/testing/released-program.ts'
 import type { Customer } from './node.ts'
 
 const USAGE = `usage: npm run transactions -- [--count 1000] [--rolling] [--verbose]
 
---rolling  the nodes start with b66f6e00, from the Git history, and each kill updates one
+--rolling  the nodes start with ${RELEASE}, from the Git history, and each kill updates one
 
 status: 0 jobs, messages and rows agree, 1 otherwise, 2 wrong usage`
 
-const RELEASE = 'b66f6e00'
 /** Each has its own customer, and runs its transactions one after the other. */
 const CLIENTS = 8
 const PAUSE_MS = 20
 const PATIENT_MS = 120_000
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
-const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 /** A machine, whose process can be killed and started again. */
 class Machine {
@@ -63,38 +62,6 @@ class Machine {
     const [answer] = await once(this.#process!, 'message', { signal: AbortSignal.timeout(PATIENT_MS) })
     return answer
   }
-}
-
-/** Bundles the node with the sources of the release. @returns the path of the program */
-async function releasedProgram(folder: string): Promise<string> {
-  const archive = execFileSync('git', ['archive', RELEASE, 'packages'], { cwd: ROOT, maxBuffer: 2 ** 30 })
-  execFileSync('tar', ['-x', '-C', folder], { input: archive })
-  const sourceOf = (specifier: string): string => {
-    const [, name, ...entry] = specifier.split('/')
-    const home = join(folder, 'packages', name!)
-    const { exports } = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8'))
-    return join(home, exports[['.', ...entry].join('/')]['@troupe/source'])
-  }
-  const outfile = join(folder, 'node.mjs')
-  await (await import('esbuild')).build({
-    entryPoints: [NODE],
-    outfile,
-    bundle: true,
-    format: 'esm',
-    platform: 'node',
-    nodePaths: [join(ROOT, 'node_modules')],
-    banner: {
-      js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
-    },
-    plugins: [
-      {
-        name: 'release',
-        setup: (build) => build.onResolve({ filter: /^@troupe\// }, ({ path }) => ({ path: sourceOf(path) })),
-      },
-    ],
-    logLevel: 'error',
-  })
-  return outfile
 }
 
 /** Inserts an order, adds a job and tells the customer. Each third order is rolled back. */
@@ -197,7 +164,7 @@ async function run(count: number, isRolling: boolean, isVerbose: boolean): Promi
   const machines = ['a', 'b', 'c'].map((name) => new Machine(name, server.url, isVerbose))
   try {
     const program = programs.path(NODE)
-    const first = isRolling ? await releasedProgram(folder) : program
+    const first = isRolling ? await releasedProgram(NODE, folder) : program
     await pool.query('CREATE TABLE orders (id integer PRIMARY KEY); CREATE TABLE mails (id integer PRIMARY KEY)')
     await Promise.all(machines.map((machine) => machine.start(first, isRolling)))
     if (isRolling) await pool.query(schemaSql({ outbox: true, views: true }))
