@@ -391,14 +391,16 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     else jobs.wakeAt(state.failureExpiryMs!)
   }
 
-  /** Deletes the failed attempts of removed jobs, and those that have expired. */
+  /** Deletes the failed attempts of removed jobs, and the expired ones of jobs that have ended. */
   async function dropFailures(removed: readonly StoredJob[]): Promise<void> {
     if (state.failures === 0) return
     let nextMs = Number.POSITIVE_INFINITY
     for (const { key, value } of await failures.list()) {
-      const expiryMs = value.atMs + FAILURE_KEPT_MS
+      const nowMs = ctx.clock.wall()
+      let expiryMs = value.atMs + FAILURE_KEPT_MS
+      if (expiryMs <= nowMs && (await jobs.get(keyOf(value))) !== undefined) expiryMs = nowMs + FAILURE_KEPT_MS
       const isRemoved = removed.some(({ id, group }) => id === value.id && group === value.group)
-      if (isRemoved || expiryMs <= ctx.clock.wall()) failures.delete(key)
+      if (isRemoved || expiryMs <= nowMs) failures.delete(key)
       else nextMs = Math.min(nextMs, expiryMs)
     }
     state.failureExpiryMs = nextMs

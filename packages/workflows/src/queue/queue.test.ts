@@ -192,10 +192,11 @@ slowTest('a failing job backs off, becomes a dead letter, and runs again after r
   t.deepEqual([runs.at(-1).attempt, await counts()], [1, { ...NONE, completed: 1 }])
 })
 
-slowTest('a failed attempt leaves the status with its job, or after a day', async (t) => {
+slowTest('a failed attempt leaves the status with its job, or a day after it', async (t) => {
   const { world, add, work, ran, call } = await start({ attempts: 1 })
   const failed = async () => (await call('status')).failures.map(({ id }) => id).sort()
-  work(fail)
+  let isFixed = false
+  work(() => isFixed || fail())
   await add([1, { id: 'removed' }], [2, { id: 'kept' }])
   await ran(1_000)
   t.deepEqual(await failed(), ['kept', 'removed'])
@@ -204,6 +205,13 @@ slowTest('a failed attempt leaves the status with its job, or after a day', asyn
   t.deepEqual(await failed(), ['kept'])
 
   world.setClockError('a', DAY_MS)
+  await ran(70_000)
+  t.deepEqual(await failed(), ['kept'])
+
+  isFixed = true
+  await call('retry', { id: 'kept' })
+  await ran(1_000)
+  world.setClockError('a', 2 * DAY_MS)
   await ran(70_000)
   t.deepEqual(await failed(), [])
 })
