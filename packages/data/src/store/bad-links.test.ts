@@ -80,29 +80,48 @@ test('a large request to an entity takes effect once and in order if its connect
   ])
 })
 
-for (const name of ['asynchronous', 'multiWriter'])
+/** Narrows all links to 400 kbit/s, and writes 200 kB on each node. @returns whether all rows can be read afterwards */
+async function burst(cluster, isMeasured) {
+  cluster.setLinks({ ...link(2, 0.4), capacityBytes: 4_096 })
+  const put = (node, i) => cluster.nodes[node].rows.put(`${node}${i}`, new Uint8Array(20_000), PATIENT)
+  if (isMeasured) {
+    for (const node of 'abc') await cluster.during(put(node, 'first'))
+    await cluster.world.advance(5_000)
+    cluster.forget()
+  }
+  const writeOn = async (node) => {
+    for (let i = 0; i < 10; i++) await put(node, i)
+  }
+  await cluster.during(Promise.all([...'abc'].map(writeOn)))
+  await cluster.world.advance(20_000)
+  const found = Array.from({ length: 30 }, (_, i) => cluster.nodes.a.rows.get(`${'abc'[i % 3]}${i % 10}`, PATIENT))
+  return !(await cluster.during(Promise.all(found))).includes(undefined)
+}
+
+for (const name of ['asynchronous', 'multiWriter']) {
+  const start = (seed) => new LinkedCluster({ seed, replicate: STRATEGIES[name] }).start(5_000)
+  const electionsOf = ({ elections }) => elections.filter((line) => line.includes('host-rows'))
+
   slowTest(
     `${name}: a burst of ordinary writes on links of 400 kbit/s deposes no primary, and loses nothing`,
     async (t) => {
-      const cluster = await new LinkedCluster({ replicate: STRATEGIES[name] }).start(5_000)
-      cluster.setLinks({ ...link(2, 0.4), capacityBytes: 4_096 })
-      const put = (node, i) => cluster.nodes[node].rows.put(`${node}${i}`, new Uint8Array(20_000), PATIENT)
-
-      await cluster.during(
-        Promise.all(
-          [...'abc'].map(async (node) => {
-            for (let i = 0; i < 10; i++) await put(node, i)
-          }),
-        ),
-      )
-      await cluster.world.advance(20_000)
-
-      // The first frame takes longer than an election time, so a group without an arbiter may elect another leader.
-      t.deepEqual([...cluster.elections.filter((line) => line.includes('host-rows')), ...cluster.losses], [])
-      const found = Array.from({ length: 30 }, (_, i) => cluster.nodes.a.rows.get(`${'abc'[i % 3]}${i % 10}`, PATIENT))
-      t.false((await cluster.during(Promise.all(found))).includes(undefined))
+      for (let seed = 1; seed <= times(2, 10); seed++) {
+        const cluster = await start(seed)
+        t.true(await burst(cluster, true), `seed ${seed}`)
+        t.deepEqual([...electionsOf(cluster), ...cluster.losses], [], `seed ${seed}`)
+      }
     },
   )
+
+  // The first frame takes longer than an election time, before any node can have measured the link.
+  slowTest(`${name}: a burst on links that have just narrowed causes at most one election in a group`, async (t) => {
+    const cluster = await start(1)
+    t.true(await burst(cluster, false))
+    const groups = electionsOf(cluster).flatMap((line) => /(copy-\d+): leader/.exec(line)?.[1] ?? [])
+    t.deepEqual(groups, [...new Set(groups)])
+    t.false(cluster.losses.some((line) => line.includes('member-down')))
+  })
+}
 
 for (const [name, distant] of [
   ['consensus', 'c'],
