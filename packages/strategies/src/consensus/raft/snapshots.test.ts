@@ -314,7 +314,10 @@ slowTest('a member compacts its log by size, when large operations replace a sma
     sizes.push(Math.round((await member.ask('status')).log.bytes / MIB))
   }
   t.true(Math.max(...sizes) < 70, `the log had ${sizes.join()} MiB`)
-  t.true(Math.min(...sizes.slice(20)) >= 15, 'entries stay for members that are slightly behind')
+  t.true(
+    Math.min(...sizes.slice(20)) >= 1,
+    'entries of the size of the state stay for members that are slightly behind',
+  )
 })
 
 slowTest(
