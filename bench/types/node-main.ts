@@ -57,7 +57,7 @@ let lastId = 0
 
 const change = (n: number): Promise<unknown> => types[n % types.length]!.get(`${n % KEYS}`).ask('add')
 
-/** Of five requests, three change an entity, one awaits a job, and one awaits a run. */
+/** Three requests in five change an entity, one awaits a job, and one awaits a run. */
 async function mixed(n: number): Promise<unknown> {
   const turn = Math.floor(n / 5)
   if (n % 5 < 3) return change(3 * turn + (n % 5))

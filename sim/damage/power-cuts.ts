@@ -143,7 +143,7 @@ async function interruptMigration(
   for (let longestMs = 4; !isDone(); longestMs *= 2) {
     const before = logs()
     for (const machine of machines) machine.start()
-    await until(machines, 'the migration goes on', () => logs() !== before, 1)
+    await until(machines, 'the migration continues', () => logs() !== before, 1)
     await sleep(random.below(longestMs))
     await cut()
     if (machines.some(isMigrating)) hits++

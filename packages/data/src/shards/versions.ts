@@ -36,8 +36,8 @@ export function describeOutdated(named: Named, { name }: Node): string {
 }
 
 /**
- * Of this node and an outdated host, the one that has joined the cluster later is refused. The outdated one cannot know that, so this
- * node marks it as down.
+ * Refuses this node or an outdated host, whichever has joined the cluster later. An outdated host cannot refuse itself, so this node
+ * marks it as down.
  *
  * @returns the refusal of this node; null if it continues
  */

@@ -23,7 +23,7 @@ interface Parts {
 export interface CompactionResult {
   /** Whether a replica was not compacted. */
   readonly hasFailed: boolean
-  /** What to save once the log is rewritten. */
+  /** The record that the folder saves once the log is rewritten. */
   readonly compacted: Compacted
 }
 

@@ -30,7 +30,7 @@ export class Identity {
   /** The id of the keyspace that has shards in the folder, or in the map in use. */
   #keyspace: string | null = null
   #elsewhere: string | null = null
-  /** What `migrate` has to sweep; null unless the folder has format 1. */
+  /** The replicas that `migrate` must sweep; null unless the folder has format 1. */
   #unswept: { readonly map: ShardMap; readonly removed: readonly string[] } | null = null
 
   constructor(system: ActorSystem, options: ReplicasOptions) {
