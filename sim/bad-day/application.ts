@@ -15,7 +15,7 @@ import {
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
 import { resolving } from '../faults/addresses.ts'
-import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
@@ -70,7 +70,7 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
     expose: [entitiesOf(Counter, { messages: ['add', 'count', 'names'] })],
   })
   store(system, engine !== null ? { engine } : isWorker ? {} : { disk: node.disk, ...rowFilesOf(node, system) })
-  const options = { shards: 2, runsEntities: !isWorker, ...(engine === null && spreadOf(node)) }
+  const options = { runsEntities: !isWorker, ...(engine === null ? placementOf(node, 2) : { shards: 2 }) }
   const perform = (task: Task): Promise<void> => performOn(node, system, day, task)
   const errand = workflow(protocol<Errand>('errand'), (ctx, task) =>
     ctx.step('perform', () => perform(task), { attempts: ATTEMPTS }),

@@ -36,11 +36,28 @@ export function withChangingLoad({ runtime, random }: SimulatedNode): Runtime {
 
 const SETTINGS = [{}, { spread: true }, { spread: false }] as const
 
-const drawn = (): { setting: (typeof SETTINGS)[number] | null } => ({ setting: null })
+const drawn = (): { setting: (typeof SETTINGS)[number] | null; hasDefaultShards: boolean | null } => ({
+  setting: null,
+  hasDefaultShards: null,
+})
 
 /** The option `spread` of this run, which is the same on all nodes. An engine does not accept it. */
 export function spreadOf(node: SimulatedNode): { readonly spread?: boolean } {
   const run = node.outside(drawn)
   run.setting ??= SETTINGS[node.random.stream('spread').below(SETTINGS.length)]!
   return run.setting
+}
+
+/**
+ * The options `spread` and `shards` of this run. Half of the runs that spread by need leave out `shards`, so that their types start
+ * with one shard, and split under the faults.
+ */
+export function placementOf(
+  node: SimulatedNode,
+  shards: number,
+): { readonly spread?: boolean; readonly shards?: number } {
+  const setting = spreadOf(node)
+  const run = node.outside(drawn)
+  run.hasDefaultShards ??= setting.spread === undefined && node.random.stream('shards').below(2) === 0
+  return run.hasDefaultShards ? {} : { ...setting, shards }
 }

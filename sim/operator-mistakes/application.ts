@@ -20,7 +20,7 @@ import { checkReadiness } from '../../packages/console/src/readiness.ts'
 import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
 import { clusterClockOf } from '../../packages/data/src/time/cluster-clock.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
-import { spreadOf } from '../faults/cpu-load.ts'
+import { placementOf } from '../faults/cpu-load.ts'
 import { withFillingDisk } from '../faults/disk-space.ts'
 import { withFullMemory } from '../faults/memory.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
@@ -107,7 +107,7 @@ export class Application {
     this.#accounts = entities(
       system,
       account(site.ledger, node.name, () => this.#hasClockTie),
-      { shards, ...spreadOf(node) },
+      placementOf(node, shards),
     )
     this.#rows.watch({ prefix: 'row/', initial: true, onLost: () => this.watched.clear() }, (change) =>
       this.#onChange(change),

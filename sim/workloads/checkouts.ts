@@ -10,7 +10,7 @@ import {
   workflows,
 } from '@troupe/workflows'
 import { agree, join } from '../checks/members.ts'
-import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { Ledger, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
@@ -48,8 +48,8 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const { random } = node
   const shared = node.outside(sharedOf)
   shared.terms ??= { hasEngine: random.below(3) === 0, shards: 1 + random.below(2), idleMs: 1 + random.below(1_000) }
-  const { hasEngine, ...common } = shared.terms
-  const options = hasEngine ? common : { ...common, ...spreadOf(node) }
+  const { hasEngine, shards, idleMs } = shared.terms
+  const options = { idleMs, ...(hasEngine ? { shards } : placementOf(node, shards)) }
   const engine = hasEngine ? faultyEngine(node, 8_000, 2_000) : null
   const system = await join(
     node,

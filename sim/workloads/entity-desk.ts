@@ -11,7 +11,7 @@ import {
 import { type Entities, entities, entity } from '@troupe/data'
 import type { Checker, HistoryEvent, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
-import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { KEYSPACE_CHECKERS } from './keyspace-desk.ts'
 import { lastRead } from './last-read.ts'
@@ -87,8 +87,8 @@ export async function startEntities(node: SimulatedNode, disk: Disk | null): Pro
   }
   const system = await join(node, {}, { runtime: withChangingLoad(node) })
   const cells = entities(system, cell, {
-    ...common,
-    ...spreadOf(node),
+    idleMs: common.idleMs,
+    ...placementOf(node, common.shards),
     ...(disk !== null && { disk, ...rowFilesOf(node, system) }),
   })
   system.register(Desk, system.spawn(desk(cells, node), { name: 'desk' }))

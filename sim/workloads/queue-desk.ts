@@ -4,7 +4,7 @@ import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/t
 import { type AddOptions, type Queue, type QueueOptions, queue, type Worker } from '@troupe/workflows'
 import { join } from '../checks/members.ts'
 import { ATTEMPTS, BACKOFF, ledgerOf, RATE_LIMIT } from '../checks/queue-laws.ts'
-import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 
@@ -74,7 +74,11 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
     engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: withIdleLinks(engine.membership) },
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
-  const tasks = queue<Task>(system, 'tasks', { ...terms.options, ...(engine === null && spreadOf(node)) })
+  const { shards = 1, ...options } = terms.options!
+  const tasks = queue<Task>(system, 'tasks', {
+    ...options,
+    ...(engine === null ? placementOf(node, shards) : { shards }),
+  })
   terms.queues.set(node.name, tasks)
   system.register(Desk, system.spawn(desk(tasks, node), { name: 'desk' }))
 }

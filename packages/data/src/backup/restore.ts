@@ -11,6 +11,7 @@
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { retry } from '@troupe/core/internal'
+import { isPartlySplit } from '../embedded/control/first-shards.ts'
 import type { Growth } from '../embedded/host/growth.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
@@ -122,9 +123,11 @@ class Restoration {
   }
 
   /** Whether all shards exist, are reachable, and have stable spans. */
-  #isSettled({ options: { name, replicate }, map }: JoinedKeyspace): boolean {
+  #isSettled({ options, map }: JoinedKeyspace): boolean {
+    const { name, replicate } = options
     const known = map()
-    if (known === null || known.shards.length === 0 || known.transfers.length > 0) return false
+    if (known === null || known.shards.length === 0) return false
+    if (known.transfers.length > 0 || isPartlySplit(known, options)) return false
     return known.shards.every(({ number, copies }) => {
       const writers = replicate.writers?.(this.#system, groupName(name, known, number))
       return writers === undefined || writers.length === copies.length

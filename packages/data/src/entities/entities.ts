@@ -57,7 +57,10 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly reads?: 'index' | 'lease'
   /** Whether this node runs entities. Default true; false for a node that only uses them. */
   readonly runsEntities?: boolean
-  /** The initial number of shards, which are the units of rebalancing. Default 4, and 16 with an engine, which never changes it. */
+  /**
+   * The initial number of shards, which are the units of rebalancing. Default: one, and 4 when the type is large or uses more nodes.
+   * With an engine the default is 16, and the number never changes.
+   */
   readonly shards?: number
   /** A shard is split when it exceeds this size. Default 64 MiB. */
   readonly maxShardBytes?: number
@@ -120,7 +123,7 @@ function build<P>(
     replaceAfterMs,
     reads = 'index',
     runsEntities = true,
-    shards,
+    shards = definition.defaultShards,
     maxShardBytes,
     spread,
     idleMs = 60_000,
@@ -141,10 +144,13 @@ function build<P>(
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
   const { engine } = system.extension(localData)
   const router = new Router(system, types.carrier, name)
-  const space = engine === null ? null : joinEngine(engine, router, definition.calls?.kind ?? 'message', options)
+  const takes = definition.calls?.kind ?? 'message'
+  const space =
+    engine === null ? null : joinEngine(engine, router, takes, { ...options, ...(shards !== undefined && { shards }) })
+  const startsWithOneShard = options.shards === undefined && spread === undefined
   const storage =
     engine === null || space === null
-      ? new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
+      ? new ReplicatedShards(system, name, { copies, reads, spread, startsWithOneShard, keyspace })
       : new EngineShards(engine, space)
   const type = new HostedType(types, definition as unknown as Entity<never>, router, storage)
   const { problem } = router

@@ -34,6 +34,8 @@ import type { WatchRequest } from './watch/watcher.ts'
 /** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
 export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
   readonly kind: JoinedKeyspace['kind']
+  /** Whether the keyspace has only one shard until it needs its `shards`. */
+  readonly startsWithOneShard: boolean
   /** Called when this node gains or loses the leadership of a shard. */
   readonly lead: (shard: number, isLeading: boolean) => void
 }
@@ -48,6 +50,7 @@ const noop = (): void => {}
 /** The listener of a keyspace on which nothing else is built. */
 const PLAIN: KeyspaceListener = {
   kind: 'keyspace',
+  startsWithOneShard: false,
   follow: noop,
   refuse: noop,
   lead: noop,
@@ -116,6 +119,7 @@ export function joinKeyspace<V>(
     zone: defaults?.zone ?? null,
     growth,
     shards: options.shards ?? 4,
+    startsWithOneShard: listener.startsWithOneShard,
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,
     replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,

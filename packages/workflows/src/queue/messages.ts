@@ -7,7 +7,7 @@ import type { QueueTotals } from '../views.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
 export const PARTITIONS = 8
-/** The hashes of these keys fall into different eighths, so each partition starts in its own shard, and a backlog causes no split. */
+/** The hashes of these keys fall into different eighths, so each partition of a large queue has its own shard. */
 export const PARTITION_KEYS: readonly string[] = /* @__PURE__ */ Array.from(
   { length: PARTITIONS },
   (_, i) => `queue:${i + 1} of 8`,

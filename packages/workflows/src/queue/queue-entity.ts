@@ -7,6 +7,7 @@ import {
   LIMITER_KEY,
   type NewJob,
   PARTITION_KEYS,
+  PARTITIONS,
   partitionOf,
   type QueueContext,
   type QueueMessages,
@@ -26,7 +27,7 @@ export function queueEntity(settings: Settings, host: PartitionHost): Entity<Que
     const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
     return role(ctx, settings, host) as Handlers<QueueMessages>
   })
-  return { ...definition, wrapsValues: true, calls: CALLS }
+  return { ...definition, wrapsValues: true, defaultShards: PARTITIONS, calls: CALLS }
 }
 
 const CALLS: NonNullable<Entity<QueueMessages>['calls']> = {

@@ -54,7 +54,8 @@ import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './w
 /**
  * The queue stores its own options: those of the process that last passed any apply everywhere, and a difference is logged.
  *
- * Use the same options of `entities` on all nodes, except `disk` and `runsEntities`. `shards` defaults to 8, one for each partition.
+ * Use the same options of `entities` on all nodes, except `disk` and `runsEntities`. A large queue gets 8 shards by default, one for each
+ * partition.
  */
 export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   /** A job becomes a dead letter after this many failed attempts. Default 3. */
@@ -177,7 +178,6 @@ function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queu
     maxPartitionJobs = 250_000,
     maxPartitionBytes = 256 * 1024 * 1024,
     groupConcurrency = 1,
-    shards = PARTITIONS,
     ...storage
   } = options
   checkBackoff('queue', backoff)
@@ -186,7 +186,7 @@ function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queu
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
   const settings: Settings = { name, attempts, backoff, ...limits, ...(groupConcurrency > 1 && { groupConcurrency }) }
   const host: PartitionHost = { suspects: new Set(), onAdd: () => shared.use() }
-  const partitions = entities(system, queueEntity(settings, host), { ...storage, shards })
+  const partitions = entities(system, queueEntity(settings, host), storage)
   const shared = new SharedOptions(system, settings, partitions)
   if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined)) shared.open()
   const joined = new Queue<T>(system, shared, partitions, host)

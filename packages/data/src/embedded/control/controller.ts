@@ -1,6 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import type { Named } from '../../rows/errors.ts'
-import type { Partition } from '../../rows/partition.ts'
 import {
   type Group,
   groupName,
@@ -14,6 +13,7 @@ import {
 import type { SlowMove } from '../../shards/status.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
+import { isPartlySplit, isUnsplit } from './first-shards.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
@@ -22,7 +22,6 @@ import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 import { withLocations } from './topology.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
-  readonly partition: Partition
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
   readonly replaceAfterMs: number
 }
@@ -98,8 +97,12 @@ export class Controller {
     this.#isResizing = true
     loads()
       .then(async (all) => {
-        await this.#splitMerge.step(control, map, all)
-        await this.#leaders.rebalance(map, all)
+        this.#leaders.observeLoad(map, all)
+        const isDistributed = this.#isDistributed(map, hosts)
+        await this.#splitMerge.step(control, map, all, isDistributed)
+        // A move before the last split would restart entities for nothing.
+        const isSplitting = isPartlySplit(map, this.#options) || (isDistributed && isUnsplit(map, this.#options))
+        if (!isSplitting) await this.#leaders.rebalance(map, all)
       })
       .catch((error) => this.#log.debug('retrying a step of splits, merges and leader placement', error))
       .finally(() => {
@@ -158,7 +161,7 @@ export class Controller {
     const options = this.#planOptions(map, hosts)
     const located = withLocations(map, hosts)
     const planned = mayBootstrap
-      ? this.#leaders.withFirstLeaders(this.#withShards(located, options))
+      ? this.#leaders.withFirstLeaders(this.#withShards(located, hosts, options))
       : placed(located, options)
     const awaited = [...nodesOf(planned)].filter((node) => !options.lost.has(node))
     const next = withLargeValues(withNames(withReplicaCount(planned, hosts, awaited), hosts))
@@ -173,9 +176,18 @@ export class Controller {
       await replace(client, map, { ...map, control, shards })
   }
 
+  /** Whether one shard would leave nodes unused: there are more nodes than replicas, or the leaders have to be spread. */
+  #isDistributed({ draining, terms }: ShardMap, hosts: readonly HostView[]): boolean {
+    const nodes = new Set(
+      hosts.filter((host) => host.isAvailable && !draining.includes(host.node)).map(({ node }) => node),
+    )
+    return nodes.size > terms.copies || (nodes.size > 1 && this.#leaders.isSpread)
+  }
+
   /** The first shards, spread over the live nodes. */
-  #withShards(map: ShardMap, options: PlanOptions): ShardMap {
-    const starts = this.#options.partition.starts(this.#options.shards)
+  #withShards(map: ShardMap, hosts: readonly HostView[], options: PlanOptions): ShardMap {
+    const { partition, shards: count, startsWithOneShard } = this.#options
+    const starts = partition.starts(startsWithOneShard && !this.#isDistributed(map, hosts) ? 1 : count)
     const shards = starts.map((from, i): Shard => {
       const first = { from, to: starts[i + 1] ?? null }
       return { number: map.lastNumber + 1 + i, founders: [], copies: [], first }

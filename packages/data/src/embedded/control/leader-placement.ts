@@ -87,6 +87,14 @@ export class LeaderPlacement {
     return this.#need.isSpread
   }
 
+  /** Whether each node should lead the same number of shards. */
+  get isSpread(): boolean {
+    const { leaders } = this.#options
+    if (leaders !== 'by-need') return leaders === 'spread'
+    // Some runtimes measure no load.
+    return this.#need.isSpread || this.#holders.some(({ cpu }) => cpu === null)
+  }
+
   /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
   withFirstLeaders(map: ShardMap): ShardMap {
     if (this.#options.replicate.lead === undefined) return map
@@ -104,11 +112,25 @@ export class LeaderPlacement {
     }
   }
 
+  /** Decides whether the load calls for spread leaders. It runs on the controller. */
+  observeLoad(map: ShardMap, loads: readonly LedShard[]): void {
+    if (this.#options.leaders !== 'by-need') return
+    const targets = this.#targets(map)
+    const leaders: CpuLoad[] = []
+    const others: CpuLoad[] = []
+    for (const { node, cpu } of this.#holders) {
+      if (cpu === null) continue
+      if (loads.some(({ leader }) => leader === node)) leaders.push(cpu)
+      else if (targets.includes(node)) others.push(cpu)
+    }
+    const isUsed = loads.some((load) => work(load) >= MIN_WORK)
+    this.#need.observe(leaders, others, isUsed, this.#system.clock.now())
+  }
+
   /** Makes the next moves. It runs on the controller. */
   async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
     // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
     if (internalsOf(this.#system).stopPhases.isFinishing) return
-    if (this.#options.leaders === 'by-need') this.#observeLoad(map, loads)
     return this.#move(map, this.#moves(map, loads))
   }
 
@@ -135,27 +157,12 @@ export class LeaderPlacement {
     if (leaders !== 'together') this.#system.extension(spreadShards).set(name, shards)
   }
 
-  #observeLoad(map: ShardMap, loads: readonly LedShard[]): void {
-    const targets = this.#targets(map)
-    const leaders: CpuLoad[] = []
-    const others: CpuLoad[] = []
-    for (const { node, cpu } of this.#holders) {
-      if (cpu === null) continue
-      if (loads.some(({ leader }) => leader === node)) leaders.push(cpu)
-      else if (targets.includes(node)) others.push(cpu)
-    }
-    const isUsed = loads.some((load) => work(load) >= MIN_WORK)
-    this.#need.observe(leaders, others, isUsed, this.#system.clock.now())
-  }
-
   /** @param home the node on which to gather the leaders. Default: the one that needs the fewest moves */
   #moves(map: ShardMap, loads: readonly LedShard[], home?: string): readonly LeadMove[] {
     const { leaders } = this.#options
     const targets = this.#targets(map)
     if (leaders === 'together') return togetherMoves(map, loads, targets, this.#own)
-    // Some runtimes measure no load.
-    const isLoadUnknown = this.#holders.some(({ cpu }) => cpu === null)
-    if (leaders === 'spread' || isLoadUnknown || this.#need.isSpread) return spreadMoves(map, loads, targets)
+    if (this.isSpread) return spreadMoves(map, loads, targets)
     return gatherMoves(map, loads, targets, home)
   }
 

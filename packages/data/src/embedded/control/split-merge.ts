@@ -5,9 +5,10 @@ import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } fr
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
+import { type FirstShardsOptions, firstSplits, isPartlySplit, isUnsplit } from './first-shards.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
-export interface SplitMergeOptions extends ResizeLimits {
+export interface SplitMergeOptions extends ResizeLimits, FirstShardsOptions {
   readonly name: string
   readonly replicate: Replication
 }
@@ -39,8 +40,17 @@ export class SplitMerge {
     this.#failed = failed
   }
 
-  /** Takes the next step. Call it repeatedly. */
-  async step(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
+  /**
+   * Takes the next step. Call it repeatedly.
+   *
+   * @param isDistributed whether the nodes could share the leaders or the rows of more than one shard
+   */
+  async step(
+    control: ControlClient,
+    map: ShardMap,
+    loads: readonly ShardLoad[],
+    isDistributed: boolean,
+  ): Promise<void> {
     if (this.#options.replicate.hasFixedShards === true) return
     for (const transfer of map.transfers) this.#resume(control, map, transfer)
     // The rows of a rebalancing replica would be copied twice.
@@ -49,6 +59,13 @@ export class SplitMerge {
       ({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard),
     )
     if (!isCalm) return
+    if (isPartlySplit(map, this.#options)) return this.#splitFirstShards(control, map, known)
+    if (isUnsplit(map, this.#options)) {
+      // The write rate is no reason: more shards on the same node only make smaller batches.
+      const isLarge = known.some(({ bytes }) => bytes > SMALL * this.#options.bytes)
+      if (isDistributed || isLarge) await this.#splitFirstShards(control, map, known)
+      return
+    }
     // Such a shard must not keep others from being split, and each search for its middle reads all of its rows.
     const mayDivide = ({ shard, rows }: ShardLoad): boolean => {
       const before = this.#indivisible.get(shard) ?? 0
@@ -58,6 +75,14 @@ export class SplitMerge {
     if (large.length > 0) return this.#split(control, map, large)
     const merge = map.transfers.length > 0 ? null : toMerge(map, known, this.#options)
     if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
+  }
+
+  /** @param loads of the shards that take part in no transfer */
+  async #splitFirstShards(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
+    if (loads.some(({ isRestoring }) => isRestoring)) return
+    const splits = firstSplits(map, this.#options).filter(({ shard }) => loads.some((load) => load.shard === shard))
+    if (splits.length === 0) return
+    await changeMap(control, (latest) => splits.reduce((next, { shard, at }) => splitStarted(next, shard, at), latest))
   }
 
   async #split(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {

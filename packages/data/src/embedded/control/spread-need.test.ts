@@ -115,9 +115,16 @@ const phasesOf = (places: readonly string[]): number[] =>
   places.filter((place, i) => place !== places[i - 1]).map((place) => place.length)
 
 slowTest('entities spread while reads saturate their node, and gather afterwards', async (t) => {
-  const { run } = await cluster({})
+  const { run } = await cluster({ shards: 4 })
   t.deepEqual(phasesOf(await run(8, 0.6)), [1])
   t.deepEqual(phasesOf(await run(8, 1)), [1, 3])
+  t.deepEqual(phasesOf(await run(40, 0.6)), [3])
+  t.deepEqual(phasesOf(await run(40, 0.1)), [3, 1])
+})
+
+slowTest('a type with one shard and no rows splits and spreads under overload', async (t) => {
+  const { run } = await cluster({})
+  t.deepEqual(phasesOf(await run(12, 1)), [1, 3])
   t.deepEqual(phasesOf(await run(40, 0.6)), [3])
   t.deepEqual(phasesOf(await run(40, 0.1)), [3, 1])
 })
@@ -129,7 +136,7 @@ slowTest('entities with spread: false stay on a saturated node', async (t) => {
 
 slowTest('the next controller keeps the entities spread', async (t) => {
   for (const crashed of NODES) {
-    const { world, run } = await cluster({})
+    const { world, run } = await cluster({ shards: 4 })
     await run(10, 1)
     world.crash(crashed)
     const survivor = NODES.find((name) => name !== crashed)

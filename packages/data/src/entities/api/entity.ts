@@ -273,6 +273,8 @@ export interface Entity<P> {
   readonly index?: EntityOptions<P>['index']
   /** For the packages of Troupe: the entity limits its users' values itself, and stores and returns them with fields of its own. */
   readonly wrapsValues?: true
+  /** For the packages of Troupe: replaces the default number of shards. */
+  readonly defaultShards?: number
   /** For the packages of Troupe: the type takes these calls of an engine's outbox, instead of messages. */
   readonly calls?: {
     readonly kind: Exclude<CallKind, 'message'>

@@ -19,6 +19,7 @@ export interface ReplicatedShardsOptions extends ConsensusOptions {
   readonly keyspace: Omit<KeyspaceOptions, 'partition' | 'replicate'>
   /** Whether the leaders are spread over the nodes; undefined to spread them by need. */
   readonly spread: boolean | undefined
+  readonly startsWithOneShard: boolean
 }
 
 /** The Raft clients of a shard. */
@@ -57,7 +58,8 @@ export class ReplicatedShards implements Shards {
   readonly #led = new Set<number>()
   readonly #clients = new Map<number, ShardClients>()
 
-  constructor(system: ActorSystem, name: string, { keyspace, spread, ...replicas }: ReplicatedShardsOptions) {
+  constructor(system: ActorSystem, name: string, options: ReplicatedShardsOptions) {
+    const { keyspace, spread, startsWithOneShard, ...replicas } = options
     this.#system = system
     this.#clock = clusterClockOf(system)
     this.#name = name
@@ -68,6 +70,7 @@ export class ReplicatedShards implements Shards {
       { ...keyspace, partition: byEntity, replicate: consensus(replicas) },
       {
         kind: 'entities',
+        startsWithOneShard,
         follow: (map) => this.#apply(map),
         refuse: (refusal) => {
           this.#map = null

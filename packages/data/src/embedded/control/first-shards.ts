@@ -1,0 +1,37 @@
+/*
+ * Each shard is a Raft group, with its own start, timers and commits. So a keyspace may start with one shard, and get the others when
+ * it needs them. It then has the same ranges as if it had started with all of them.
+ */
+
+import type { Partition } from '../../rows/partition.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
+
+export interface FirstShardsOptions {
+  readonly partition: Partition
+  readonly shards: number
+  /** Whether the keyspace has only one shard until it needs `shards`. */
+  readonly startsWithOneShard: boolean
+}
+
+/** Whether the keyspace has started with one shard, and has not been split. */
+export function isUnsplit({ shards }: ShardMap, { startsWithOneShard }: FirstShardsOptions): boolean {
+  return startsWithOneShard && shards.length === 1
+}
+
+/** Whether the keyspace has begun to get its other shards, and does not have all of them yet. */
+export function isPartlySplit(map: ShardMap, options: FirstShardsOptions): boolean {
+  return options.startsWithOneShard && map.shards.length > 1 && map.shards.length < options.shards
+}
+
+/** The next split of each shard that lacks one. Each divides the missing ranges in half, so 8 shards take three rounds. */
+export function firstSplits(
+  { ranges }: ShardMap,
+  { partition, shards }: FirstShardsOptions,
+): readonly { readonly shard: number; readonly at: string }[] {
+  const starts = partition.starts(shards)
+  return ranges.flatMap(({ from, shard }, i) => {
+    const to = ranges[i + 1]?.from
+    const inside = starts.filter((start) => start > from && (to === undefined || start < to))
+    return inside.length === 0 ? [] : [{ shard, at: inside[inside.length >> 1]! }]
+  })
+}
