@@ -21,7 +21,7 @@ import {
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import type { Cell, Life } from './cell.ts'
-import { attempt, fail, stop } from './life.ts'
+import { attempt, fail, notify, stop } from './life.ts'
 import { unstash } from './messages.ts'
 import { goneRef, PageRef } from './ref.ts'
 
@@ -32,7 +32,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { page, ref, restarts } = cell
   const { path, uid } = ref
   const { clock, random } = page.runtime
-  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController() }
+  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), pipes: 0 }
   cell.life = life
   const isLive = (): boolean => cell.life === life
   const check = (action: string): void => {
@@ -129,7 +129,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       const watcher: Watcher = {
         uid,
         terminated: (reason) =>
-          tellSelf(message, payload.length > 0 ? payload[0] : { ref: target, reason }, begin, true),
+          notify(cell, () => tellSelf(message, payload.length > 0 ? payload[0] : { ref: target, reason }, begin, true)),
       }
       end(key)
       life.ends.set(key, () => {
@@ -217,11 +217,15 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     },
     unstash: () => unstash(cell),
     task: (work: (signal: AbortSignal) => unknown) => void attempt(() => work(life.abort.signal), failWith),
-    pipe: (work: Promise<unknown>, message: string, onError?: string) =>
-      void work.then(
-        (value) => piped(message, value),
-        (reason) => (onError === undefined ? failWith(reason) : piped(onError, toError(reason))),
-      ),
+    pipe: (work: Promise<unknown>, message: string, onError?: string) => {
+      life.pipes++
+      void work
+        .then(
+          (value) => piped(message, value),
+          (reason) => (onError === undefined ? failWith(reason) : piped(onError, toError(reason))),
+        )
+        .then(() => life.pipes--)
+    },
     reply: (): Deferred<unknown> => {
       let origin = takeOrigin()
       const take = () => {

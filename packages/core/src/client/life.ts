@@ -204,5 +204,13 @@ function tellFailure(parent: Cell, payload: object): void {
   const { life, options } = parent
   // The parent gets the notice only if it has a handler for it, in the same incarnation.
   const begin = (): boolean => options.keepChildren === true || parent.life === life
-  if (parent.state < STOPPING) parent.put({ message: CHILD_FAILED, payload, own: true, origin: null, begin })
+  notify(parent, () => {
+    if (parent.state < STOPPING) parent.put({ message: CHILD_FAILED, payload, own: true, origin: null, begin })
+  })
+}
+
+/** Queues the notice of another actor's end, after the promise jobs that may carry its last reply to a pipe. */
+export function notify(cell: Cell, put: () => void): void {
+  if (cell.life?.pipes) cell.page.runtime.scheduler.yield(put)
+  else put()
 }

@@ -248,6 +248,26 @@ const anywhere: Promises = {
     t.is(await ref.ask('echo', 'alive'), 'alive')
   },
 
+  'a piped reply or failure comes before the notice that its sender has stopped, also through further promises': async (
+    t,
+    stage,
+  ) => {
+    const log = new Log<string>()
+    const Query = protocol<{ hear: (what: string) => void }>('contract.query')
+    for (const message of ['stopSelf', 'throw'] as const) {
+      const { ref } = await stage.place()
+      const query = actor(Query, (context) => {
+        context.watch(ref, 'hear', 'notice')
+        context.pipe(ending(context.ask(ref, message)), 'hear')
+        return { hear: (what) => log.add(what) }
+      })
+      const count = log.log.length + 2
+      stage.here.spawn(query)
+      await log.until('reply and notice', () => log.log.length === count)
+    }
+    t.deepEqual(log.log, ['answered', 'notice', 'failed handler', 'notice'])
+  },
+
   'an ask to a stopped actor fails as not-sent at once, and a tell becomes a dead letter': async (t, stage) => {
     const { home, ref } = await stage.place()
     await stage.there.stop(home)

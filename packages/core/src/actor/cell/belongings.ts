@@ -32,6 +32,9 @@ export class Belongings {
   readonly subscriptions: (() => void)[] = []
   /** The number of running tasks. */
   tasks = 0
+  /** The number of piped promises that have not settled. */
+  pipes = 0
+  readonly #heldNotices: (readonly [Origin, unknown])[] = []
 
   constructor(cell: Cell) {
     this.#cell = cell
@@ -80,12 +83,27 @@ export class Belongings {
 
   watch(target: ActorRef<never>, name: string, payload: readonly unknown[]): void {
     const { id } = target
-    const watch = new Watch(this.#cell, target, name, payload, () => {
+    const watch = new Watch(this.#cell.uid, this, target, name, payload, () => {
       // Kept any longer, it would keep all that is left of the other actor.
       if (this.#watches.get(id) === watch) this.#watches.delete(id)
     })
     this.#watches.set(id, watch)
     target.addWatcher(watch)
+  }
+
+  /**
+   * Queues the notice of another actor's end. The last reply of that actor reaches a pipe only through promise jobs, so the notice
+   * waits for those jobs while there is a pipe.
+   */
+  notify(origin: Origin, payload: unknown): void {
+    const cell = this.#cell
+    const held = this.#heldNotices
+    if (this.pipes === 0 && held.length === 0) return void cell.enqueueOwn(origin, payload)
+    held.push([origin, payload])
+    if (held.length > 1) return
+    cell.host.runtime.scheduler.yield(() => {
+      for (const notice of held.splice(0)) cell.enqueueOwn(...notice)
+    })
   }
 
   unwatch(id: string): void {
@@ -229,7 +247,8 @@ bindOnAccess(OwedReply.prototype)
 
 /** One actor watching another: turns the end of the target into one message of the watcher's own. */
 export class Watch implements Watcher {
-  readonly #cell: Cell
+  readonly uid: number
+  readonly #owner: Belongings
   readonly #target: ActorRef<never>
   readonly #name: string
   /** The payload to send, as a list: empty stands for the notice itself. */
@@ -239,16 +258,13 @@ export class Watch implements Watcher {
   #live = true
   #told = false
 
-  constructor(cell: Cell, target: ActorRef<never>, name: string, payload: readonly unknown[], onHandled: () => void) {
-    this.#cell = cell
+  constructor(uid: number, owner: Belongings, target: ActorRef<never>, name: string, payload: readonly unknown[], onHandled: () => void) {
+    this.uid = uid
+    this.#owner = owner
     this.#target = target
     this.#name = name
     this.#payload = payload
     this.#onHandled = onHandled
-  }
-
-  get uid(): number {
-    return this.#cell.uid
   }
 
   get live(): boolean {
@@ -259,7 +275,7 @@ export class Watch implements Watcher {
     if (!this.#live || this.#told) return
     this.#told = true
     const notice: Terminated = { ref: this.#target, reason }
-    this.#cell.enqueueOwn(new Notice(this.#name, this), this.#payload.length === 0 ? notice : this.#payload[0])
+    this.#owner.notify(new Notice(this.#name, this), this.#payload.length === 0 ? notice : this.#payload[0])
   }
 
   /** Its one notice is being handled. */

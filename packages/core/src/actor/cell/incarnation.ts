@@ -6,7 +6,7 @@ import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import { sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
-import { nameOf, OwnMessage } from '../ask/origin.ts'
+import { nameOf, type Origin, OwnMessage } from '../ask/origin.ts'
 import { asReplied } from '../ask/replied.ts'
 import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
@@ -198,9 +198,15 @@ export class Incarnation implements Context<AnyProtocol> {
     this.check('pipe')
     checkName('ctx.pipe', name)
     if (typeof Object(work).then !== 'function') throw new InvalidOptionError('ctx.pipe', 'work', 'a promise', work)
+    const { own } = this
+    own.pipes++
     work.then(
-      (value) => this.pipeResult(name, value),
+      (value) => {
+        own.pipes--
+        this.pipeResult(name, value)
+      },
       (reason) => {
+        own.pipes--
         if (onError === undefined) this.workFailed(reason)
         else this.pipeResult(onError, toError(reason))
       },
@@ -281,6 +287,12 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#belongings?.ownSignal ?? null
   }
 
+  /** See `Belongings.notify`. */
+  notify(origin: Origin, payload: unknown): void {
+    if (this.#belongings === null) this.#cell.enqueueOwn(origin, payload)
+    else this.#belongings.notify(origin, payload)
+  }
+
   /** Says to whoever listens that this incarnation is to end. */
   abort(): void {
     this.#belongings?.abort()
@@ -341,7 +353,7 @@ function asActorRef(ref: AnyRef): ActorRef<never> {
 }
 
 /** Called by the runtime alone, some of them for each actor. */
-const INTERNAL: ReadonlySet<string> = new Set(['abort', 'cleanUp', 'end', 'check', 'workFailed', 'pipeResult'])
+const INTERNAL: ReadonlySet<string> = new Set(['abort', 'notify', 'cleanUp', 'end', 'check', 'workFailed', 'pipeResult'])
 
 bindOnAccess(
   Incarnation.prototype,

@@ -465,7 +465,10 @@ function childFailed(parent: Cell, failure: ChildFailed, supervision: Supervisio
   if (isGuardian(parent)) return
   const tell = (): void => {
     const scope = parent.options.keepChildren === true ? ALWAYS : parent.incarnation
-    if (scope !== null) parent.enqueueOwn(new OwnMessage(CHILD_FAILED, scope), failure)
+    if (scope === null) return
+    const notice = new OwnMessage(CHILD_FAILED, scope)
+    if (parent.incarnation === null) parent.enqueueOwn(notice, failure)
+    else parent.incarnation.notify(notice, failure)
   }
   // By then those that stop with it are gone as well, and all their names are free.
   const cohort = cohortBelow(parent, supervision)
