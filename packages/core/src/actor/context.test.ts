@@ -337,6 +337,26 @@ test('ticks of a keyed timer do not pile up behind a slow handler', async (t) =>
   t.deepEqual(marks, ['tick 95'])
 })
 
+test('a timer at a fixed rate keeps its phase after late and missed ticks, while every drifts', async (t) => {
+  const { runtime, marks, run } = await timed()
+  run((context) => {
+    context.timer('rate').atRate(100, 'mark', 'rate')
+    context.timer('delay').every(100, 'mark', 'delay')
+  })
+
+  await runtime.skip(105)
+  await runtime.advance(110)
+  await runtime.skip(290)
+  await runtime.advance(195)
+
+  const timesOf = (what: string) =>
+    marks.filter((mark) => mark.startsWith(what)).map((mark) => Number(mark.split(' ')[1]))
+  t.deepEqual(timesOf('delay').slice(0, 2), [105, 205])
+  const [first, second, late, ...rest] = timesOf('rate')
+  t.deepEqual([first, second, rest], [105, 200, [600, 700]])
+  t.true(late >= 505 && late < 600)
+})
+
 test('a delay that is no number is refused and leaves the timer as it was; a key is a string', async (t) => {
   const { runtime, marks, run } = await timed()
   const errors: unknown[] = []

@@ -27,6 +27,11 @@ import { goneRef, PageRef } from './ref.ts'
 
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
 
+const ONCE = 0
+const WITH_DELAY = 1
+const AT_RATE = 2
+type Repeat = typeof ONCE | typeof WITH_DELAY | typeof AT_RATE
+
 /** Begins an incarnation, and makes its context. */
 export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { page, ref, restarts } = cell
@@ -60,19 +65,23 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     if (isLive() && interruptionOf(reason, null, life.abort.signal) === null) fail(cell, toError(reason))
   }
 
-  const start = (key: unknown, isRepeated: boolean, ms: number, message: string, payload: unknown): Cancellable => {
+  const start = (key: unknown, repeat: Repeat, ms: number, message: string, payload: unknown): Cancellable => {
     // A timer of `ctx.timer` may be used after the end of its incarnation.
     check('timer')
-    const delayMs = (isRepeated ? periodOf : delayOf)('context', ms)
+    const delayMs = (repeat ? periodOf : delayOf)('context', ms)
+    let dueMs = page.now() + delayMs
     let isOn = true
     let isQueued = false
     const begin = (): boolean => {
       isQueued = false
-      if (isOn && !isRepeated) life.ends.delete(key)
+      if (isOn && !repeat) life.ends.delete(key)
       return isOn && isLive()
     }
     const due = (): void => {
-      if (isRepeated) next = page.after(delayMs, due)
+      // A timer of the host may fire early.
+      do dueMs += delayMs
+      while (repeat === AT_RATE && dueMs <= page.now())
+      if (repeat) next = page.after(repeat === AT_RATE ? dueMs - page.now() : delayMs, due)
       // Ticks do not pile up behind a slow actor.
       if (!isQueued) tellSelf(message, payload, begin)
       isQueued = true
@@ -173,8 +182,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     },
     unlink: (target: AnyRef) => end(`link ${target.id}`),
 
-    after: (ms: number, message: string, payload?: unknown) => start({}, false, ms, message, payload),
-    every: (ms: number, message: string, payload?: unknown) => start({}, true, ms, message, payload),
+    after: (ms: number, message: string, payload?: unknown) => start({}, ONCE, ms, message, payload),
+    every: (ms: number, message: string, payload?: unknown) => start({}, WITH_DELAY, ms, message, payload),
     sleep: (ms: number) => sleep(delayOf('ctx.sleep', ms), life.abort.signal, page.after),
     timer: (name: string): KeyedTimer<AnyProtocol> => {
       if (typeof name !== 'string') throw new InvalidOptionError('ctx.timer', 'key', 'a string', name)
@@ -183,8 +192,9 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
         get active() {
           return life.ends.has(key)
         },
-        after: start.bind(null, key, false) as never,
-        every: start.bind(null, key, true) as never,
+        after: start.bind(null, key, ONCE) as never,
+        every: start.bind(null, key, WITH_DELAY) as never,
+        atRate: start.bind(null, key, AT_RATE) as never,
         cancel: () => end(key),
       }
     },
