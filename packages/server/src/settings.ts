@@ -230,9 +230,23 @@ export function listOf(text: string | undefined): string[] {
   return text?.match(/[^\s,]+/g) ?? []
 }
 
-/** Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. A space is part of a secret. */
+/**
+ * Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. A space is part of a secret.
+ *
+ * @throws {InvalidOptionError} if a comma leaves a part that is too short
+ */
 export function secretOf(text: string | undefined): string[] | undefined {
-  return text ? text.split(',') : undefined
+  const secrets = text ? text.split(',') : undefined
+  if (secrets === undefined || secrets.length === 1) return secrets
+  const short = secrets.findIndex((one) => Buffer.byteLength(one) < MIN_SECRET_BYTES)
+  if (short === -1) return secrets
+  const expected = `secrets of at least ${MIN_SECRET_BYTES} bytes, which contain no comma because commas separate them; ${GENERATE}`
+  throw new InvalidOptionError(
+    'environment',
+    'TROUPE_SECRET',
+    expected,
+    `a shorter secret in part ${short + 1} of ${secrets.length}`,
+  )
 }
 
 /** Names the setting in an error of `listen`. Returns other errors unchanged. */
