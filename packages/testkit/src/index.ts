@@ -79,6 +79,7 @@ export type { SimulatedNode } from './simulation/simulated-node.ts'
 export {
   AmbientCallError,
   LivelockError,
+  MachineStalledError,
   NoNodeError,
   NotInTimeError,
   RunLimitError,

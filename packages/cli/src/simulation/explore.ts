@@ -150,7 +150,7 @@ class Explorer {
     worker: Worker,
     next: { readonly index: number; readonly seed: number | string },
   ): Promise<Outcome | null> {
-    const task = { task: 'seed', ...next, mode: this.#options.mode, suspect: LIVELOCK } as const
+    const task = { task: 'seed', ...next, mode: this.#options.mode, turnLimitMs: SUSPECT_TURN_MS } as const
     const report = await worker.perform(task, () => {}, SUSPECT_MS).catch(() => null)
     return report?.report === 'seed' && report.outcome.violations.length > 0 ? report.outcome : null
   }
@@ -307,6 +307,8 @@ const LIVELOCK = 'livelock'
 const PROCESS_LOST = 'process-lost'
 /** Time for a seed that has ended a process before. */
 const SUSPECT_MS = 30_000
+/** Time for each turn of that seed, in which a loop does not fill the memory. */
+const SUSPECT_TURN_MS = 500
 
 /** The outcome of a seed whose run ended its process, or gave no result. */
 function lost(seed: number | string, error: unknown): Outcome {

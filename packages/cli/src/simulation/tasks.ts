@@ -7,8 +7,8 @@ export type Task =
       readonly index: number
       readonly seed: number | string
       readonly mode: 'fifo' | 'explore'
-      /** Name of the violation that is expected. */
-      readonly suspect?: string
+      /** Replaces the default limit. */
+      readonly turnLimitMs?: number
     }
   | {
       readonly task: 'shrink'

@@ -87,7 +87,7 @@ async function perform(
 ): Promise<Report> {
   switch (task.task) {
     case 'seed': {
-      const limits = task.suspect === undefined ? {} : limitsFor({ name: task.suspect })
+      const limits = task.turnLimitMs === undefined ? {} : { turnLimitMs: task.turnLimitMs }
       const limited = (options: SimulateOptions): Promise<Run> => simulate({ ...options, ...limits })
       const run = await runSeed(scenario, task, task.mode, { simulate: limited })
       const { seed, events, simulatedMs, violations, coverage } = run

@@ -617,6 +617,26 @@ slowTest('shrink reduces a livelock like any other failure [real time]', async (
   t.true(timeline(again).includes('VIOLATION crash livelock on n1'))
 })
 
+slowTest('a replay does not take a long turn that ends for the livelock of its repro [real time]', async (t) => {
+  const { cpuUsage } = process
+  const slow: Scenario = {
+    name: 'slow',
+    nodes: 1,
+    durationMs: 100,
+    faults: false,
+    start() {
+      for (const start = cpuUsage(); cpuUsage(start).user < 800_000; );
+    },
+  }
+  const run = await simulate({ scenario: slow, seed: 1 })
+  const violation = { kind: 'crash', name: 'livelock', message: 'found on a busy machine', atMs: 0 } as const
+
+  const repro = await shrink(run, slow, { violation, budgetMs: 3_000 })
+
+  t.deepEqual(repro.violation, violation)
+  t.deepEqual((await replay(repro, slow)).violations, [])
+})
+
 test('shrink rejects a run without violations, and unknown options', async (t) => {
   await t.throwsAsync(shrink({ ...run, violations: [] }, toyScenario), { instanceOf: RangeError, message: /seed 7/ })
   const options = { budgetMS: 1 }

@@ -5,7 +5,7 @@ import { isMessageFault, nemesisProblem, passes } from '../nemesis/check-nemesis
 import type { Run, SimulateOptions } from '../simulation/run.ts'
 import type { Scenario } from '../simulation/scenario.ts'
 import { simulate } from '../simulation/simulate.ts'
-import { LIVELOCK, type Violation } from '../simulation/violation.ts'
+import type { Violation } from '../simulation/violation.ts'
 import { type Plan, planOf } from './plan.ts'
 import { parseSeed } from './seeds.ts'
 
@@ -108,12 +108,11 @@ function short(value: unknown): string {
   return text.length > 60 ? `${text.slice(0, 57)}...` : text
 }
 
-/**
- * Limits for repeating a run that shows the given violation. A turn that never ends does so in every repetition, and
- * may fill the memory until it is cut off, so its limit is short.
- */
-export function limitsFor({ name }: Pick<Violation, 'name'>): Pick<SimulateOptions, 'turnLimitMs'> {
-  return name === LIVELOCK ? { turnLimitMs: 500 } : {}
+/** Limits for repeating a run that shows the given violation. A shorter limit than the original could cut off a turn that ends. */
+export function limitsFor({
+  turnLimitMs,
+}: Pick<Violation, 'name' | 'turnLimitMs'>): Pick<SimulateOptions, 'turnLimitMs'> {
+  return turnLimitMs === undefined ? {} : { turnLimitMs }
 }
 
 /** Options of `simulate` for a plan, with the scenario and the seed it was made with. */

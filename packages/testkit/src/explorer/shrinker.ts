@@ -2,7 +2,7 @@ import { type Clock, checkOptions, is, realRuntime } from '@troupe/core'
 import type { Run } from '../simulation/run.ts'
 import type { Scenario } from '../simulation/scenario.ts'
 import { simulate } from '../simulation/simulate.ts'
-import type { Violation } from '../simulation/violation.ts'
+import { LIVELOCK, type Violation } from '../simulation/violation.ts'
 import { ddmin } from './ddmin.ts'
 import {
   closer,
@@ -60,8 +60,9 @@ export async function shrink(run: Run, scenario: Scenario, options: ShrinkOption
   const violation = options.violation ?? run.violations[0]
   if (violation === undefined) throw new RangeError(`seed ${run.seed} has no violation: there is nothing to shrink`)
   const search = new Search(run, scenario, violation, options)
+  const original = search.best
   await search.reduce()
-  return search.best
+  return violation.name === LIVELOCK ? ((await search.confirmed(violation)) ?? original) : search.best
 }
 
 const SHRINK_OPTIONS = {
@@ -80,8 +81,10 @@ const STEADY = { minLatencyMs: 1, meanLatencyMs: 1 } as const
 const ROUND_MS = [1_000, 100, 10, 1] as const
 /** Maximum number of faults whose pauses are shortened one by one. */
 const MAX_FAULTS_ONE_BY_ONE = 12
-/** A candidate with a longer turn, in ms of real time, counts as hanging, and is discarded. */
+/** A candidate with a longer turn, in ms of CPU time, counts as hanging, and is discarded. */
 const TURN_LIMIT_MS = 1_000
+/** The same for the candidates of a livelock, which must end before they have filled the memory or used up the budget. */
+const LIVELOCK_LIMIT_MS = 500
 /** A candidate that takes this many times as long as the best run so far is not smaller. */
 const MAX_SLOWDOWN = 2
 /** Minimum time limit of a run, in ms of real time, as the machine may be busy. */
@@ -128,6 +131,15 @@ class Search {
       await this.#delays()
       if (this.#kept === before) return
     }
+  }
+
+  /** Repeats the best run with the limits of the original livelock. @returns null if only the shorter limit has cut it off */
+  async confirmed(original: Violation): Promise<Repro | null> {
+    if (this.#kept === 0) return null
+    const options = { ...simulateOptions(this.#scenario, this.best.seed, this.best), ...limitsFor(original) }
+    const run = await (this.#options.simulate ?? simulate)(options)
+    const violation = shows(run, original)
+    return violation === undefined ? null : { ...this.best, violation, hash: run.hash }
   }
 
   async #horizon(): Promise<void> {
@@ -245,7 +257,8 @@ class Search {
   async #simulate(plan: Plan): Promise<Run | null> {
     try {
       const options = simulateOptions(this.#scenario, this.best.seed, plan)
-      const limits = { turnLimitMs: TURN_LIMIT_MS, ...limitsFor(this.best.violation), runLimitMs: this.#runLimitMs }
+      const turnLimitMs = this.best.violation.name === LIVELOCK ? LIVELOCK_LIMIT_MS : TURN_LIMIT_MS
+      const limits = { turnLimitMs, runLimitMs: this.#runLimitMs }
       return await (this.#options.simulate ?? simulate)({ ...options, ...limits })
     } catch {
       // It took too long, or the scenario rejects so small a plan. Either is not the violation we look for.

@@ -1,8 +1,8 @@
 import { EventQueue } from './event-queue.ts'
 import type { Host } from './host.ts'
 import { FIRST, LAST, type Process, Task } from './process.ts'
-import { LivelockError, RunLimitError, SimulationRunningError } from './simulation-error.ts'
-import { tooLong, withinTime } from './time-limit.ts'
+import { LivelockError, MachineStalledError, RunLimitError, SimulationRunningError } from './simulation-error.ts'
+import { withinTime } from './time-limit.ts'
 import type { Trace } from './trace.ts'
 import { LIVELOCK } from './violation.ts'
 
@@ -15,19 +15,28 @@ const HOST_TURN_MS = 50
 const MAX_STEPS_PER_CHECK = 64
 /** If the steps between two checks take longer than this, in ms, the clock is checked after each step. */
 const HEAVY_MS = 1
-/** Default time limit of a turn, in ms of real time. It is generous, as the machine may be busy. */
+/** Default limit of a turn, in ms of CPU time. A loop in the user's code cannot be counted, so only its time reveals it. */
 const TURN_LIMIT_MS = 10_000
+/** A turn can only be cut off by real time. It has had its time if it has used this share of the limit as CPU time. */
+const ENOUGH_CPU = 0.8
 /** Maximum number of turns at one instant. More count as a livelock. */
 const MAX_TURNS_AT_ONCE = 1_000_000
 /** Number of turns at one instant after which each is checked for a livelock. */
 const CHECK_EACH_TURN_AFTER = 1_000
 
-/** Limits of real time, in ms. */
+/** Time limits, in ms. */
 export interface TimeLimits {
-  /** Limit for a turn, which is then cut off. Default 10,000. */
+  /** Limit for the CPU time of a turn, which is then cut off. Default 10,000. */
   readonly turnLimitMs?: number
-  /** Limit for the whole run, which is then abandoned. Default: none. */
+  /** Limit for the real time of the whole run, which is then abandoned. Default: none. */
   readonly runLimitMs?: number
+}
+
+/** Marks the options of a run that is repeated after a `MachineStalledError`: how many times longer its turns may take. */
+export const SLOWDOWN: unique symbol = Symbol('slowdown')
+
+export interface Stalls {
+  readonly [SLOWDOWN]?: number
 }
 
 /** Called for each uncaught error, with the process whose turn it was. */
@@ -50,14 +59,16 @@ export class EventLoop {
   #deferred: (Process | (() => void))[] = []
   #deferredAt = 0
   #turnsAtOnce = 0
-  /** Real time that the turns at one instant have taken together, in ms, and that instant. */
-  #instantMs = 0
+  /** The real time and the CPU time at the second check of an instant, in ms, and that instant. */
+  #instantStart: { readonly realMs: number; readonly cpuMs: number } | null = null
   #instantUs = -1
   #stepsPerCheck = 1
   #isRunning = false
   /** Number of unsettled promises of {@link waitFor}. */
   #awaited = 0
   readonly #turnLimitMs: number
+  /** The real time that a burst gets for each ms of its limit. */
+  readonly #slowdown: number
   readonly #runLimitMs: number
   /** Time at which the limit is reached, on the host's clock. */
   readonly #endMs: number
@@ -66,7 +77,8 @@ export class EventLoop {
    * @param onFault called for each uncaught exception and unhandled rejection
    * @param host interface to the process that runs the simulation
    */
-  constructor(trace: Trace, onFault: OnFault, host: Host, limits: TimeLimits = {}) {
+  constructor(trace: Trace, onFault: OnFault, host: Host, limits: TimeLimits & Stalls = {}) {
+    this.#slowdown = limits[SLOWDOWN] ?? 1
     this.#trace = trace
     this.#onFault = onFault
     this.#host = host
@@ -118,6 +130,7 @@ export class EventLoop {
   async run(untilUs: number, isOver: () => boolean): Promise<void> {
     if (this.#isRunning) throw new SimulationRunningError()
     this.#isRunning = true
+    this.#instantStart = null
     this.#trace.mark()
     try {
       await this.#host.hold(
@@ -134,8 +147,13 @@ export class EventLoop {
   #tryBurst(untilUs: number, isOver: () => boolean): boolean {
     if (this.#host.nowMs() > this.#endMs) throw new RunLimitError(this.#runLimitMs)
     try {
-      const last = (): string | null => this.current?.clock.watch.last ?? null
-      return withinTime(this.#turnLimitMs, last, () => this.#burst(untilUs, isOver))
+      const startCpuMs = this.#host.cpuMs()
+      const waitMs = this.#slowdown * this.#turnLimitMs
+      const interrupted = (): Error => {
+        const cpuMs = this.#host.cpuMs() - startCpuMs
+        return cpuMs < ENOUGH_CPU * this.#turnLimitMs ? new MachineStalledError(waitMs, cpuMs) : this.#tooLong('a turn')
+      }
+      return withinTime(waitMs, interrupted, () => this.#burst(untilUs, isOver))
     } catch (error) {
       if (!(error instanceof LivelockError)) throw error
       // Undo the hash of this instant, as the progress until the cut depends on the speed of the machine.
@@ -166,7 +184,7 @@ export class EventLoop {
       if (steps < this.#stepsPerCheck) continue
       const nowMs = host.nowMs()
       this.#stepsPerCheck = nowMs - checkedMs > HEAVY_MS ? 1 : Math.min(2 * this.#stepsPerCheck, MAX_STEPS_PER_CHECK)
-      this.#countTime(nowMs - checkedMs)
+      this.#countTime(nowMs)
       if (nowMs > endMs) return false
       checkedMs = nowMs
       steps = 0
@@ -208,22 +226,25 @@ export class EventLoop {
     this.#call(process, task)
   }
 
-  /**
-   * Limits the real time of one instant. Many long turns would otherwise take minutes without advancing virtual time.
-   */
-  #countTime(tookMs: number): void {
+  /** Limits the CPU time of one instant. Many long turns would otherwise take minutes without advancing virtual time. */
+  #countTime(realMs: number): void {
     if (this.nowUs !== this.#instantUs) {
       this.#instantUs = this.nowUs
-      this.#instantMs = 0
+      this.#instantStart = null
       return
     }
-    this.#instantMs += tookMs
-    if (this.#instantMs <= this.#turnLimitMs) return
-    this.#instantMs = 0
-    throw new LivelockError(
-      tooLong('the turns at one virtual instant', this.#turnLimitMs),
-      this.current?.clock.watch.last ?? null,
-    )
+    this.#instantStart ??= { realMs, cpuMs: this.#host.cpuMs() }
+    // The CPU time may include that of other threads.
+    if (realMs - this.#instantStart.realMs <= this.#turnLimitMs) return
+    if (this.#host.cpuMs() - this.#instantStart.cpuMs <= this.#turnLimitMs) return
+    this.#instantStart = null
+    throw this.#tooLong('the turns at one virtual instant')
+  }
+
+  #tooLong(what: string): LivelockError {
+    const limitMs = this.#turnLimitMs
+    const last = this.current?.clock.watch.last ?? null
+    return new LivelockError(`${what} did not finish within ${limitMs} ms of CPU time`, last, limitMs)
   }
 
   #countTurn(process: Process): void {

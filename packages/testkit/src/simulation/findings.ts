@@ -25,12 +25,19 @@ export class Findings {
     const name = thrown instanceof LivelockError ? LIVELOCK : crashClass(what, thrown)
     // The stack of a livelock is that of the check. It only helps if the actor is unknown.
     const message = thrown instanceof LivelockError && thrown.last !== null ? thrown.message : stackOf(thrown)
-    this.#add('crash', name, message, process)
+    const turnLimitMs = thrown instanceof LivelockError ? thrown.turnLimitMs : null
+    this.#add('crash', name, message, process, turnLimitMs === null ? {} : { turnLimitMs })
   }
 
-  #add(kind: Violation['kind'], name: string, message: string, process: Process | null): void {
+  #add(
+    kind: Violation['kind'],
+    name: string,
+    message: string,
+    process: Process | null,
+    more: Partial<Violation> = {},
+  ): void {
     const where = process === null || process.isOutside ? {} : { node: process.name }
-    this.violations.push({ kind, name, message, atMs: this.#nowMs(), ...where })
+    this.violations.push({ kind, name, message, atMs: this.#nowMs(), ...where, ...more })
   }
 
   /** @throws {ViolationError} with the first violation found during `run` */

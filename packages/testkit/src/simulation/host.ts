@@ -26,6 +26,8 @@ const tickCallback = (process as { _tickCallback?: () => void })._tickCallback
 // Saved, as the globals are replaced by traps during a run.
 const { setImmediate, performance } = globalThis
 const now = performance.now
+/** Node has the usage of one thread from 22.19. That of the whole process is never lower. */
+const cpuUsage = (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage ?? process.cpuUsage
 
 /**
  * Stack frames of the simulation below each turn. The limit of stack traces is raised by them, so that awaiting
@@ -63,6 +65,12 @@ export class Host {
   /** Time of the host's clock, in ms. */
   nowMs(): number {
     return now.call(performance)
+  }
+
+  /** The CPU time that the run's thread has used, in ms. Other programs on a busy machine do not increase it. */
+  cpuMs(): number {
+    const { user, system } = cpuUsage.call(process)
+    return (user + system) / 1_000
   }
 
   /** Whether the current code runs between two bursts, in a turn of the host. */

@@ -20,7 +20,7 @@ export interface Scenario {
   readonly nodes?: number | readonly string[] | NodeRange
   /** Duration of the phase in which faults occur and clients work, in virtual ms. Default 30,000. */
   readonly durationMs?: number
-  /** Maximum time to converge after all faults are healed, in virtual ms. Default 30,000. */
+  /** Maximum time to converge after all faults are healed, and then for `settle`, in virtual ms. Default 30,000. */
   readonly convergeMs?: number
   /**
    * The program of a node, called at each start: at the beginning, and after a crash, a wipe or an upgrade. If it

@@ -293,7 +293,8 @@ test('a cluster that does not converge, and final work that fails or hangs, are 
   t.like(await violationOf({ converged: () => false, convergeMs: 2_000 }), {
     kind: 'liveness',
     name: 'not-converged',
-    message: 'converged did not return true within 2000 ms after all faults were healed',
+    message:
+      'converged did not return true within 2000 ms after all faults were healed; if it only needs more time, raise convergeMs',
     atMs: 3_000,
   })
   const failed = await violationOf({ settle: () => Promise.reject(new Error('no answer')) })
@@ -494,12 +495,28 @@ slowTest(
       t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
       t.regex(
         run.violations[0]!.message,
-        /a turn did not finish within 300 ms of real time \(last active: \/user\/one with "a?sync"/,
+        /a turn did not finish within 300 ms of CPU time \(last active: \/user\/one with "a?sync"/,
       )
       t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
     }
   },
 )
+
+test('a turn that a stall of the machine has delayed is no livelock [real time]', async (t) => {
+  let runs = 0
+  const stalled = alone({
+    start() {
+      // Takes real time and no CPU time, like a process that is not scheduled.
+      if (++runs === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_000)
+    },
+  })
+  const { user, system } = process.cpuUsage()
+  const { violations } = await simulate({ scenario: stalled, seed: 1, turnLimitMs: 1_000 })
+  const usage = process.cpuUsage({ user, system })
+  // Before Node 22.19, the CPU time of other test files in this process counts too.
+  if (!('threadCpuUsage' in process) && usage.user + usage.system > 800_000) return t.pass()
+  t.deepEqual({ violations, runs }, { violations: [], runs: 2 })
+})
 
 slowTest(
   'actors that send each other messages for ever at one instant are a violation that names the messages [real time]',

@@ -1,8 +1,10 @@
 import { is, requireOptions } from '@troupe/core'
 import { isMessageFault, isNemesisOperation } from '../nemesis/check-nemesis.ts'
+import { SLOWDOWN } from './event-loop.ts'
 import type { Run, SimulateOptions } from './run.ts'
 import { scenario as checkScenario } from './scenario.ts'
 import { Simulation } from './simulation.ts'
+import { MachineStalledError } from './simulation-error.ts'
 
 /**
  * Runs a scenario once. First faults occur while clients work. Then all faults are healed, and the cluster must
@@ -32,8 +34,19 @@ export async function simulate(options: SimulateOptions): Promise<Run> {
       runLimitMs: is.number(0, Number.POSITIVE_INFINITY),
     },
   )
-  return new Simulation({ ...options, scenario: checkScenario(options.scenario) }).run()
+  const scenario = checkScenario(options.scenario)
+  for (let slowdown = 1; ; slowdown *= SLOWDOWN_STEP) {
+    try {
+      return await new Simulation({ ...options, scenario, [SLOWDOWN]: slowdown }).run()
+    } catch (error) {
+      if (!(error instanceof MachineStalledError) || slowdown >= MAX_SLOWDOWN) throw error
+    }
+  }
 }
+
+/** A run that a stall of the machine has cut off is repeated with more real time for each turn. */
+const SLOWDOWN_STEP = 3
+const MAX_SLOWDOWN = 81
 
 function listOf(isOne: (value: unknown) => boolean, expected: string): (value: unknown) => string | null {
   return (value) => (Array.isArray(value) && value.every(isOne) ? null : expected)

@@ -28,11 +28,14 @@ export class LivelockError extends TroupeError {
   readonly code = 'LIVELOCK'
   /** Actor and message of the last turn: `/user/store with "put"`. Null if unknown. */
   readonly last: string | null
+  /** The time limit that has ended the turns. Null if a count of turns, messages or clock reads has. */
+  readonly turnLimitMs: number | null
 
-  constructor(what: string, last: string | null) {
+  constructor(what: string, last: string | null, turnLimitMs: number | null = null) {
     const who = last === null ? '' : ` (last active: ${last})`
     super(`${what}${who}: virtual time cannot advance; check for an actor that sends itself messages without a delay`)
     this.last = last
+    this.turnLimitMs = turnLimitMs
   }
 }
 
@@ -48,6 +51,20 @@ export class RunLimitError extends TroupeError {
       `the run did not finish within ${limitMs} ms of real time and was aborted; raise runLimitMs, or shorten the run`,
     )
     this.limitMs = limitMs
+  }
+}
+
+/** A turn was cut off while the machine gave it too little CPU time. That says nothing about the program. */
+export class MachineStalledError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.MachineStalledError')
+  override readonly name = 'MachineStalledError'
+  readonly code = 'MACHINE_STALLED'
+
+  constructor(waitedMs: number, cpuMs: number) {
+    super(
+      `a turn got only ${Math.round(cpuMs)} ms of CPU time in ${waitedMs} ms, because this machine is overloaded or was paused; ` +
+        'run the test again, or raise turnLimitMs',
+    )
   }
 }
 

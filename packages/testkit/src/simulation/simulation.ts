@@ -12,6 +12,7 @@ import { stackOf } from './crash-class.ts'
 import { DiskAtlas } from './disk/disk-atlas.ts'
 import { DEFAULT_DISK_MODEL } from './disk/disk-model.ts'
 import type { Files } from './disk/simulated-disk.ts'
+import { SLOWDOWN, type Stalls } from './event-loop.ts'
 import { Judge } from './judge.ts'
 import { MessageFaults, withoutFaults } from './message-faults.ts'
 import type { Run, SimulateOptions } from './run.ts'
@@ -54,7 +55,7 @@ export class Simulation {
   readonly #nemesis: NemesisOperation[] = []
   /** Whether two nodes of the cluster were ever connected. */
   #isLinked = false
-  constructor(options: SimulateOptions) {
+  constructor(options: SimulateOptions & Stalls) {
     this.#options = options
     const { scenario } = options
     this.#scenario = scenario
@@ -81,6 +82,7 @@ export class Simulation {
       restartMs: RESTART_MS,
       ...(turnLimitMs === undefined ? {} : { turnLimitMs }),
       ...(runLimitMs === undefined ? {} : { runLimitMs }),
+      ...(SLOWDOWN in options && { [SLOWDOWN]: options[SLOWDOWN] }),
     })
     for (const name of this.#nodes) this.#world.add(name, (node) => scenario.start(node))
     const violate = (violation: Omit<Violation, 'atMs'>): void => this.#violate(violation)
@@ -238,7 +240,8 @@ export class Simulation {
     await world.run(world.nowMs + ms, () => isDone || failure !== null)
     if (isDone || world.violations.length > 0) return
     const why = failure as string | null
-    this.#violate({ kind: 'liveness', name, message: why ?? `${what()} within ${ms} ms after all faults were healed` })
+    const late = `${what()} within ${ms} ms after all faults were healed; if it only needs more time, raise convergeMs`
+    this.#violate({ kind: 'liveness', name, message: why ?? late })
   }
 
   #violate(violation: Omit<Violation, 'atMs'>): void {

@@ -1,10 +1,4 @@
 import { giveUpEncoding } from '@troupe/core/testing'
-import { LivelockError } from './simulation-error.ts'
-
-/** Describes an operation that did not end in time. */
-export function tooLong(what: string, limitMs: number): string {
-  return `${what} did not finish within ${limitMs} ms of real time`
-}
 
 interface Script {
   runInContext(context: object, options: { readonly timeout: number }): unknown
@@ -27,10 +21,9 @@ let script: Script | null = null
  * interrupted code just stops: none of its `catch` and `finally` blocks run. Costs 0.1 ms. Without
  * `process.getBuiltinModule` there is no limit.
  *
- * @param last names the current turn for the error
- * @throws {LivelockError} when it was interrupted
+ * @param interrupted makes the error that is thrown if it was interrupted
  */
-export function withinTime<T>(limitMs: number, last: () => string | null, work: () => T): T {
+export function withinTime<T>(limitMs: number, interrupted: () => Error, work: () => T): T {
   if (vm === undefined || limitMs === Number.POSITIVE_INFINITY) return work()
   context ??= vm.createContext(call)
   script ??= new vm.Script('run()')
@@ -40,7 +33,7 @@ export function withinTime<T>(limitMs: number, last: () => string | null, work: 
   } catch (error) {
     if ((error as { code?: unknown } | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
     giveUpEncoding()
-    throw new LivelockError(tooLong('a turn', limitMs), last())
+    throw interrupted()
   } finally {
     call.run = () => undefined
   }

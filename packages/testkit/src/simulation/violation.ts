@@ -20,6 +20,8 @@ export interface Violation {
   readonly atMs: number
   /** The node that caused it, if it was one. */
   readonly node?: string
+  /** For a livelock that a time limit has ended: that limit. A replay uses it too. */
+  readonly turnLimitMs?: number
   /** The smallest inconsistent part of the history, for violations found by a checker or an invariant. */
   readonly conflict?: readonly HistoryEvent[]
 }

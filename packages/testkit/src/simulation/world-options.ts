@@ -29,10 +29,7 @@ export interface WorldOptions {
   readonly record?: boolean
   /** Whether calls whose results do not depend on the seed, such as `Date.now()`, throw. Default true. */
   readonly trap?: boolean
-  /**
-   * Time limit of a turn, in ms of real time. A longer one is cut off, and counts as a violation `livelock`. Default
-   * 10,000.
-   */
+  /** Maximum CPU time of one turn, in ms. A longer turn is cut off, and counts as a livelock. Default 10,000. */
   readonly turnLimitMs?: number
   /**
    * Time limit of the run, in ms of real time. Then methods that advance time reject with a {@link RunLimitError}.
