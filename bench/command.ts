@@ -28,6 +28,7 @@ import { room } from './room/room.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
 import { tell } from './tell.ts'
+import { threads } from './threads/threads.ts'
 import { types } from './types/types.ts'
 import { values } from './values/values.ts'
 import { workflows } from './workflows/workflows.ts'
@@ -52,6 +53,7 @@ const benches: readonly Bench[] = [
   outages,
   membership,
   nodes,
+  threads,
   types,
   values,
   lists,

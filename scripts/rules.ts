@@ -271,6 +271,7 @@ export function ambient(sources: readonly Source[]): string[] {
     path.startsWith('packages/demo/') ||
     ADAPTERS.has(path) ||
     NODE_FILES.has(path) ||
+    isThreads(path) ||
     SIMULATOR.has(path) ||
     isTest(path)
   return each(sources, (source, report) => {
@@ -296,10 +297,15 @@ export function wrapped(sources: readonly Source[]): string[] {
     if (name === undefined) return
     for (const { specifier, line } of source.imports) {
       if (name === 'core' && !isTest(source.path)) {
-        if (specifier.startsWith('node:') && source.path !== NODE_DISK && !isNodeCluster(source.path))
+        if (
+          specifier.startsWith('node:') &&
+          source.path !== NODE_DISK &&
+          !isNodeCluster(source.path) &&
+          !isThreads(source.path)
+        )
           report(
             line,
-            `${specifier} in core belongs into ${NODE_DISK} or ${NODE_CLUSTER}; the rest of core runs in browsers too`,
+            `${specifier} in core belongs into ${NODE_DISK}, ${NODE_CLUSTER} or ${THREADS}; the rest of core runs in browsers too`,
           )
         const target = specifier.startsWith('.') ? resolve(source, specifier) : ''
         if (isNodeCluster(target) && !isNodeCluster(source.path))
@@ -307,6 +313,8 @@ export function wrapped(sources: readonly Source[]): string[] {
             line,
             `${specifier} would load parts of Node with core; it is for those who import the entry node-cluster`,
           )
+        if (isThreads(target) && !isThreads(source.path))
+          report(line, `${specifier} would load parts of Node with core; it is for those who import the entry threads`)
         const isForNode = source.path === NODE_DISK_ENTRY || isNodeCluster(source.path)
         if ((target === NODE_DISK || target === NODE_DISK_ENTRY) && !isForNode)
           report(line, `${specifier} would load node:fs with core; it is for those who import the entry node-disk`)
@@ -333,6 +341,13 @@ const NODE_DISK_ENTRY = 'packages/core/src/node-disk.ts'
 
 function isNodeCluster(path: string): boolean {
   return path === `${NODE_CLUSTER}.ts` || path.startsWith(`${NODE_CLUSTER}/`)
+}
+
+/** Worker threads, which only a runtime with `hasThreads` starts. */
+const THREADS = 'packages/core/src/threads'
+
+function isThreads(path: string): boolean {
+  return path === `${THREADS}.ts` || path.startsWith(`${THREADS}/`)
 }
 
 function isRx(path: string): boolean {

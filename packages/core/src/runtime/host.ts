@@ -31,6 +31,7 @@ export function realRuntime(): Runtime {
     scheduler: new HostScheduler(),
     random,
     ids: nanoidFrom(random),
+    hasThreads: true,
     ...(signals !== null && { signals }),
     ...(memory !== null && { memory }),
   }

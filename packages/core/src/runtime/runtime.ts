@@ -22,6 +22,8 @@ export interface Runtime {
   readonly signals?: Signals
   /** Measures the memory of the process. Without it, a store cannot tell that its data outgrows the memory. */
   readonly memory?: () => Memory
+  /** Whether `threaded` actors get worker threads. Default false: they run in this thread, as virtual time requires. */
+  readonly hasThreads?: boolean
 }
 
 /** The only source of time in Troupe. */

@@ -63,6 +63,8 @@ export interface Link {
    * Default false.
    */
   readonly isScarce?: boolean
+  /** Whether the link ends by itself when the other side does. Silence then never closes it. Default false. */
+  readonly endsWithPeer?: boolean
   /** Whether the link was accepted at an address where nodes are refused. Default false. */
   readonly isForClients?: boolean
   /** Returns the HTTP request of an accepted link, for `admit`. Called at most once, so that the link can release it. Optional. */

@@ -258,7 +258,14 @@ export class Watch implements Watcher {
   #live = true
   #told = false
 
-  constructor(uid: number, owner: Belongings, target: ActorRef<never>, name: string, payload: readonly unknown[], onHandled: () => void) {
+  constructor(
+    uid: number,
+    owner: Belongings,
+    target: ActorRef<never>,
+    name: string,
+    payload: readonly unknown[],
+    onHandled: () => void,
+  ) {
     this.uid = uid
     this.#owner = owner
     this.#target = target

@@ -697,6 +697,15 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.schedule()
   }
 
+  /** Puts messages that the actor has taken, but not handled, before those that wait. */
+  requeue(messages: readonly (readonly [head: Head, payload: unknown])[]): void {
+    if (messages.length === 0) return
+    const { ownWaiting } = this
+    ownWaiting.stash ??= new Stash()
+    for (const [head, payload] of messages) ownWaiting.stash.messages.push(head, payload)
+    this.unstash()
+  }
+
   private emptyStash(): void {
     const { waiting } = this
     if (waiting === null || waiting.stash === null) return

@@ -287,6 +287,11 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#belongings?.ownSignal ?? null
   }
 
+  /** Calls `task` when this incarnation ends. Unlike a clean-up, it also runs after a kill. */
+  atEnd(task: () => void): void {
+    this.own.subscriptions.push(task)
+  }
+
   /** See `Belongings.notify`. */
   notify(origin: Origin, payload: unknown): void {
     if (this.#belongings === null) this.#cell.enqueueOwn(origin, payload)
@@ -353,7 +358,16 @@ function asActorRef(ref: AnyRef): ActorRef<never> {
 }
 
 /** Called by the runtime alone, some of them for each actor. */
-const INTERNAL: ReadonlySet<string> = new Set(['abort', 'notify', 'cleanUp', 'end', 'check', 'workFailed', 'pipeResult'])
+const INTERNAL: ReadonlySet<string> = new Set([
+  'abort',
+  'atEnd',
+  'notify',
+  'cleanUp',
+  'end',
+  'check',
+  'workFailed',
+  'pipeResult',
+])
 
 bindOnAccess(
   Incarnation.prototype,

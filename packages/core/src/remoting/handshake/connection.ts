@@ -66,6 +66,10 @@ export class Connection implements LinkHandlers {
     return this.#link.isScarce === true
   }
 
+  get endsWithPeer(): boolean {
+    return this.#link.endsWithPeer === true
+  }
+
   get isForClients(): boolean {
     return this.#link.isForClients === true
   }

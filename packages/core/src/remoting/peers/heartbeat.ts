@@ -12,6 +12,8 @@ export interface Pulse {
   beat(): void
   /** Closes the link. */
   dead(why: string): void
+  /** See `Link.endsWithPeer`. */
+  readonly endsWithPeer: boolean
   /** Bytes that were sent so far. */
   readonly sentBytes: number
   /** Bytes of those that have left this process. */
@@ -88,7 +90,7 @@ export class Heartbeat extends Deadline {
     if (quietMs >= this.#periodMs) this.#listen()
     const silentMs = nowMs - this.#lastHeardMs
     const fullMs = nowMs - (this.#fullMs ?? nowMs)
-    const limitMs = MAX_PERIODS * this.#periodMs
+    const limitMs = this.#pulse.endsWithPeer ? Number.POSITIVE_INFINITY : MAX_PERIODS * this.#periodMs
     if (silentMs >= limitMs) return void this.#pulse.dead(`the peer was silent for ${Math.round(silentMs)} ms`)
     if (fullMs >= limitMs) return void this.#pulse.dead(`the peer accepted no data for ${Math.round(fullMs)} ms`)
     this.#node.timers.add(this, this.#periodMs)

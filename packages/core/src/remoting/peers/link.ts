@@ -105,6 +105,10 @@ export class OpenLink implements Pulse {
     this.#association.closed(this.connection, why)
   }
 
+  get endsWithPeer(): boolean {
+    return this.connection.endsWithPeer
+  }
+
   get sentBytes(): number {
     return this.#sentBytes
   }

@@ -1,0 +1,109 @@
+import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { pathToFileURL } from 'node:url'
+import { createSystem } from '@troupe/core'
+import { transfer } from '@troupe/core/threads'
+import { LeastConnections, pool } from '@troupe/strategies/balancing'
+import { type Bench, median, type Report, type RunOptions, rotated } from '../bench.ts'
+import { closedLoop } from '../types/loads.ts'
+import { type Input, worker } from './troupe-worker.ts'
+
+const THREADS = 2
+const PEERS = ['piscina', 'tinypool']
+const INSTALLED = new URL('../dist/pools/', import.meta.url)
+
+interface Pool {
+  readonly name: string
+  run(input: Input): Promise<Input>
+  close(): Promise<void>
+}
+
+type Sample = Readonly<Record<string, number>>
+
+/** Compares a pool of threaded actors with other pools of worker threads. */
+export const threads: Bench = {
+  name: 'threads',
+  about: 'a pool of two threads beside Piscina and Tinypool: tiny tasks, moved buffers, tasks of 50 ms',
+  rounds: 5,
+  async run({ rounds, quick }: RunOptions): Promise<Report> {
+    const pools = [await troupePool(), ...(await peerPools())]
+    const samples = new Map(pools.map((one): [Pool, Sample[]] => [one, []]))
+    try {
+      for (let round = -1; round < rounds; round++)
+        for (const one of rotated(pools, round + 1)) {
+          const sample = await measure(one, quick ? 20 : 500)
+          if (round >= 0) samples.get(one)!.push(sample)
+        }
+    } finally {
+      await Promise.all(pools.map((one) => one.close()))
+    }
+    return reportOf(samples)
+  },
+}
+
+async function measure({ run }: Pool, forMs: number): Promise<Sample> {
+  const tiny64PerSecond = (await closedLoop(() => run(0), 64, forMs)).perSecond
+  const tiny1PerSecond = (await closedLoop(() => run(0), 1, forMs)).perSecond
+  let buffer: Input = new ArrayBuffer(8_000_000)
+  const move = async (): Promise<void> => {
+    buffer = await run(buffer)
+  }
+  const moved8MbPerSecond = (await closedLoop(move, 1, forMs)).perSecond
+  const delays = monitorEventLoopDelay({ resolution: 1 })
+  const [startMs, startCpu] = [performance.now(), process.cpuUsage()]
+  delays.enable()
+  await closedLoop(() => run(50), 2 * THREADS, 2 * forMs)
+  delays.disable()
+  const { user, system } = process.cpuUsage(startCpu)
+  const busyCores = (user + system) / 1_000 / (performance.now() - startMs)
+  return { tiny64PerSecond, tiny1PerSecond, moved8MbPerSecond, busyCores, timerP99Ms: delays.percentile(99) / 1e6 }
+}
+
+async function troupePool(): Promise<Pool> {
+  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000 })
+  const ref = system.spawn(pool(worker, { size: THREADS, strategy: new LeastConnections() }))
+  const run = (input: Input): Promise<Input> => ref.ask('run', typeof input === 'number' ? input : transfer(input))
+  return { name: 'troupe', run, close: () => system.stop() }
+}
+
+async function peerPools(): Promise<Pool[]> {
+  if (!existsSync(INSTALLED)) {
+    console.error(`the peers are skipped; install them with: npm install --prefix bench/dist/pools ${PEERS.join(' ')}`)
+    return []
+  }
+  return Promise.all(
+    PEERS.map(async (name) => {
+      const url = pathToFileURL(createRequire(INSTALLED).resolve(name)).href
+      const { default: PeerPool } = await import(url)
+      const filename = new URL('peer-worker.mjs', import.meta.url).href
+      const peer = new PeerPool({ filename, name: 'run', workerData: url, minThreads: THREADS, maxThreads: THREADS })
+      const run = (input: Input): Promise<Input> =>
+        typeof input === 'number' ? peer.run(input) : peer.run(input, { transferList: [input] })
+      return { name, run, close: () => peer.destroy() }
+    }),
+  )
+}
+
+function reportOf(samples: ReadonlyMap<Pool, readonly Sample[]>): Report {
+  const columns = [...samples].map(([{ name }, all]) => {
+    const figures = Object.keys(all[0]!).map((figure) => [figure, median(all.map((sample) => sample[figure]!))])
+    return { name, figures: Object.fromEntries(figures) as Sample }
+  })
+  const line = (head: string, cells: readonly string[]): string =>
+    head.padEnd(20) + cells.map((cell) => cell.padStart(12)).join('')
+  const head = line(
+    '',
+    columns.map(({ name }) => name),
+  )
+  const lines = Object.keys(columns[0]!.figures).map((figure) =>
+    line(
+      figure,
+      columns.map(({ figures }) => figures[figure]!.toFixed(2)),
+    ),
+  )
+  return {
+    json: Object.fromEntries(columns.map(({ name, figures }) => [name, figures])),
+    text: [head, ...lines].join('\n'),
+  }
+}

@@ -1,0 +1,52 @@
+// The actor of threads.test.ts.
+import { isMainThread, threadId } from 'node:worker_threads'
+import { actor, protocol } from '../../index.ts'
+import { threaded, transfer } from '../../threads.ts'
+
+type Messages = Record<string, (payload?: never) => unknown>
+
+function define(id: string, overdueHandlerMs: number) {
+  return actor(
+    protocol<Messages>(id),
+    (ctx) => {
+      const seen: unknown[] = []
+      return {
+        where: () => (isMainThread ? 0 : threadId),
+        echo: (value) => value,
+        note: (value) => seen.push(value),
+        seen: () => seen,
+        remaining: () => ctx.remainingMs,
+        block: (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms),
+        /** Sets the first integer, and waits until the test sets the second one. */
+        hold(gate) {
+          Atomics.store(gate!, 0, 1)
+          Atomics.wait(gate!, 1, 0)
+        },
+        spin() {
+          for (;;);
+        },
+        never: () => ctx.reply(),
+        throw() {
+          throw Object.assign(new RangeError('boom'), { code: 'E_BOOM' })
+        },
+        refuse: () => ctx.replyError(new Error('no')),
+        exit: () => process.exit(3),
+        fill() {
+          for (;;) seen.push(new Array(100_000).fill(seen.length))
+        },
+        increment: (bytes) => transfer((bytes as unknown as Uint8Array).fill(1)),
+        function: () => () => {},
+        log: () => ctx.log.warn('from the thread'),
+        stop: () => ctx.stop(),
+      }
+    },
+    { overdueHandlerMs },
+  )
+}
+
+export const worker = threaded(import.meta.url, define('worker', 30_000))
+export const impatient = threaded(import.meta.url, define('impatient', 200))
+export const small = threaded(import.meta.url, define('small', 30_000), {
+  maxQueued: 3,
+  resourceLimits: { maxOldGenerationSizeMb: 96 },
+})

@@ -1,0 +1,3 @@
+export { ThreadExitedError } from './threads/errors.ts'
+export { transfer } from './threads/payloads.ts'
+export { type ThreadOptions, threaded } from './threads/threaded.ts'

@@ -1,0 +1,204 @@
+// [real time]
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { threadId } from 'node:worker_threads'
+import test from 'ava'
+import { nodeOptions } from '../../../../scripts/run-typescript.mjs'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { actor, alwaysResume, createSystem, stopOnFailure } from '../index.ts'
+import { impatient, small, worker } from '../testing/threads/worker.ts'
+import { watchEnds } from '../testing/world.ts'
+import { manualRuntime } from '../testing.ts'
+import { threaded, transfer } from '../threads.ts'
+
+async function start(t, options = {}) {
+  const lines = []
+  const events = []
+  const log = (level, path, message) => lines.push(`${level} ${path} ${message}`)
+  const system = await createSystem({ name: 'a', askTimeoutMs: 120_000, log, ...options })
+  system.events.subscribe((event) => events.push(event))
+  t.teardown(() => system.stop())
+  const failures = () => events.filter(({ type }) => type === 'actor-failed').map(({ error }) => error.code)
+  return { system, lines, events, failures }
+}
+
+const ending = (ask) => ask.catch(({ outcome, reason }) => `${outcome} ${reason}`)
+
+/** Blocks the thread in a handler. */
+async function held(ref, options = {}) {
+  const gate = new Int32Array(new SharedArrayBuffer(8))
+  const answer = ending(ref.ask('hold', gate, options))
+  while (Atomics.load(gate, 0) === 0) await new Promise((resolve) => setTimeout(resolve, 5))
+  const release = () => {
+    Atomics.store(gate, 1, 1)
+    Atomics.notify(gate, 1)
+  }
+  return { answer, release }
+}
+
+for (const place of ['in a thread', 'on virtual time'])
+  test(`a threaded actor answers, fails and stops like any actor ${place}`, async (t) => {
+    const isReal = place === 'in a thread'
+    const { system, lines } = await start(t, isReal ? {} : { runtime: manualRuntime() })
+    const ref = system.spawn(worker, { name: 'w' })
+    t.is((await ref.ask('where')) !== threadId, isReal)
+
+    for (let i = 0; i < 100; i++) ref.tell('note', i)
+    t.deepEqual(await ref.ask('seen'), [...Array(100).keys()])
+    t.deepEqual(await ref.ask('echo', new Map([[1n, new Date(5)]])), new Map([[1n, new Date(5)]]))
+    const leftMs = await ref.ask('remaining', undefined, { timeoutMs: 60_000 })
+    t.true(leftMs > 0 && leftMs <= 60_000)
+
+    const mixed = [
+      ref.ask('echo', 1),
+      ref.ask('echo', () => {}),
+      ref.ask('echo', { to: [ref] }),
+      ref.ask('other'),
+      ref.ask('echo', 2),
+    ]
+    const unsendable = 'not-sent not-serializable'
+    t.deepEqual(await Promise.all(mixed.map(ending)), [1, unsendable, unsendable, 'not-sent unhandled', 2])
+    t.like(await t.throwsAsync(ref.ask('refuse')), { outcome: 'failed', reason: 'refused', cause: { message: 'no' } })
+    t.like(await t.throwsAsync(ref.ask('throw')), {
+      reason: 'handler',
+      cause: { causeName: 'RangeError', causeCode: 'E_BOOM' },
+    })
+    t.deepEqual(await ref.ask('seen'), [])
+
+    const bytes = new Uint8Array(1024)
+    t.deepEqual(await ref.ask('increment', transfer(bytes)), new Uint8Array(1024).fill(1))
+    t.is(bytes.length, 0)
+    const part = new Uint8Array(8).subarray(4)
+    await ref.ask('increment', transfer(part))
+    t.deepEqual(part, new Uint8Array(4))
+
+    await ref.ask('log')
+    t.regex(lines.join('\n'), /^warn \/user\/w\S* from the thread$/m)
+    const ended = new Promise((terminated) => ref.addWatcher({ terminated }))
+    ref.tell('stop')
+    t.is(await ended, 'stopped')
+  })
+
+for (const supervise of [undefined, alwaysResume])
+  test(`a crash fails only the running request, and a new thread handles the others in order, with ${supervise?.name ?? 'restarts'}`, async (t) => {
+    const { system, failures } = await start(t)
+    const ref = system.spawn(worker, supervise && { supervise })
+    const before = ref.ask('echo', 'before')
+    const crash = t.throwsAsync(ref.ask('exit'))
+    ref.tell('note', 1)
+    const moved = ending(ref.ask('increment', transfer(new Uint8Array(8))))
+    const after = [ref.ask('note', 2), ref.ask('seen')]
+
+    t.like(await crash, { outcome: 'unknown', cause: { causeCode: 'THREAD_EXITED' } })
+    t.deepEqual(await Promise.all([before, moved, ...after]), ['before', 'not-sent stopped', 2, [1, 2]])
+    t.is(await ending(ref.ask('function')), 'unknown not-serializable')
+    t.deepEqual(failures(), ['THREAD_EXITED'])
+  })
+
+test('a thread that its supervision does not restart fails the waiting requests as not-sent', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(worker, { supervise: stopOnFailure })
+  const ends = watchEnds(system)
+  await ends.watch(ref)
+  t.deepEqual(await Promise.all([ref.ask('exit'), ref.ask('echo', 1)].map(ending)), [
+    'unknown stopped',
+    'not-sent stopped',
+  ])
+  await ends.watch(system.spawn(actor('other', () => ({}))))
+  t.deepEqual(ends.log, [`${ref.path} failed`])
+})
+
+test('a thread holds at most maxQueued messages, and is restarted when it runs out of memory', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(small)
+  t.deepEqual(await Promise.all([1, 2, 3, 4].map((n) => ending(ref.ask('echo', n)))), [
+    1,
+    2,
+    3,
+    'not-sent mailbox-full',
+  ])
+  t.regex((await t.throwsAsync(ref.ask('fill'))).message, /has exited: .*memory/)
+  t.is(await ref.ask('echo', 5), 5)
+})
+
+test('a deadline or a signal ends a stuck thread, but not one that has deferred a reply or still has its caller', async (t) => {
+  const { system, failures } = await start(t)
+  const ref = system.spawn(impatient)
+  const first = await ref.ask('where')
+  t.is(await ending(ref.ask('never', undefined, { timeoutMs: 50 })), 'unknown timeout')
+  t.is(await ref.ask('block', 1_000), 'timed-out')
+  t.is(await ref.ask('where'), first)
+
+  const abort = new AbortController()
+  const { answer } = await held(ref, { signal: abort.signal })
+  abort.abort()
+  t.is(await answer, 'unknown aborted')
+  const second = await ref.ask('where')
+  t.is(await ending(ref.ask('spin', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
+  t.is(new Set([first, second, await ref.ask('where')]).size, 3)
+  t.deepEqual(failures(), ['HANDLER_OVERDUE', 'HANDLER_OVERDUE'])
+})
+
+test('an ask that expires or is aborted behind a blocked handler never runs', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(worker)
+  const { release } = await held(ref)
+  const aborted = ending(ref.ask('note', 'aborted', { signal: AbortSignal.timeout(10) }))
+  await Promise.all([aborted, ending(ref.ask('note', 'expired', { timeoutMs: 300 }))])
+  await ending(ref.ask('echo', 'a moment later', { timeoutMs: 100 }))
+  release()
+  t.deepEqual(await ref.ask('seen'), [])
+})
+
+test('a stop lets the running handler finish, a drain also the others, and the stop timeout terminates the thread', async (t) => {
+  const { system } = await start(t)
+  const outcomesOf = async (drain, stopTimeoutMs) => {
+    const ref = system.spawn(worker, { stopTimeoutMs })
+    const { answer, release } = await held(ref)
+    const queued = ending(ref.ask('echo', 'queued'))
+    await system.yield()
+    const stopped = system.stop(ref, { drain })
+    await system.yield()
+    if (stopTimeoutMs > 100) release()
+    await stopped
+    return Promise.all([answer, queued])
+  }
+  t.deepEqual(await outcomesOf(false, 60_000), [undefined, 'not-sent stopped'])
+  t.deepEqual(await outcomesOf(true, 60_000), [undefined, 'queued'])
+  t.deepEqual(await outcomesOf(true, 100), ['unknown stopped', 'not-sent stopped'])
+})
+
+test('a module that does not define the actor fails its askers with the reason', async (t) => {
+  const { system } = await start(t)
+  const stray = threaded(
+    'data:text/javascript,',
+    actor('stray', () => ({ echo: (n) => n })),
+  )
+  const error = await t.throwsAsync(system.spawn(stray).ask('echo', 1))
+  t.like(error, { outcome: 'not-sent' })
+  t.regex(error.message, /does not call threaded\(import\.meta\.url, \.\.\.\) for "stray"/)
+  t.throws(() => threaded('./worker.ts', worker), { code: 'INVALID_OPTION' })
+  t.throws(() => transfer({}, [new Uint8Array(1)]), { code: 'INVALID_OPTION' })
+})
+
+test('a process stays alive until its thread has handled a tell, and then exits without a stop', async (t) => {
+  const urlOf = (file) => JSON.stringify(new URL(file, import.meta.url).href)
+  const program = `
+    const { createSystem } = await import(${urlOf('../index.ts')})
+    const { worker } = await import(${urlOf('../testing/threads/worker.ts')})
+    const system = await createSystem({ name: 'a', log: (_level, _path, message) => console.log(message) })
+    const ref = system.spawn(worker)
+    ref.tell('block', 300)
+    ref.tell('log')`
+  const args = [...nodeOptions, '--input-type=module', '--eval', program]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 120_000 })
+  t.regex(stdout, /^from the thread$/m)
+})
+
+slowTest('a handler may block for longer than the limits of heartbeats and overdue handlers', async (t) => {
+  const { system, failures } = await start(t)
+  const ref = system.spawn(worker)
+  const first = await ref.ask('where')
+  await ref.ask('block', 35_000)
+  t.deepEqual([await ref.ask('where'), failures()], [first, []])
+})

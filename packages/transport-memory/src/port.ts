@@ -1,0 +1,1 @@
+export { type PortLike, type PortTransport, portTransport } from './port-transport.ts'
