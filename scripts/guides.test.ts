@@ -20,6 +20,7 @@ const run = promisify(execFile)
 const pages = new Map(TEACHING_PAGES.map((page) => [page, codeOf(page)]))
 const tutorial = pages.get('docs/tutorial.md')!
 const AVA_GUIDES = ['docs/guides/ava.md', 'docs/guides/custom-transport.md']
+const CONTRACT_GUIDES = ['docs/guides/custom-strategy.md', 'docs/guides/eviction.md']
 const BROWSER_GUIDE = 'docs/guides/react.md'
 const POSTGRES_GUIDE = 'docs/guides/transactions.md'
 
@@ -80,7 +81,7 @@ function methodsOf(file: string, type: string): string[] {
 }
 
 slowTest('the AVA tests of the guides pass with the configuration of the guide', async (t) => {
-  const files: Files = Object.assign({}, ...AVA_GUIDES.map((page) => pages.get(page)!.files))
+  const files: Files = Object.assign({}, ...[...AVA_GUIDES, ...CONTRACT_GUIDES].map((page) => pages.get(page)!.files))
   // One file imports the others, because AVA starts a process for each.
   const tests = Object.keys(files).filter((name) => name.endsWith('.test.ts'))
   const cwd = projectOf(t, { ...files, 'all.test.ts': tests.map((name) => `import './${name}'\n`).join('') })
@@ -89,7 +90,7 @@ slowTest('the AVA tests of the guides pass with the configuration of the guide',
 
   const { stdout } = await run(process.execPath, [ava, '--tap', 'all.test.ts'], { cwd, env })
 
-  t.regex(stdout, /^# pass 2\d\n# fail 0$/m)
+  t.regex(stdout, /^# pass 3\d\n# fail 0$/m)
 })
 
 slowTest('the crash test of the tutorial passes, and fails without disks', async (t) => {

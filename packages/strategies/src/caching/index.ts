@@ -6,6 +6,7 @@ export { type Cached, Loaded, type StoreFor, type StoreOf, type ValueOptions } f
 export { type DistributedCacheOptions, distributedCache } from './distributed/distributed.ts'
 export type { Caches } from './distributed/owners.ts'
 export { CacheLoadTimeoutError, CacheSaveTimeoutError, CacheWritesFullError, NoCachesError } from './errors.ts'
+export type { KeyPolicy } from './eviction/key-policy.ts'
 export { type EvictionPolicyName, evictionPolicies } from './eviction/policies.ts'
 export type { EvictionPolicy } from './eviction/policy.ts'
 export { Grace, type GraceOptions } from './patterns/grace.ts'

@@ -2,6 +2,7 @@ import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
 import { isSlow, slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { balancingContract } from '../../testing.ts'
 import {
   Aperture,
   type BalancingStrategy,
@@ -23,7 +24,6 @@ import {
   Zones,
 } from '../index.ts'
 import { ServiceMeter } from '../node.ts'
-import { balancingContract } from '../strategy.contract.ts'
 import { jump } from './jump-hash.ts'
 import { tableOf } from './maglev.ts'
 import { zoneShares } from './zones.ts'

@@ -1,5 +1,6 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { defined } from '@troupe/core/internal'
+import type { KeyPolicy } from '../eviction/key-policy.ts'
 import { type EvictionPolicyName, evictionPolicies } from '../eviction/policies.ts'
 import type { EvictionPolicy } from '../eviction/policy.ts'
 import type { Removal } from './store.ts'
@@ -16,7 +17,7 @@ export interface MemoryStoreOptions<V> {
    * The policy that selects the entry to evict: its name, or a function that makes one. Default `adaptive`, which
    * adapts to the load and comes close to the best of LRU, S3-FIFO and LIRS.
    */
-  readonly policy?: EvictionPolicyName | (() => EvictionPolicy)
+  readonly policy?: EvictionPolicyName | (() => KeyPolicy | EvictionPolicy)
   /** An entry expires when it was neither read nor written for this long. Default: no limit. */
   readonly maxIdleMs?: number
   /** Called for each removed entry, after its removal. It may use the store. */
@@ -58,6 +59,13 @@ export function memoryStoreSettings<V>(options: MemoryStoreOptions<V>): MemorySt
 /** The error for `maxSizeBytes` without `sizeOf`: the limit would never be reached. */
 export function withoutSizes(where: string): InvalidOptionError {
   return new InvalidOptionError(where, 'sizeOf', 'set together with maxSizeBytes', undefined)
+}
+
+/** @throws {InvalidOptionError} */
+export function checkKeyPolicy(policy: KeyPolicy): KeyPolicy {
+  const expected = is.objectWith('a function that creates a policy', 'added', 'removed', 'victim')(policy)
+  if (expected !== null) throw new InvalidOptionError('MemoryStore', 'policy', expected, policy)
+  return policy
 }
 
 function isPolicy(value: unknown): string | null {

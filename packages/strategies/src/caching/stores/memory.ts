@@ -1,10 +1,11 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { KeySlots, strayVictim } from '../eviction/key-policy.ts'
 import { evictionPolicies } from '../eviction/policies.ts'
 import { type EvictionPolicy, FIRST_SLOT } from '../eviction/policy.ts'
 import { grown } from '../eviction/slot-lists.ts'
 import { type Expiring, Expiry } from './expiry.ts'
 import { KeyTable } from './key-table.ts'
-import { type MemoryStoreOptions, memoryStoreSettings, withoutSizes } from './memory-options.ts'
+import { checkKeyPolicy, type MemoryStoreOptions, memoryStoreSettings, withoutSizes } from './memory-options.ts'
 import type { CacheStore, Removal, RemovalCause } from './store.ts'
 
 /** The state of a `MemoryStore` at one moment. Counts begin at its start. */
@@ -63,7 +64,8 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
     this.#sizes = sizeOf === null ? null : new Sizes(sizeOf, maxSizeBytes)
     this.#expiry = new Expiry(maxIdleMs)
     this.#removals = new Removals(onRemoved)
-    this.#policy = typeof policy === 'function' ? policy() : evictionPolicies[policy]()
+    const made = typeof policy === 'function' ? policy() : evictionPolicies[policy]()
+    this.#policy = 'evict' in made ? made : new KeySlots(checkKeyPolicy(made), (slot) => this.#keys.keyOf(slot)!)
     this.#room = this.#maxEntries
     this.#policy.resize(this.#room)
   }
@@ -124,7 +126,15 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
   }
 
   clear(): void {
-    for (const slot of [...this.#policy.slots()]) this.#drop(slot, 'explicit')
+    const slots = new Set(this.#policy.slots())
+    if (slots.size !== this.#keys.size || [...slots].some((slot) => this.#keys.keyOf(slot) === undefined))
+      throw new InvalidOptionError(
+        'MemoryStore',
+        'policy',
+        'a policy whose "slots" lists each entry',
+        this.#policy.name,
+      )
+    for (const slot of slots) this.#drop(slot, 'explicit')
     this.#removals.tell()
   }
 
@@ -257,6 +267,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
 
   #evict(): void {
     const slot = this.#policy.evict()
+    if (this.#keys.keyOf(slot) === undefined) throw strayVictim(this.#policy.name, slot)
     this.#removing(slot, 'size')
     this.#release(slot)
   }

@@ -13,11 +13,11 @@ import { Redis } from 'ioredis'
 import { Client as Memjs } from 'memjs'
 import { createClient } from 'redis'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { cacheStoreContract } from '../../testing.ts'
 import { type CacheStore, cache } from '../index.ts'
 import { MemcachedStore } from './memcached.ts'
 import { RedisStore } from './redis.ts'
 import { ServerStore, type ServerStoreOptions, type ValueServer, type Walk } from './server-store.ts'
-import { cacheStoreContract } from './store.contract.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** So long that no test takes a busy machine for a server that is away. */
@@ -79,10 +79,9 @@ const memcachedTest = testWith(memcachedEngine)
 
 for (const engine of [redisEngine, memcachedEngine]) {
   const { program, process } = engine
-  const settle = async <T>(answer: T | Promise<T>): Promise<T> => answer
   const missing = process === null ? `${program} is not installed` : null
   const counts = engine === redisEngine
-  cacheStoreContract(test, program, async () => ({ store: await engine.store(), settle, counts }), missing)
+  cacheStoreContract(test, program, async () => ({ store: await engine.store(), counts }), missing)
 
   const engineTest = testWith(engine)
 

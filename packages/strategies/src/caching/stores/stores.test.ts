@@ -10,12 +10,13 @@ import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { bundlePrograms, type Programs } from '../../../../../scripts/testing/bundle-programs.ts'
 import { isSlow, slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
+import { type CacheStep, PolicyStage } from '../../testing/policy-stage.ts'
+import { cacheStoreContract, evictionContract } from '../../testing.ts'
 import { Contest } from '../eviction/adaptive.ts'
 import { Fifo } from '../eviction/fifo.ts'
 import { Lfu } from '../eviction/lfu.ts'
 import { Lru } from '../eviction/lru.ts'
 import { evictionPolicies } from '../eviction/policies.ts'
-import { type CacheStep, evictionPolicyContract, PolicyStage } from '../eviction/policy.contract.ts'
 import { type EvictionPolicy, FIRST_SLOT } from '../eviction/policy.ts'
 import { Sieve } from '../eviction/sieve.ts'
 import { type Manner, TwoQueues } from '../eviction/two-queues.ts'
@@ -24,7 +25,6 @@ import { type CacheStore, MemoryStore, type Removal, tiered } from '../index.ts'
 import { TimingWheel } from './expiry.ts'
 import { KeyTable, keyHash } from './key-table.ts'
 import { LmdbMissingError, LmdbStore, type LmdbStoreOptions } from './lmdb.ts'
-import { cacheStoreContract } from './store.contract.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** Why LMDB cannot be tested here. */
@@ -270,7 +270,7 @@ slowTest('keyHash gives whole numbers distinct hashes, and spreads the bits of a
   t.not(keyHash('7'), keyHash('07'))
 })
 
-cacheStoreContract(test, 'memory', async () => ({ store: new MemoryStore(), settle: async (answer) => answer }))
+cacheStoreContract(test, 'memory', async () => ({ store: new MemoryStore() }))
 
 test('memory: with the policy lru a store behaves like a list sorted by last use', (t) => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f')
@@ -338,8 +338,31 @@ const step = fc.oneof(
 )
 const history = fc.record({ maxEntries: fc.integer({ min: 1, max: 8 }), steps: fc.array(step, { maxLength: 120 }) })
 
-for (const make of Object.values(evictionPolicies)) {
-  evictionPolicyContract(test, make, () => fc.sample(history, { seed: 1, numRuns: times(40, 2_000) }))
+for (const [name, make] of Object.entries(evictionPolicies)) {
+  evictionContract(test, name, make)
+
+  test(`${name}: lists exactly the held slots after each step`, (t) => {
+    for (const { maxEntries, steps } of fc.sample(history, { seed: 1, numRuns: times(40, 2_000) })) {
+      const stage = new PolicyStage(make(), maxEntries)
+      for (const step of steps) {
+        stage.take(step)
+        const listed = [...stage.policy.slots()].sort((a, b) => a - b)
+        const held = [...stage.held.values()].sort((a, b) => a - b)
+        if (listed.join() !== held.join()) return void t.deepEqual(listed, held)
+      }
+    }
+    t.pass()
+  })
+
+  test(`${name}: an entry in frequent use survives a scan, except with fifo`, (t) => {
+    const stage = new PolicyStage(make(), 100)
+    let lost = 0
+    for (let i = 0; i < 2_000; i++) {
+      if (stage.take({ use: 0 }) !== undefined) lost++
+      for (let k = 0; k < 3; k++) stage.take({ use: 1 + 3 * i + k })
+    }
+    t.true(name === 'fifo' ? lost > 10 : lost <= 2, `${lost} times`)
+  })
 }
 
 interface Twin {
@@ -505,14 +528,12 @@ const lmdbTest = ((title: string, run: () => void) =>
   missing === null ? test(`lmdb: ${title}`, run) : test.skip(`lmdb: ${title} [${missing}]`, run)) as typeof test
 const slowLmdbTest = (missing === null ? slowTest : test.skip) as typeof slowTest
 
-const settle = async <T>(answer: T | Promise<T>): Promise<T> => answer
-
 cacheStoreContract(
   test,
   'lmdb',
   async () => {
     const { store, close } = await disk()
-    return { store, settle, close }
+    return { store, close }
   },
   missing,
 )
@@ -521,13 +542,12 @@ cacheStoreContract(
   'memory over lmdb',
   async () => {
     const { store, close } = await disk()
-    return { store: tiered({ maxEntries: 100 }, store), settle, close }
+    return { store: tiered({ maxEntries: 100 }, store), close }
   },
   missing,
 )
 cacheStoreContract(test, 'memory over a slow store, writing through', async () => ({
   store: tiered({ maxEntries: 100 }, slow(new MemoryStore()), { writeThrough: true }),
-  settle,
 }))
 
 lmdbTest('entries survive a restart, and the oldest one is evicted when the store is full', async (t) => {

@@ -1,5 +1,4 @@
-import type { Assertions, TestFunction } from '@troupe/core/testing'
-import { type EvictionPolicy, FIRST_SLOT } from './policy.ts'
+import { type EvictionPolicy, FIRST_SLOT } from '../caching/eviction/policy.ts'
 
 /** An action on a cache: `use` reads a key and stores it if it is missing, `drop` deletes it. */
 export type CacheStep = { readonly use: number } | { readonly drop: number }
@@ -53,40 +52,4 @@ export class PolicyStage {
     this.held.delete(key)
     this.#free.push(slot)
   }
-}
-
-/** The promises of `EvictionPolicy` as tests. @param histories the steps to test with */
-export function evictionPolicyContract(
-  test: TestFunction,
-  make: () => EvictionPolicy,
-  histories: () => Iterable<{ readonly maxEntries: number; readonly steps: readonly CacheStep[] }>,
-): void {
-  const { name } = make()
-
-  test(`${name}: evicts only held entries, and lists each of them once`, async (t: Assertions) => {
-    for (const { maxEntries, steps } of histories()) {
-      const stage = new PolicyStage(make(), maxEntries)
-      for (const step of steps) {
-        const before = new Set(stage.held.keys())
-        const full = before.size === maxEntries
-        const evicted = stage.take(step)
-        if ('use' in step && full && !before.has(step.use) && (evicted === undefined || !before.has(evicted)))
-          return t.true(false, `${evicted} went at ${JSON.stringify(step)}, held were ${[...before]}`)
-        const listed = [...stage.policy.slots()].sort((a, b) => a - b)
-        const held = [...stage.held.values()].sort((a, b) => a - b)
-        if (listed.join() !== held.join()) return t.deepEqual(listed, held)
-      }
-    }
-    t.true(true)
-  })
-
-  test(`${name}: an entry in frequent use survives a scan, except with fifo`, async (t: Assertions) => {
-    const stage = new PolicyStage(make(), 100)
-    let lost = 0
-    for (let i = 0; i < 2_000; i++) {
-      if (stage.take({ use: 0 }) !== undefined) lost++
-      for (let k = 0; k < 3; k++) stage.take({ use: 1 + 3 * i + k })
-    }
-    t.true(name === 'fifo' ? lost > 10 : lost <= 2, `${lost} times`)
-  })
 }

@@ -1,0 +1,5 @@
+export { balancingContract } from './testing/contracts/balancing.ts'
+export { type CacheStoreFixture, cacheStoreContract } from './testing/contracts/cache-store.ts'
+export { evictionContract } from './testing/contracts/eviction.ts'
+export { type ReplicationContractOptions, replicationContract } from './testing/contracts/replication.ts'
+export { shardingContract } from './testing/contracts/sharding.ts'
