@@ -11,6 +11,7 @@ export { type ActorInfo, type ActorStatus, inspect } from './actor/cell/inspect.
 export type { StopOptions } from './actor/cell/life.ts'
 export type { Actor, Context, FindOptions, SpawnArgs, SpawnOptions } from './actor/context.ts'
 export type { DeadLetter, DeadLetterReason } from './actor/dead-letter.ts'
+export { fixedRate } from './actor/fixed-rate.ts'
 export { consoleSink, type FieldLogger, type Logger, type LogLevel, type LogSink } from './actor/logger.ts'
 export type { ChildFailed, Deferred, Forwarded } from './actor/protocol.ts'
 export {

@@ -2,12 +2,14 @@ import test from 'ava'
 import fc from 'fast-check'
 import { InvalidOptionError, LinkedActorError, StaleContextError } from '../errors.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import { oneForOne } from '../supervision/strategies.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { createSystem, refusal, timePasses, world } from '../testing/world.ts'
 import { actor } from './actor.ts'
 import type { Context } from './context.ts'
+import { fixedRate } from './fixed-rate.ts'
 import { type Protocol, protocol } from './protocol.ts'
 import type { AnyRef, Ref } from './ref.ts'
 import type { KeyedTimer } from './timer.ts'
@@ -339,8 +341,9 @@ test('ticks of a keyed timer do not pile up behind a slow handler', async (t) =>
 
 test('a timer at a fixed rate keeps its phase after late and missed ticks, while every drifts', async (t) => {
   const { runtime, marks, run } = await timed()
+  let rate: Cancellable
   run((context) => {
-    context.timer('rate').atRate(100, 'mark', 'rate')
+    rate = fixedRate(context, 100, 'mark', 'rate')
     context.timer('delay').every(100, 'mark', 'delay')
   })
 
@@ -348,6 +351,8 @@ test('a timer at a fixed rate keeps its phase after late and missed ticks, while
   await runtime.advance(110)
   await runtime.skip(290)
   await runtime.advance(195)
+  rate.cancel()
+  await runtime.advance(500)
 
   const timesOf = (what: string) =>
     marks.filter((mark) => mark.startsWith(what)).map((mark) => Number(mark.split(' ')[1]))

@@ -14,11 +14,6 @@ export interface KeyedTimer<P> {
   after(delayMs: number, ...message: Message<P>): void
   /** The same again and again; a tick is left out while the one before is still queued. */
   every(periodMs: number, ...message: Message<P>): void
-  /**
-   * Like `every`, but each tick is due at a multiple of `periodMs` from now, however late the previous one was. Ticks that a stall
-   * has missed are left out.
-   */
-  atRate(periodMs: number, ...message: Message<P>): void
   /** Not even a tick that is queued already is handled after this. Does nothing when it is not active. */
   cancel(): void
 }
@@ -51,13 +46,6 @@ export class TimerKey implements KeyedTimer<Record<string, (payload: unknown) =>
     checkName('ctx.timer', name)
     const period = periodOf('ctx.timer', periodMs)
     this.#start(new ActorTimer(this.#cell, name, payload, period, this), period)
-  }
-
-  atRate(periodMs: number, name: string, payload?: unknown): void {
-    checkName('ctx.timer', name)
-    const period = periodOf('ctx.timer', periodMs)
-    const startMs = this.#cell.host.runtime.clock.now()
-    this.#start(new ActorTimer(this.#cell, name, payload, period, this, startMs), period)
   }
 
   cancel(): void {
@@ -93,21 +81,11 @@ export class ActorTimer extends Deadline implements Origin {
   /** 0 for a timer that fires once. */
   readonly #periodMs: number
   readonly #place: TimerPlace
-  /** The start of a timer at a fixed rate. Null if each period counts from the previous tick. */
-  readonly #startMs: number | null
   #live = true
   #queued = false
 
-  constructor(
-    cell: Cell,
-    name: string,
-    payload: unknown,
-    periodMs: number,
-    place: TimerPlace,
-    startMs: number | null = null,
-  ) {
+  constructor(cell: Cell, name: string, payload: unknown, periodMs: number, place: TimerPlace) {
     super()
-    this.#startMs = startMs
     this.#cell = cell
     this.message = name
     this.#payload = payload
@@ -125,13 +103,7 @@ export class ActorTimer extends Deadline implements Origin {
       this.#queued = true
       this.#cell.enqueueOwn(this, this.#payload)
     }
-    if (this.#periodMs > 0 && this.#live) this.#cell.host.timers.add(this, this.#nextDelayMs)
-  }
-
-  get #nextDelayMs(): number {
-    if (this.#startMs === null) return this.#periodMs
-    // The queue rounds due times up, so a tick is never early.
-    return this.#periodMs - ((this.#cell.host.runtime.clock.now() - this.#startMs) % this.#periodMs)
+    if (this.#periodMs > 0 && this.#live) this.#cell.host.timers.add(this, this.#periodMs)
   }
 
   /** After this, not even a tick that is queued already is handled. */

@@ -23,8 +23,8 @@ export interface Life {
   /** Ends timers, watches, links, asks and deferred answers with the incarnation, by key. */
   readonly ends: Map<unknown, () => void>
   readonly abort: AbortController
-  /** The number of piped promises that have not settled. */
-  pipes: number
+  /** Whether it has ever piped a promise. */
+  piped?: true
 }
 
 /** How an incarnation ends. */

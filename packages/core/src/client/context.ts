@@ -21,23 +21,18 @@ import {
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import type { Cell, Life } from './cell.ts'
-import { attempt, fail, notify, stop } from './life.ts'
+import { attempt, fail, notify, putOwn, stop } from './life.ts'
 import { unstash } from './messages.ts'
 import { goneRef, PageRef } from './ref.ts'
 
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
-
-const ONCE = 0
-const WITH_DELAY = 1
-const AT_RATE = 2
-type Repeat = typeof ONCE | typeof WITH_DELAY | typeof AT_RATE
 
 /** Begins an incarnation, and makes its context. */
 export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { page, ref, restarts } = cell
   const { path, uid } = ref
   const { clock, random } = page.runtime
-  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), pipes: 0 }
+  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController() }
   cell.life = life
   const isLive = (): boolean => cell.life === life
   const check = (action: string): void => {
@@ -53,37 +48,29 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     life.ends.delete(key)
     task?.()
   }
-  /** Queues a message of the actor's own, such as a tick or a notice. */
-  const tellSelf = (message: string, payload: unknown, begin: () => boolean = isLive, last = false): void => {
-    if (cell.state < STOPPING) cell.put({ message, payload, own: true, last, origin: null, begin })
-  }
   const piped = (message: string, payload: unknown): void => {
-    if (isLive()) tellSelf(message, payload)
+    if (isLive()) putOwn(cell, message, payload, isLive)
     else page.report({ type: 'stale-result', path })
   }
   const failWith = (reason: unknown): void => {
     if (isLive() && interruptionOf(reason, null, life.abort.signal) === null) fail(cell, toError(reason))
   }
 
-  const start = (key: unknown, repeat: Repeat, ms: number, message: string, payload: unknown): Cancellable => {
+  const start = (key: unknown, isRepeated: boolean, ms: number, message: string, payload: unknown): Cancellable => {
     // A timer of `ctx.timer` may be used after the end of its incarnation.
     check('timer')
-    const delayMs = (repeat ? periodOf : delayOf)('context', ms)
-    let dueMs = page.now() + delayMs
+    const delayMs = (isRepeated ? periodOf : delayOf)('context', ms)
     let isOn = true
     let isQueued = false
     const begin = (): boolean => {
       isQueued = false
-      if (isOn && !repeat) life.ends.delete(key)
+      if (isOn && !isRepeated) life.ends.delete(key)
       return isOn && isLive()
     }
     const due = (): void => {
-      // A timer of the host may fire early.
-      do dueMs += delayMs
-      while (repeat === AT_RATE && dueMs <= page.now())
-      if (repeat) next = page.after(repeat === AT_RATE ? dueMs - page.now() : delayMs, due)
+      if (isRepeated) next = page.after(delayMs, due)
       // Ticks do not pile up behind a slow actor.
-      if (!isQueued) tellSelf(message, payload, begin)
+      if (!isQueued) putOwn(cell, message, payload, begin)
       isQueued = true
     }
     let next = page.after(delayMs, due)
@@ -138,7 +125,9 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       const watcher: Watcher = {
         uid,
         terminated: (reason) =>
-          notify(cell, () => tellSelf(message, payload.length > 0 ? payload[0] : { ref: target, reason }, begin, true)),
+          notify(cell, () =>
+            putOwn(cell, message, payload.length > 0 ? payload[0] : { ref: target, reason }, begin, true),
+          ),
       }
       end(key)
       life.ends.set(key, () => {
@@ -182,8 +171,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     },
     unlink: (target: AnyRef) => end(`link ${target.id}`),
 
-    after: (ms: number, message: string, payload?: unknown) => start({}, ONCE, ms, message, payload),
-    every: (ms: number, message: string, payload?: unknown) => start({}, WITH_DELAY, ms, message, payload),
+    after: (ms: number, message: string, payload?: unknown) => start({}, false, ms, message, payload),
+    every: (ms: number, message: string, payload?: unknown) => start({}, true, ms, message, payload),
     sleep: (ms: number) => sleep(delayOf('ctx.sleep', ms), life.abort.signal, page.after),
     timer: (name: string): KeyedTimer<AnyProtocol> => {
       if (typeof name !== 'string') throw new InvalidOptionError('ctx.timer', 'key', 'a string', name)
@@ -192,9 +181,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
         get active() {
           return life.ends.has(key)
         },
-        after: start.bind(null, key, ONCE) as never,
-        every: start.bind(null, key, WITH_DELAY) as never,
-        atRate: start.bind(null, key, AT_RATE) as never,
+        after: start.bind(null, key, false) as never,
+        every: start.bind(null, key, true) as never,
         cancel: () => end(key),
       }
     },
@@ -228,13 +216,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     unstash: () => unstash(cell),
     task: (work: (signal: AbortSignal) => unknown) => void attempt(() => work(life.abort.signal), failWith),
     pipe: (work: Promise<unknown>, message: string, onError?: string) => {
-      life.pipes++
-      void work
-        .then(
-          (value) => piped(message, value),
-          (reason) => (onError === undefined ? failWith(reason) : piped(onError, toError(reason))),
-        )
-        .then(() => life.pipes--)
+      life.piped = true
+      void work.then(
+        (value) => piped(message, value),
+        (reason) => (onError === undefined ? failWith(reason) : piped(onError, toError(reason))),
+      )
     },
     reply: (): Deferred<unknown> => {
       let origin = takeOrigin()

@@ -204,13 +204,16 @@ function tellFailure(parent: Cell, payload: object): void {
   const { life, options } = parent
   // The parent gets the notice only if it has a handler for it, in the same incarnation.
   const begin = (): boolean => options.keepChildren === true || parent.life === life
-  notify(parent, () => {
-    if (parent.state < STOPPING) parent.put({ message: CHILD_FAILED, payload, own: true, origin: null, begin })
-  })
+  notify(parent, () => putOwn(parent, CHILD_FAILED, payload, begin))
+}
+
+/** Queues a message of the actor's own, such as a tick or a notice. */
+export function putOwn(cell: Cell, message: string, payload: unknown, begin: () => boolean, last = false): void {
+  if (cell.state < STOPPING) cell.put({ message, payload, own: true, last, origin: null, begin })
 }
 
 /** Queues the notice of another actor's end, after the promise jobs that may carry its last reply to a pipe. */
 export function notify(cell: Cell, put: () => void): void {
-  if (cell.life?.pipes) cell.page.runtime.scheduler.yield(put)
+  if (cell.life?.piped) cell.page.runtime.scheduler.yield(put)
   else put()
 }

@@ -169,10 +169,6 @@ export class RecordingContext implements Context<AnyProtocol> {
         timer.every(periodMs, name, payload)
         recorder.record({ type: 'every', ms: periodMs, name, payload, key })
       },
-      atRate(periodMs: number, name: string, payload?: unknown): void {
-        timer.atRate(periodMs, name, payload)
-        recorder.record({ type: 'every', ms: periodMs, name, payload, key })
-      },
       cancel(): void {
         timer.cancel()
         recorder.record({ type: 'cancel', name: null, key })
