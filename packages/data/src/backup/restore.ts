@@ -11,7 +11,7 @@
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { retry } from '@troupe/core/internal'
-import { isPartlySplit } from '../embedded/control/first-shards.ts'
+import { isGettingShards } from '../embedded/control/first-shards.ts'
 import type { Growth } from '../embedded/host/growth.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
@@ -108,17 +108,18 @@ class Restoration {
     const { keyspaces } = system.extension(localData)
     checkJoined(this.#backup.head, (name) => keyspaces.get(name)?.options.partition)
     const untilMs = system.clock.now() + this.#timeoutMs
-    for (const joined of keyspaces.values()) {
-      while (!this.#isSettled(joined)) {
-        if (system.clock.now() >= untilMs)
-          throw new BackupError(
-            'unavailable',
-            `nothing was restored: "${joined.options.name}" is not initialized, or is rebalancing; start all nodes, and try again`,
-          )
-        await sleep(system, POLL_MS)
-      }
-      this.#add(joined, joined.map()!)
+    // All maps are taken at one moment, because a keyspace may split while the restore waits for another one.
+    const findUnsettled = (): JoinedKeyspace | undefined =>
+      [...keyspaces.values()].find((joined) => !this.#isSettled(joined))
+    for (let unsettled = findUnsettled(); unsettled !== undefined; unsettled = findUnsettled()) {
+      if (system.clock.now() >= untilMs)
+        throw new BackupError(
+          'unavailable',
+          `nothing was restored: "${unsettled.options.name}" is not initialized, or is rebalancing; start all nodes, and try again`,
+        )
+      await sleep(system, POLL_MS)
     }
+    for (const joined of keyspaces.values()) this.#add(joined, joined.map()!)
     refuseOldNodes(system, keyspaces.keys(), 'restore')
   }
 
@@ -127,7 +128,7 @@ class Restoration {
     const { name, replicate } = options
     const known = map()
     if (known === null || known.shards.length === 0) return false
-    if (known.transfers.length > 0 || isPartlySplit(known, options)) return false
+    if (known.transfers.length > 0 || isGettingShards(known, options)) return false
     return known.shards.every(({ number, copies }) => {
       const writers = replicate.writers?.(this.#system, groupName(name, known, number))
       return writers === undefined || writers.length === copies.length

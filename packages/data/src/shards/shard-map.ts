@@ -31,6 +31,8 @@ export interface ShardMap {
   readonly locations?: readonly Location[]
   /** Nodes of 0.1.0 store values above 1 MiB only once it is true. */
   readonly allowsLargeValues?: boolean
+  /** Whether it was created with one shard, and is to get its other first shards by splits. 0.1.0 keeps the field, and ignores it. */
+  readonly startedWithOneShard?: true
 }
 
 /** The place in which a node runs. Nodes in one zone, or on one machine, may fail together. */

@@ -13,7 +13,7 @@ import {
 import type { SlowMove } from '../../shards/status.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
-import { isPartlySplit, isUnsplit } from './first-shards.ts'
+import { isGettingShards, lacksShards } from './first-shards.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
@@ -98,11 +98,12 @@ export class Controller {
     loads()
       .then(async (all) => {
         this.#leaders.observeLoad(map, all)
-        const isDistributed = this.#isDistributed(map, hosts)
-        await this.#splitMerge.step(control, map, all, isDistributed)
+        const needsMoreShards =
+          isGettingShards(map, this.#options) ||
+          (lacksShards(map, this.#options) && this.#leavesNodesUnused(map, hosts))
+        await this.#splitMerge.step(control, map, all, needsMoreShards)
         // A move before the last split would restart entities for nothing.
-        const isSplitting = isPartlySplit(map, this.#options) || (isDistributed && isUnsplit(map, this.#options))
-        if (!isSplitting) await this.#leaders.rebalance(map, all)
+        if (!needsMoreShards) await this.#leaders.rebalance(map, all)
       })
       .catch((error) => this.#log.debug('retrying a step of splits, merges and leader placement', error))
       .finally(() => {
@@ -177,17 +178,18 @@ export class Controller {
   }
 
   /** Whether one shard would leave nodes unused: there are more nodes than replicas, or the leaders have to be spread. */
-  #isDistributed({ draining, terms }: ShardMap, hosts: readonly HostView[]): boolean {
+  #leavesNodesUnused({ draining, terms }: ShardMap, hosts: readonly HostView[]): boolean {
     const nodes = new Set(
       hosts.filter((host) => host.isAvailable && !draining.includes(host.node)).map(({ node }) => node),
     )
-    return nodes.size > terms.copies || (nodes.size > 1 && this.#leaders.isSpread)
+    return nodes.size > terms.copies || (nodes.size > 1 && this.#leaders.wantsEvenLeaders)
   }
 
   /** The first shards, spread over the live nodes. */
   #withShards(map: ShardMap, hosts: readonly HostView[], options: PlanOptions): ShardMap {
     const { partition, shards: count, startsWithOneShard } = this.#options
-    const starts = partition.starts(startsWithOneShard && !this.#isDistributed(map, hosts) ? 1 : count)
+    const hasOneShard = startsWithOneShard && !this.#leavesNodesUnused(map, hosts)
+    const starts = partition.starts(hasOneShard ? 1 : count)
     const shards = starts.map((from, i): Shard => {
       const first = { from, to: starts[i + 1] ?? null }
       return { number: map.lastNumber + 1 + i, founders: [], copies: [], first }
@@ -198,7 +200,7 @@ export class Controller {
       const copies = shard.copies.flatMap(joined)
       return { ...shard, copies, founders: copies.map(({ id }) => id) }
     }
-    return { ...full, shards: full.shards.map(founded) }
+    return { ...full, shards: full.shards.map(founded), ...(hasOneShard && { startedWithOneShard: true }) }
   }
 
   /** @returns whether the group consists of exactly its target replicas */

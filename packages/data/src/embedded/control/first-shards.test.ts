@@ -36,13 +36,13 @@ async function cluster(names: string, options: EntitiesOptions = {}, seed = 1) {
   for (const name of names) add(name)
   await world.start()
   await world.advance(3_000)
-  const { system } = world.nodes.get('a')!
+  const systemOfA = () => world.nodes.get('a')!.system
   return {
     world,
-    system,
+    system: systemOfA(),
     cells: joined.get('a')!,
     starts: () =>
-      system
+      systemOfA()
         .extension(localData)
         .keyspaces.get('cell')!
         .map()!
@@ -66,6 +66,24 @@ for (const names of ['a', 'abc'])
 test('a type with the option shards or spread starts with all of its shards', async (t) => {
   t.deepEqual((await cluster('a', { shards: 3 })).starts(), evenStarts(3))
   t.deepEqual((await cluster('abc', { spread: true })).starts(), evenStarts(4))
+})
+
+test('a restart with the option shards or spread splits a type that has one shard, and leaves other types alone', async (t) => {
+  const cases = [
+    [{}, { spread: true }, 4],
+    [{}, { shards: 8 }, 8],
+    [{ shards: 3 }, { shards: undefined }, 3],
+  ]
+  for (const [options, changes, shards] of cases) {
+    const { world, starts, addToAll } = await cluster('a', options)
+    await addToAll()
+    Object.assign(options, changes)
+    world.crash('a')
+    await world.during(world.boot('a'))
+    await world.advance(10_000)
+    t.deepEqual(starts(), evenStarts(shards))
+    t.deepEqual(new Set(await addToAll()), new Set([2]))
+  }
 })
 
 test('a type gets four equal shards when it exceeds a quarter of maxShardBytes, and keeps its states', async (t) => {

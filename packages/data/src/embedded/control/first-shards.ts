@@ -13,14 +13,14 @@ export interface FirstShardsOptions {
   readonly startsWithOneShard: boolean
 }
 
-/** Whether the keyspace has started with one shard, and has not been split. */
-export function isUnsplit({ shards }: ShardMap, { startsWithOneShard }: FirstShardsOptions): boolean {
-  return startsWithOneShard && shards.length === 1
+/** Whether the keyspace has started with one shard, and still has fewer than `shards`. */
+export function lacksShards(map: ShardMap, { shards }: FirstShardsOptions): boolean {
+  return map.startedWithOneShard === true && map.ranges.length < shards
 }
 
-/** Whether the keyspace has begun to get its other shards, and does not have all of them yet. */
-export function isPartlySplit(map: ShardMap, options: FirstShardsOptions): boolean {
-  return options.startsWithOneShard && map.shards.length > 1 && map.shards.length < options.shards
+/** Whether it gets the other shards whatever its load: the first split is done, or its options have changed to ask for all of them. */
+export function isGettingShards(map: ShardMap, options: FirstShardsOptions): boolean {
+  return lacksShards(map, options) && (map.shards.length > 1 || !options.startsWithOneShard)
 }
 
 /** The next split of each shard that lacks one. Each divides the missing ranges in half, so 8 shards take three rounds. */

@@ -88,7 +88,7 @@ export class LeaderPlacement {
   }
 
   /** Whether each node should lead the same number of shards. */
-  get isSpread(): boolean {
+  get wantsEvenLeaders(): boolean {
     const { leaders } = this.#options
     if (leaders !== 'by-need') return leaders === 'spread'
     // Some runtimes measure no load.
@@ -162,7 +162,7 @@ export class LeaderPlacement {
     const { leaders } = this.#options
     const targets = this.#targets(map)
     if (leaders === 'together') return togetherMoves(map, loads, targets, this.#own)
-    if (this.isSpread) return spreadMoves(map, loads, targets)
+    if (this.wantsEvenLeaders) return spreadMoves(map, loads, targets)
     return gatherMoves(map, loads, targets, home)
   }
 

@@ -5,7 +5,7 @@ import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } fr
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
-import { type FirstShardsOptions, firstSplits, isPartlySplit, isUnsplit } from './first-shards.ts'
+import { type FirstShardsOptions, firstSplits, lacksShards } from './first-shards.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
 export interface SplitMergeOptions extends ResizeLimits, FirstShardsOptions {
@@ -43,13 +43,13 @@ export class SplitMerge {
   /**
    * Takes the next step. Call it repeatedly.
    *
-   * @param isDistributed whether the nodes could share the leaders or the rows of more than one shard
+   * @param needsMoreShards whether a keyspace that has started with one shard needs the others, whatever its size
    */
   async step(
     control: ControlClient,
     map: ShardMap,
     loads: readonly ShardLoad[],
-    isDistributed: boolean,
+    needsMoreShards: boolean,
   ): Promise<void> {
     if (this.#options.replicate.hasFixedShards === true) return
     for (const transfer of map.transfers) this.#resume(control, map, transfer)
@@ -59,11 +59,10 @@ export class SplitMerge {
       ({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard),
     )
     if (!isCalm) return
-    if (isPartlySplit(map, this.#options)) return this.#splitFirstShards(control, map, known)
-    if (isUnsplit(map, this.#options)) {
-      // The write rate is no reason: more shards on the same node only make smaller batches.
+    if (lacksShards(map, this.#options)) {
+      // The write rate does not count: more shards on the same node only make smaller batches.
       const isLarge = known.some(({ bytes }) => bytes > SMALL * this.#options.bytes)
-      if (isDistributed || isLarge) await this.#splitFirstShards(control, map, known)
+      if (needsMoreShards || isLarge) await this.#splitFirstShards(control, map, known)
       return
     }
     // Such a shard must not keep others from being split, and each search for its middle reads all of its rows.

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
 import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
+import { isGettingShards } from '../control/first-shards.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
@@ -89,7 +90,9 @@ export class HostReport {
     const { neededCopies, copies } = this.#options.replicate
     const replicate = { ...(neededCopies !== undefined && { neededCopies }), copies: map?.terms.copies ?? copies }
     const status = statusOf(map, replicate, present, new Map(map?.names), waitingFor)
-    return { ...status, isReady: hasShards, moving: status.moving + replicas.leftBy(latest) }
+    // Replicas move only after these splits, and an operator must not take the rebalancing for finished before.
+    const splitting = latest !== null && isGettingShards(latest, this.#options) ? 1 : 0
+    return { ...status, isReady: hasShards, moving: status.moving + replicas.leftBy(latest) + splitting }
   }
 
   get health(): HostHealth {
