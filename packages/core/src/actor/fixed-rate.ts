@@ -7,8 +7,8 @@ let lastTimer = 0
 
 /**
  * Like `ctx.every`, but each tick is due at a multiple of `periodMs` from now, however late the previous one was. Ticks do not pile
- * up behind a slow handler, and those that a stall has missed are skipped. It is no method of `ctx`, so that only pages that use it
- * load it.
+ * up behind a slow handler, and those that a stall has missed are skipped. It is not a method of `ctx`, so that a browser
+ * loads it only if it is used. After `cancel`, a timer without effect remains until the end of the period.
  *
  * ```ts
  * fixedRate(ctx, 1_000, 'sample')

@@ -1,4 +1,4 @@
-/** What a proxy and its thread exchange: messages over a port, and their progress in shared memory. */
+/** A proxy and its thread exchange messages over a port, and the progress of requests in shared memory. */
 import type { AbandonReason } from '../actor/ask/origin.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
@@ -14,7 +14,7 @@ export type ToThread =
   | readonly ['stop']
 
 /** An error without its stack, as it would reach another node. */
-export interface ErrorTexts {
+export interface ErrorFields {
   readonly message: string
   readonly name: string
   readonly code: string | null
@@ -23,8 +23,8 @@ export interface ErrorTexts {
 
 export type FromThread =
   | readonly ['reply', id: number, value: unknown]
-  | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorTexts]
-  | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorTexts | null]
+  | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorFields]
+  | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorFields | null]
   | readonly ['undelivered', id: number, reason: DeadLetterReason]
   /** The thread no longer holds these requests, and nobody waits for their replies. */
   | readonly ['done', ids: readonly number[]]
@@ -43,24 +43,32 @@ export function idAfter(id: number): number {
   return (id + 1) | 0 || 1
 }
 
-// Indexes of the shared integers.
+/** A thread waits while this many of its log lines are on their way, so that it cannot flood the main thread. */
+export const MAX_PENDING_LOGS = 100
+
+// Indexes of the shared integers. Two rings follow them, with the ids of started and of cancelled requests.
 const IS_READY = 0
 const IS_CLOSED = 1
-const HIGHEST_BEGUN = 2
-const LAST_BEGUN = 3
-const FIRST_CANCELLED = 4
+const LAST_STARTED = 2
+const PENDING_LOGS = 3
+const RINGS = 4
 
-/** Says which requests a thread has begun, and which ones it must skip. It works while the thread is blocked, and after its crash. */
+/** Says which requests a thread has started, and which ones it must skip. It works while the thread is blocked, and after its crash. */
 export class Progress {
   readonly #shared: Int32Array
+  readonly #started: Int32Array
+  readonly #cancelled: Int32Array
 
   constructor(buffer: SharedArrayBuffer) {
     this.#shared = new Int32Array(buffer)
+    const capacity = (this.#shared.length - RINGS) / 2
+    this.#started = this.#shared.subarray(RINGS, RINGS + capacity)
+    this.#cancelled = this.#shared.subarray(RINGS + capacity)
   }
 
   /** @param capacity the maximum number of requests that the thread holds */
   static bufferFor(capacity: number): SharedArrayBuffer {
-    return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * (FIRST_CANCELLED + capacity))
+    return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * (RINGS + 2 * capacity))
   }
 
   /** Whether the thread has loaded its module. */
@@ -76,37 +84,49 @@ export class Progress {
     return Atomics.load(this.#shared, IS_CLOSED) === 1
   }
 
-  /** From now on the thread begins no request, so `mayHaveBegun` is final. */
+  /** From now on the thread starts no request, so `mayHaveStarted` is final. */
   close(): void {
     Atomics.store(this.#shared, IS_CLOSED, 1)
   }
 
   /** Called by the thread before a handler. @returns false after `close` */
-  begin(id: number): boolean {
+  start(id: number): boolean {
     if (this.isClosed) return false
-    if (!this.mayHaveBegun(id)) Atomics.store(this.#shared, HIGHEST_BEGUN, id)
-    Atomics.store(this.#shared, LAST_BEGUN, id)
+    if (!this.mayHaveStarted(id)) Atomics.store(this.#started, this.#indexOf(id), id)
+    Atomics.store(this.#shared, LAST_STARTED, id)
     // The proxy may have closed and read in between.
     return !this.isClosed
   }
 
-  mayHaveBegun(id: number): boolean {
-    return ((id - Atomics.load(this.#shared, HIGHEST_BEGUN)) | 0) <= 0
+  /** Also true if a later request has taken its place in the ring. */
+  mayHaveStarted(id: number): boolean {
+    return ((id - Atomics.load(this.#started, this.#indexOf(id))) | 0) <= 0
   }
 
-  isLastBegun(id: number): boolean {
-    return Atomics.load(this.#shared, LAST_BEGUN) === id
+  isLastStarted(id: number): boolean {
+    return Atomics.load(this.#shared, LAST_STARTED) === id
   }
 
   cancel(id: number): void {
-    Atomics.store(this.#shared, this.#indexOf(id), id)
+    Atomics.store(this.#cancelled, this.#indexOf(id), id)
   }
 
   isCancelled(id: number): boolean {
-    return Atomics.load(this.#shared, this.#indexOf(id)) === id
+    return Atomics.load(this.#cancelled, this.#indexOf(id)) === id
+  }
+
+  /** Called by the thread before it posts a log line. It blocks until there is room. */
+  reserveLog(): void {
+    Atomics.wait(this.#shared, PENDING_LOGS, MAX_PENDING_LOGS)
+    Atomics.add(this.#shared, PENDING_LOGS, 1)
+  }
+
+  releaseLog(): void {
+    Atomics.sub(this.#shared, PENDING_LOGS, 1)
+    Atomics.notify(this.#shared, PENDING_LOGS)
   }
 
   #indexOf(id: number): number {
-    return FIRST_CANCELLED + ((id >>> 0) % (this.#shared.length - FIRST_CANCELLED))
+    return (id >>> 0) % this.#started.length
   }
 }

@@ -8,7 +8,7 @@ import type { ActorRef } from '../actor/ref.ts'
 import { createSystem } from '../create-system.ts'
 import { isRetryable, textsOf } from '../errors.ts'
 import type { Supervision } from '../supervision/supervision.ts'
-import { type ErrorTexts, type FromThread, Progress, type Request, sharedNowMs, type ToThread } from './messages.ts'
+import { type ErrorFields, type FromThread, Progress, type Request, sharedNowMs, type ToThread } from './messages.ts'
 import { buffersOf } from './payloads.ts'
 import type { ThreadData } from './start-worker.ts'
 
@@ -19,7 +19,7 @@ export async function serve(definition: Actor<unknown>, supervise: Supervision, 
   // Long handlers are the purpose of a thread.
   const system = await createSystem({
     name: 'thread',
-    log: logTo(port),
+    log: logTo(port, progress),
     slowTurnMs: Infinity,
     stuckHandlerMs: Infinity,
   })
@@ -50,8 +50,9 @@ function post(port: MessagePort, message: FromThread, buffers?: readonly ArrayBu
   port.postMessage(message, buffers)
 }
 
-function logTo(port: MessagePort): LogSink {
+function logTo(port: MessagePort, progress: Progress): LogSink {
   return (level, _path, message, data) => {
+    progress.reserveLog()
     try {
       post(port, ['log', level, message, data])
     } catch {
@@ -60,11 +61,11 @@ function logTo(port: MessagePort): LogSink {
   }
 }
 
-function errorTexts(error: unknown): ErrorTexts {
+function errorFields(error: unknown): ErrorFields {
   return { ...textsOf(error), retryable: isRetryable(error) }
 }
 
-/** Reports the end of a request to the proxy. Each reply leaves immediately, because the next handler may block or crash. */
+/** Reports the end of a request to the proxy. Each reply is posted immediately, because the next handler may block or crash. */
 class ThreadRequest implements Origin {
   message: string
   readonly #port: MessagePort
@@ -87,7 +88,7 @@ class ThreadRequest implements Origin {
 
   begin(): boolean {
     // The proxy probes for such a request, and then forgets it.
-    return this.remainingMs() !== 0 && this.#progress.begin(this.#id)
+    return this.remainingMs() !== 0 && this.#progress.start(this.#id)
   }
 
   settle(value: unknown): void {
@@ -95,21 +96,23 @@ class ThreadRequest implements Origin {
     try {
       post(this.#port, ['reply', this.#id, value], buffersOf(value))
     } catch (error) {
-      post(this.#port, ['abandoned', this.#id, 'not-serializable', errorTexts(error)])
+      post(this.#port, ['abandoned', this.#id, 'not-serializable', errorFields(error)])
     }
   }
 
   fail(error: Error, reason: 'handler' | 'refused'): void {
-    if (this.#dueMs !== null) post(this.#port, ['failed', this.#id, reason, errorTexts(error)])
+    if (this.#dueMs !== null) post(this.#port, ['failed', this.#id, reason, errorFields(error)])
   }
 
   abandoned(reason: AbandonReason, cause?: Error): void {
-    if (this.#dueMs !== null) post(this.#port, ['abandoned', this.#id, reason, cause ? errorTexts(cause) : null])
+    if (this.#dueMs !== null) post(this.#port, ['abandoned', this.#id, reason, cause ? errorFields(cause) : null])
   }
 
   /** The proxy reports the dead letter. */
   undelivered(reason: DeadLetterReason): boolean {
-    post(this.#port, ['undelivered', this.#id, reason])
+    // The thread is about to exit, and the proxy then takes back the requests that have not started.
+    const isTakenBack = (reason === 'stopped' || reason === 'stopping') && !this.#progress.mayHaveStarted(this.#id)
+    if (!isTakenBack) post(this.#port, ['undelivered', this.#id, reason])
     return false
   }
 
@@ -139,7 +142,7 @@ class Probe implements Origin {
   }
 
   begin(): boolean {
-    // The proxy takes back the requests that its stop has kept from beginning.
+    // The proxy takes back the requests that its stop has kept from starting.
     if (!this.#progress.isClosed) post(this.#port, ['done', this.#ids])
     return false
   }

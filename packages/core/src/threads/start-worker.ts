@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { type MessagePort, type ResourceLimits, Worker, workerData } from 'node:worker_threads'
 
-/** What a new thread gets from its proxy. */
+/** The data that a proxy passes to its new thread. */
 export interface ThreadData {
   /** The URL of the module that defines the actor. */
   readonly module: string
@@ -20,7 +20,7 @@ interface WorkerData {
 /** Null unless this thread runs a threaded actor. */
 export const ownThread: NonNullable<WorkerData['troupe']> | null = (workerData as WorkerData | null)?.troupe ?? null
 
-/** The program of a thread. It is no file, so that it needs no path in a bundle of Troupe. */
+/** The program of a thread. It is not a file, so that it needs no path in a bundle of Troupe. */
 const PROGRAM = `
 import { workerData } from 'node:worker_threads'
 const { troupe, tsx } = workerData

@@ -12,9 +12,10 @@ import { ActorFailedError, HandlerOverdueError, ReplyError, toError } from '../e
 import type { Cancellable } from '../runtime/runtime.ts'
 import { ThreadExitedError } from './errors.ts'
 import {
-  type ErrorTexts,
+  type ErrorFields,
   type FromThread,
   idAfter,
+  MAX_PENDING_LOGS,
   Progress,
   type Request,
   sharedNowMs,
@@ -56,7 +57,7 @@ export class Thread {
   readonly #progress: Progress
   /** By id, in the order of their arrival. */
   readonly #held = new Map<number, Held>()
-  /** The requests of this turn, which leave together. */
+  /** The requests of this turn, which are posted together. */
   #unsent: Request[] = []
   #lastId = 0
   #nextCheck: Cancellable | null = null
@@ -112,7 +113,7 @@ export class Thread {
     this.#post(['stop'])
   }
 
-  /** Terminates the thread. The messages that it has not begun return to the front of the proxy's mailbox. */
+  /** Terminates the thread. The messages that it has not started return to the front of the proxy's mailbox. */
   end(failure: Error | null = null): void {
     if (this.#phase === 'ended') return
     this.#progress.close()
@@ -126,7 +127,7 @@ export class Thread {
     const cannotStart = failure !== null && !this.#progress.isReady
     const returned: Held[] = []
     for (const [id, held] of this.#held) {
-      if (this.#progress.mayHaveBegun(id)) held.origin?.abandoned('stopped', failure ?? undefined)
+      if (this.#progress.mayHaveStarted(id)) held.origin?.abandoned('stopped', failure ?? undefined)
       else if (cannotStart || held.buffers.length > 0) this.#reject(held, 'stopped', failure ?? undefined)
       else returned.push(held)
     }
@@ -170,8 +171,9 @@ export class Thread {
     this.#port.postMessage(message, buffers)
   }
 
+  /** Takes no more messages than can be waiting now, because the thread may keep posting. */
   #receiveWaiting(): void {
-    while (this.#phase !== 'ended') {
+    for (let left = 2 * this.#held.size + MAX_PENDING_LOGS + 1; left > 0 && this.#phase !== 'ended'; left--) {
       const next = receiveMessageOnPort(this.#port)
       if (next === undefined) return
       this.#receive(next.message)
@@ -186,9 +188,11 @@ export class Thread {
         return void this.#take(id)?.origin?.settle(value)
       }
       case 'failed': {
-        const [, id, reason, texts] = message
+        const [, id, reason, fields] = message
         const error =
-          reason === 'refused' ? refusalOf(texts) : new ActorFailedError(path, texts.message, texts.name, texts.code)
+          reason === 'refused'
+            ? refusalOf(fields)
+            : new ActorFailedError(path, fields.message, fields.name, fields.code)
         return void this.#take(id)?.origin?.fail(error, reason)
       }
       case 'abandoned': {
@@ -206,6 +210,8 @@ export class Thread {
         return
       case 'log': {
         const [, level, text, data] = message
+        // In a later turn, so that timers and sockets run between the lines of a thread that logs in a loop.
+        host.runtime.scheduler.yield(() => this.#progress.releaseLog())
         return void host.logger(path)[level](text, data)
       }
       case 'stopped':
@@ -240,7 +246,7 @@ export class Thread {
     for (const [id, held] of this.#held) {
       if (held.givenUpMs !== null) {
         const overdueMs = nowMs - held.givenUpMs
-        if (overdueMs >= this.#settings.overdueHandlerMs && this.#progress.isLastBegun(id))
+        if (overdueMs >= this.#settings.overdueHandlerMs && this.#progress.isLastStarted(id))
           return void this.end(new HandlerOverdueError(this.#cell.path, held.name, overdueMs))
       } else if (held.origin?.remainingMs() === 0) {
         held.givenUpMs = nowMs
@@ -252,6 +258,6 @@ export class Thread {
   }
 }
 
-function refusalOf({ message, name, code, retryable }: ErrorTexts): ReplyError {
+function refusalOf({ message, name, code, retryable }: ErrorFields): ReplyError {
   return new ReplyError(message, name, code, undefined, retryable)
 }

@@ -53,10 +53,11 @@ export function threaded(module: string, definition: Actor<AnyProtocol>, options
   const { maxQueued = 10_000, resourceLimits } = options
   const settings = { module, id, maxQueued, resourceLimits, overdueHandlerMs: overdueHandlerMs! }
   const own = ownThread?.module === module && ownThread.id === id ? ownThread : null
+  if (own?.serve !== undefined) throw new InvalidOptionError('threaded', 'actor', EXPECTED_ACTOR, id)
   if (own !== null) own.serve = () => serve(definition as Actor<unknown>, supervise, own)
   const setUp = (ctx: Context<object>): Handlers<object> => {
     // Each new thread would start another one.
-    if (own !== null) throw new InvalidOptionError('threaded', 'module', OWN_MODULE, module)
+    if (own !== null) throw new InvalidOptionError('threaded', 'module', EXPECTED_MODULE, module)
     const cell = (ctx.self as LocalRef<object>).target as Cell
     if (cell.host.runtime.hasThreads === true) return inThread(ctx, cell, settings)
     return inPlace(ctx, cell, service, supervise, maxQueued)
@@ -64,16 +65,18 @@ export function threaded(module: string, definition: Actor<AnyProtocol>, options
   return actor<object>({ id }, setUp, { supervise: alwaysRestart })
 }
 
-const OWN_MODULE =
+const EXPECTED_ACTOR = 'the only threaded actor of its protocol in its module'
+const EXPECTED_MODULE =
   'a module that only defines actors, because each thread runs it again; move the actor to a file of its own'
 
 function checkModule(module: string): void {
   if (typeof module !== 'string' || !URL.canParse(module))
     throw new InvalidOptionError('threaded', 'module', 'import.meta.url', module)
-  if (isMainThread && module === programUrl()) throw new InvalidOptionError('threaded', 'module', OWN_MODULE, module)
+  if (isMainThread && module === programUrl())
+    throw new InvalidOptionError('threaded', 'module', EXPECTED_MODULE, module)
 }
 
-/** Null if the program is no file, as with `node --eval`. */
+/** Null if the program is not a file, as with `node --eval`. */
 function programUrl(): string | null {
   try {
     return pathToFileURL(realpathSync(process.argv[1] ?? '')).href

@@ -6,7 +6,7 @@ import test from 'ava'
 import { nodeOptions } from '../../../../scripts/run-typescript.mjs'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor, alwaysResume, createSystem, stopOnFailure } from '../index.ts'
-import { impatient, small, worker } from '../testing/threads/worker.ts'
+import { fragile, impatient, small, twins, worker } from '../testing/threads/worker.ts'
 import { watchEnds } from '../testing/world.ts'
 import { manualRuntime } from '../testing.ts'
 import { threaded, transfer } from '../threads.ts'
@@ -108,6 +108,22 @@ test('a thread that its supervision does not restart fails the waiting requests 
   t.deepEqual(ends.log, [`${ref.path} failed`])
 })
 
+test('a queued message survives an actor that stops in its thread, and a crash after an interleaved message', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(fragile)
+  t.deepEqual(await Promise.all([ref.ask('throw'), ref.ask('echo', 1)].map(ending)), ['failed handler', 1])
+  const [crashed, queued] = await Promise.all([ref.ask('exitLater'), ref.ask('echo', 2), ref.ask('where')].map(ending))
+  t.deepEqual([crashed, queued], ['unknown stopped', 2])
+})
+
+test('a thread that logs in an endless loop does not hold up the timers that end it', async (t) => {
+  const { system, failures } = await start(t)
+  const ref = system.spawn(impatient)
+  await ref.ask('where')
+  t.is(await ending(ref.ask('chatter', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
+  t.deepEqual([await ref.ask('echo', 1), failures()], [1, ['HANDLER_OVERDUE']])
+})
+
 test('a thread holds at most maxQueued messages, and is restarted when it runs out of memory', async (t) => {
   const { system } = await start(t)
   const ref = system.spawn(small)
@@ -177,6 +193,7 @@ test('a module that does not define the actor fails its askers with the reason',
   const error = await t.throwsAsync(system.spawn(stray).ask('echo', 1))
   t.like(error, { outcome: 'not-sent' })
   t.regex(error.message, /does not call threaded\(import\.meta\.url, \.\.\.\) for "stray"/)
+  t.regex((await t.throwsAsync(system.spawn(twins[0]).ask('where'))).message, /only threaded actor of its protocol/)
   t.throws(() => threaded('./worker.ts', worker), { code: 'INVALID_OPTION' })
   t.throws(() => transfer({}, [new Uint8Array(1)]), { code: 'INVALID_OPTION' })
 })

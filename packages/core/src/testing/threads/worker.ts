@@ -1,11 +1,11 @@
 // The actor of threads.test.ts.
 import { isMainThread, threadId } from 'node:worker_threads'
-import { actor, protocol } from '../../index.ts'
+import { actor, protocol, stopOnFailure } from '../../index.ts'
 import { threaded, transfer } from '../../threads.ts'
 
 type Messages = Record<string, (payload?: never) => unknown>
 
-function define(id: string, overdueHandlerMs: number) {
+function define(id: string, overdueHandlerMs: number, options: object = {}) {
   return actor(
     protocol<Messages>(id),
     (ctx) => {
@@ -25,6 +25,10 @@ function define(id: string, overdueHandlerMs: number) {
         spin() {
           for (;;);
         },
+        chatter() {
+          for (;;) ctx.log.debug('retrying')
+        },
+        exitLater: () => ctx.sleep(200).then(() => process.exit(3)),
         never: () => ctx.reply(),
         throw() {
           throw Object.assign(new RangeError('boom'), { code: 'E_BOOM' })
@@ -40,7 +44,7 @@ function define(id: string, overdueHandlerMs: number) {
         stop: () => ctx.stop(),
       }
     },
-    { overdueHandlerMs },
+    { overdueHandlerMs, ...options },
   )
 }
 
@@ -50,3 +54,8 @@ export const small = threaded(import.meta.url, define('small', 30_000), {
   maxQueued: 3,
   resourceLimits: { maxOldGenerationSizeMb: 96 },
 })
+export const fragile = threaded(
+  import.meta.url,
+  define('fragile', 30_000, { supervise: stopOnFailure, interleave: ['where'] }),
+)
+export const twins = [1, 2].map(() => threaded(import.meta.url, define('twin', 30_000)))
