@@ -137,7 +137,8 @@ class Search {
   async confirmed(original: Violation): Promise<Repro | null> {
     if (this.#kept === 0) return null
     const options = { ...simulateOptions(this.#scenario, this.best.seed, this.best), ...limitsFor(original) }
-    const run = await (this.#options.simulate ?? simulate)(options)
+    const run = await (this.#options.simulate ?? simulate)(options).catch(() => null)
+    if (run === null) return null
     const violation = shows(run, original)
     return violation === undefined ? null : { ...this.best, violation, hash: run.hash }
   }

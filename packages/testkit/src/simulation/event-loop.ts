@@ -17,8 +17,10 @@ const MAX_STEPS_PER_CHECK = 64
 const HEAVY_MS = 1
 /** Default limit of a turn, in ms of CPU time. A loop in the user's code cannot be counted, so only its time reveals it. */
 const TURN_LIMIT_MS = 10_000
-/** A turn can only be cut off by real time. It has had its time if it has used this share of the limit as CPU time. */
+/** A turn can only be cut off by real time. It counts as endless if it has used this share of the limit as CPU time. */
 const ENOUGH_CPU = 0.8
+/** A turn that uses less than this share, at the same instant of two runs, is blocked by its own code. */
+const BLOCKED_CPU = 0.02
 /** Maximum number of turns at one instant. More count as a livelock. */
 const MAX_TURNS_AT_ONCE = 1_000_000
 /** Number of turns at one instant after which each is checked for a livelock. */
@@ -32,11 +34,18 @@ export interface TimeLimits {
   readonly runLimitMs?: number
 }
 
-/** Marks the options of a run that is repeated after a `MachineStalledError`: how many times longer its turns may take. */
-export const SLOWDOWN: unique symbol = Symbol('slowdown')
+/** Marks the options of a run that is repeated after a `MachineStalledError`. */
+export const REPEAT: unique symbol = Symbol('repeat')
+
+interface Repeat {
+  /** The real time that a burst gets for each ms of its limit. */
+  readonly slowdown: number
+  /** The virtual time at which the previous run was cut off. */
+  readonly stalledAtMs: number
+}
 
 export interface Stalls {
-  readonly [SLOWDOWN]?: number
+  readonly [REPEAT]?: Repeat | undefined
 }
 
 /** Called for each uncaught error, with the process whose turn it was. */
@@ -67,8 +76,7 @@ export class EventLoop {
   /** Number of unsettled promises of {@link waitFor}. */
   #awaited = 0
   readonly #turnLimitMs: number
-  /** The real time that a burst gets for each ms of its limit. */
-  readonly #slowdown: number
+  readonly #repeat: Repeat | undefined
   readonly #runLimitMs: number
   /** Time at which the limit is reached, on the host's clock. */
   readonly #endMs: number
@@ -78,7 +86,7 @@ export class EventLoop {
    * @param host interface to the process that runs the simulation
    */
   constructor(trace: Trace, onFault: OnFault, host: Host, limits: TimeLimits & Stalls = {}) {
-    this.#slowdown = limits[SLOWDOWN] ?? 1
+    this.#repeat = limits[REPEAT]
     this.#trace = trace
     this.#onFault = onFault
     this.#host = host
@@ -148,11 +156,8 @@ export class EventLoop {
     if (this.#host.nowMs() > this.#endMs) throw new RunLimitError(this.#runLimitMs)
     try {
       const startCpuMs = this.#host.cpuMs()
-      const waitMs = this.#slowdown * this.#turnLimitMs
-      const interrupted = (): Error => {
-        const cpuMs = this.#host.cpuMs() - startCpuMs
-        return cpuMs < ENOUGH_CPU * this.#turnLimitMs ? new MachineStalledError(waitMs, cpuMs) : this.#tooLong('a turn')
-      }
+      const waitMs = (this.#repeat?.slowdown ?? 1) * this.#turnLimitMs
+      const interrupted = (): Error => this.#cutOff(waitMs, this.#host.cpuMs() - startCpuMs)
       return withinTime(waitMs, interrupted, () => this.#burst(untilUs, isOver))
     } catch (error) {
       if (!(error instanceof LivelockError)) throw error
@@ -239,6 +244,16 @@ export class EventLoop {
     if (this.#host.cpuMs() - this.#instantStart.cpuMs <= this.#turnLimitMs) return
     this.#instantStart = null
     throw this.#tooLong('the turns at one virtual instant')
+  }
+
+  /** Blames the program or the machine for a burst that was cut off. */
+  #cutOff(waitedMs: number, cpuMs: number): Error {
+    const share = cpuMs / this.#turnLimitMs
+    if (share >= ENOUGH_CPU) return this.#tooLong('a turn')
+    const atMs = this.nowUs / 1_000
+    if (share > BLOCKED_CPU || atMs !== this.#repeat?.stalledAtMs) return new MachineStalledError(waitedMs, cpuMs, atMs)
+    const last = this.current?.clock.watch.last ?? null
+    return new LivelockError(`a turn blocked its thread for ${waitedMs} ms, in two runs`, last, this.#turnLimitMs)
   }
 
   #tooLong(what: string): LivelockError {

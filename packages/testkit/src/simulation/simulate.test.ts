@@ -511,11 +511,18 @@ test('a turn that a stall of the machine has delayed is no livelock [real time]'
     },
   })
   const { user, system } = process.cpuUsage()
-  const { violations } = await simulate({ scenario: stalled, seed: 1, turnLimitMs: 1_000 })
+  const { violations } = await simulate({ scenario: stalled, seed: 1, turnLimitMs: 1_000, trap: false })
   const usage = process.cpuUsage({ user, system })
   // Before Node 22.19, the CPU time of other test files in this process counts too.
   if (!('threadCpuUsage' in process) && usage.user + usage.system > 800_000) return t.pass()
   t.deepEqual({ violations, runs }, { violations: [], runs: 2 })
+})
+
+test('a turn that blocks its thread in every run is a livelock [real time]', async (t) => {
+  const blocked = alone({ start: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0) })
+  t.like((await simulate({ scenario: blocked, seed: 1, turnLimitMs: 1_000, trap: false })).violations, [
+    { name: 'livelock' },
+  ])
 })
 
 slowTest(

@@ -1,6 +1,6 @@
 import { is, requireOptions } from '@troupe/core'
 import { isMessageFault, isNemesisOperation } from '../nemesis/check-nemesis.ts'
-import { SLOWDOWN } from './event-loop.ts'
+import { REPEAT, type Stalls } from './event-loop.ts'
 import type { Run, SimulateOptions } from './run.ts'
 import { scenario as checkScenario } from './scenario.ts'
 import { Simulation } from './simulation.ts'
@@ -35,18 +35,21 @@ export async function simulate(options: SimulateOptions): Promise<Run> {
     },
   )
   const scenario = checkScenario(options.scenario)
-  for (let slowdown = 1; ; slowdown *= SLOWDOWN_STEP) {
+  let repeat: Stalls[typeof REPEAT]
+  for (;;) {
     try {
-      return await new Simulation({ ...options, scenario, [SLOWDOWN]: slowdown }).run()
+      return await new Simulation({ ...options, scenario, [REPEAT]: repeat }).run()
     } catch (error) {
-      if (!(error instanceof MachineStalledError) || slowdown >= MAX_SLOWDOWN) throw error
+      const slowdown = SLOWDOWN_STEP * (repeat?.slowdown ?? 1)
+      if (!(error instanceof MachineStalledError) || slowdown > MAX_SLOWDOWN) throw error
+      repeat = { slowdown, stalledAtMs: error.atMs }
     }
   }
 }
 
 /** A run that a stall of the machine has cut off is repeated with more real time for each turn. */
 const SLOWDOWN_STEP = 3
-const MAX_SLOWDOWN = 81
+const MAX_SLOWDOWN = 27
 
 function listOf(isOne: (value: unknown) => boolean, expected: string): (value: unknown) => string | null {
   return (value) => (Array.isArray(value) && value.every(isOne) ? null : expected)

@@ -59,12 +59,15 @@ export class MachineStalledError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.MachineStalledError')
   override readonly name = 'MachineStalledError'
   readonly code = 'MACHINE_STALLED'
+  /** The virtual time of the turn. */
+  readonly atMs: number
 
-  constructor(waitedMs: number, cpuMs: number) {
+  constructor(waitedMs: number, cpuMs: number, atMs: number) {
     super(
       `a turn got only ${Math.round(cpuMs)} ms of CPU time in ${waitedMs} ms, because this machine is overloaded or was paused; ` +
         'run the test again, or raise turnLimitMs',
     )
+    this.atMs = atMs
   }
 }
 

@@ -12,7 +12,7 @@ import { stackOf } from './crash-class.ts'
 import { DiskAtlas } from './disk/disk-atlas.ts'
 import { DEFAULT_DISK_MODEL } from './disk/disk-model.ts'
 import type { Files } from './disk/simulated-disk.ts'
-import { SLOWDOWN, type Stalls } from './event-loop.ts'
+import { REPEAT, type Stalls } from './event-loop.ts'
 import { Judge } from './judge.ts'
 import { MessageFaults, withoutFaults } from './message-faults.ts'
 import type { Run, SimulateOptions } from './run.ts'
@@ -82,7 +82,7 @@ export class Simulation {
       restartMs: RESTART_MS,
       ...(turnLimitMs === undefined ? {} : { turnLimitMs }),
       ...(runLimitMs === undefined ? {} : { runLimitMs }),
-      ...(SLOWDOWN in options && { [SLOWDOWN]: options[SLOWDOWN] }),
+      ...(REPEAT in options && { [REPEAT]: options[REPEAT] }),
     })
     for (const name of this.#nodes) this.#world.add(name, (node) => scenario.start(node))
     const violate = (violation: Omit<Violation, 'atMs'>): void => this.#violate(violation)
