@@ -37,7 +37,7 @@ export class KeySlots implements EvictionPolicy {
   evict(): number {
     const key = this.#policy.victim()
     const slot = this.#slots.get(key)
-    if (slot === undefined) throw strayVictim(this.name, key)
+    if (slot === undefined) throw invalidVictimError(this.name, key)
     this.remove(slot)
     return slot
   }
@@ -64,7 +64,7 @@ export class KeySlots implements EvictionPolicy {
 }
 
 /** The error for a policy that has selected a key or slot without an entry. */
-export function strayVictim(name: string, victim: unknown): InvalidOptionError {
+export function invalidVictimError(name: string, victim: unknown): InvalidOptionError {
   const expected = `a policy that evicts only entries of the store; check that "${name}" learns each new entry, and forgets each removed one`
   return new InvalidOptionError('MemoryStore', 'policy', expected, victim)
 }

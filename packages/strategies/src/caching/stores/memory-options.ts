@@ -61,6 +61,10 @@ export function withoutSizes(where: string): InvalidOptionError {
   return new InvalidOptionError(where, 'sizeOf', 'set together with maxSizeBytes', undefined)
 }
 
+export function isSlotPolicy(policy: KeyPolicy | EvictionPolicy): policy is EvictionPolicy {
+  return is.objectWith('a policy', 'evict', 'insert', 'touch')(policy) === null
+}
+
 /** @throws {InvalidOptionError} */
 export function checkKeyPolicy(policy: KeyPolicy): KeyPolicy {
   const expected = is.objectWith('a function that creates a policy', 'added', 'removed', 'victim')(policy)

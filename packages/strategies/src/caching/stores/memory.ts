@@ -1,11 +1,17 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { KeySlots, strayVictim } from '../eviction/key-policy.ts'
+import { invalidVictimError, KeySlots } from '../eviction/key-policy.ts'
 import { evictionPolicies } from '../eviction/policies.ts'
 import { type EvictionPolicy, FIRST_SLOT } from '../eviction/policy.ts'
 import { grown } from '../eviction/slot-lists.ts'
 import { type Expiring, Expiry } from './expiry.ts'
 import { KeyTable } from './key-table.ts'
-import { checkKeyPolicy, type MemoryStoreOptions, memoryStoreSettings, withoutSizes } from './memory-options.ts'
+import {
+  checkKeyPolicy,
+  isSlotPolicy,
+  type MemoryStoreOptions,
+  memoryStoreSettings,
+  withoutSizes,
+} from './memory-options.ts'
 import type { CacheStore, Removal, RemovalCause } from './store.ts'
 
 /** The state of a `MemoryStore` at one moment. Counts begin at its start. */
@@ -65,7 +71,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
     this.#expiry = new Expiry(maxIdleMs)
     this.#removals = new Removals(onRemoved)
     const made = typeof policy === 'function' ? policy() : evictionPolicies[policy]()
-    this.#policy = 'evict' in made ? made : new KeySlots(checkKeyPolicy(made), (slot) => this.#keys.keyOf(slot)!)
+    this.#policy = isSlotPolicy(made) ? made : new KeySlots(checkKeyPolicy(made), (slot) => this.#keys.keyOf(slot)!)
     this.#room = this.#maxEntries
     this.#policy.resize(this.#room)
   }
@@ -177,7 +183,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
     this.#removals.tell()
   }
 
-  /** Lists all entries, the last one to be evicted first. Do not change the store meanwhile. */
+  /** Lists all entries, the last one to be evicted first; with a `KeyPolicy`, the newest first. Do not change the store meanwhile. */
   *entries(nowMs: number): Generator<MemoryEntry<V>> {
     for (const slot of this.#policy.slots()) {
       if (this.#expiry.endsAtMs(slot) <= nowMs) continue
@@ -267,7 +273,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
 
   #evict(): void {
     const slot = this.#policy.evict()
-    if (this.#keys.keyOf(slot) === undefined) throw strayVictim(this.#policy.name, slot)
+    if (this.#keys.keyOf(slot) === undefined) throw invalidVictimError(this.#policy.name, slot)
     this.#removing(slot, 'size')
     this.#release(slot)
   }
