@@ -365,11 +365,11 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
   while ((await a.carts.status()).missing > 0) await sleep(10)
   await c.system.stop()
   while ((await a.carts.status()).missing === 0) await sleep(10)
-  t.regex((await called(['status'], { env })).out, /^keyspace cart is missing 5 replicas: c is offline$/m)
+  t.regex((await called(['status'], { env })).out, /^keyspace cart is missing 2 replicas: c is offline$/m)
 
   const { url } = await serveConsole(await bare('c'))
   while (JSON.parse((await called(['status', '--json', '--url', url])).out).nodes.length < 2) await sleep(10)
-  t.regex((await called(['status', '--url', url])).out, /5 replicas: c is running, but has not opened the keyspace$/m)
+  t.regex((await called(['status', '--url', url])).out, /2 replicas: c is running, but has not opened the keyspace$/m)
 })
 
 slowTest('status ends with status 0 at each step of an update that adds a keyspace', async (t) => {
