@@ -34,14 +34,16 @@ export interface TimeLimits {
   readonly runLimitMs?: number
 }
 
-/** Marks the options of a run that is repeated after a `MachineStalledError`. */
+/** Marks the options of a run that is repeated if the machine stalls. Other runs throw a `MachineStalledError` then. */
 export const REPEAT: unique symbol = Symbol('repeat')
 
 interface Repeat {
   /** The real time that a burst gets for each ms of its limit. */
   readonly slowdown: number
-  /** The virtual time at which the previous run was cut off. */
-  readonly stalledAtMs: number
+  /** The virtual time at which the previous run was cut off; null in the first run. */
+  readonly stalledAtMs: number | null
+  /** Called if the run ends with a livelock that a stall may have caused. */
+  onStall(error: MachineStalledError): void
 }
 
 export interface Stalls {
@@ -251,9 +253,12 @@ export class EventLoop {
     const share = cpuMs / this.#turnLimitMs
     if (share >= ENOUGH_CPU) return this.#tooLong('a turn')
     const atMs = this.nowUs / 1_000
-    if (share > BLOCKED_CPU || atMs !== this.#repeat?.stalledAtMs) return new MachineStalledError(waitedMs, cpuMs, atMs)
+    const stall = new MachineStalledError(waitedMs, cpuMs, atMs)
+    if (this.#repeat === undefined) return stall
+    const isBlocked = share <= BLOCKED_CPU && atMs === this.#repeat.stalledAtMs
+    if (!isBlocked) this.#repeat.onStall(stall)
     const last = this.current?.clock.watch.last ?? null
-    return new LivelockError(`a turn blocked its thread for ${waitedMs} ms, in two runs`, last, this.#turnLimitMs)
+    return new LivelockError(`a turn did not finish within ${waitedMs} ms of real time`, last, this.#turnLimitMs)
   }
 
   #tooLong(what: string): LivelockError {

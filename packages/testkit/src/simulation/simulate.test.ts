@@ -518,6 +518,17 @@ test('a turn that a stall of the machine has delayed is no livelock [real time]'
   t.deepEqual({ violations, runs }, { violations: [], runs: 2 })
 })
 
+test('state that a cut-off turn has left behind causes no violation of its own [real time]', async (t) => {
+  let isBusy = false
+  const start = () => {
+    if (isBusy) throw new Error('left behind')
+    isBusy = true
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+  }
+  const { violations } = await simulate({ scenario: alone({ start }), seed: 1, turnLimitMs: 300, trap: false })
+  t.like(violations, [{ name: 'livelock' }])
+})
+
 test('a turn that blocks its thread in every run is a livelock [real time]', async (t) => {
   const blocked = alone({ start: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0) })
   t.like((await simulate({ scenario: blocked, seed: 1, turnLimitMs: 1_000, trap: false })).violations, [

@@ -1,10 +1,11 @@
 import { is, requireOptions } from '@troupe/core'
 import { isMessageFault, isNemesisOperation } from '../nemesis/check-nemesis.ts'
-import { REPEAT, type Stalls } from './event-loop.ts'
+import { REPEAT } from './event-loop.ts'
 import type { Run, SimulateOptions } from './run.ts'
 import { scenario as checkScenario } from './scenario.ts'
 import { Simulation } from './simulation.ts'
-import { MachineStalledError } from './simulation-error.ts'
+import type { MachineStalledError } from './simulation-error.ts'
+import { LIVELOCK } from './violation.ts'
 
 /**
  * Runs a scenario once. First faults occur while clients work. Then all faults are healed, and the cluster must
@@ -35,16 +36,23 @@ export async function simulate(options: SimulateOptions): Promise<Run> {
     },
   )
   const scenario = checkScenario(options.scenario)
-  let repeat: Stalls[typeof REPEAT]
-  for (;;) {
-    try {
-      return await new Simulation({ ...options, scenario, [REPEAT]: repeat }).run()
-    } catch (error) {
-      const slowdown = SLOWDOWN_STEP * (repeat?.slowdown ?? 1)
-      if (!(error instanceof MachineStalledError) || slowdown > MAX_SLOWDOWN) throw error
-      repeat = { slowdown, stalledAtMs: error.atMs }
-    }
+  let previous: { readonly run: Run; readonly atMs: number } | null = null
+  for (let slowdown = 1; ; slowdown *= SLOWDOWN_STEP) {
+    const stalls: MachineStalledError[] = []
+    const stalledAtMs: number | null = previous?.atMs ?? null
+    const onStall = (error: MachineStalledError): void => void stalls.push(error)
+    const run: Run = await new Simulation({ ...options, scenario, [REPEAT]: { slowdown, stalledAtMs, onStall } }).run()
+    if (previous !== null && hasDiverged(run, previous.atMs)) return previous.run
+    const [stall] = stalls
+    if (stall === undefined) return run
+    if (slowdown >= MAX_SLOWDOWN) throw stall
+    previous = { run, atMs: stall.atMs }
   }
+}
+
+/** A turn that was cut off ran no `finally`. If that has left state in a module, the next run fails before it gets as far. */
+function hasDiverged({ violations }: Run, cutOffAtMs: number): boolean {
+  return violations.some(({ name, atMs }) => name !== LIVELOCK && atMs <= cutOffAtMs)
 }
 
 /** A run that a stall of the machine has cut off is repeated with more real time for each turn. */
