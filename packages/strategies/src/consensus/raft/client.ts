@@ -376,8 +376,8 @@ class Client {
     const name = this.#openingName
     patiently(member, this.withLags(ATTEMPT_MS), (options) => member.ask('$open', name, options)).then(
       (session) => {
-        // An earlier attempt may have been answered meanwhile.
-        if (this.#session !== null) return
+        // An earlier attempt may have been answered meanwhile, or this client may have stopped since the reply.
+        if (this.#session !== null || this.#ctx.signal.aborted) return
         this.#session = session
         this.#openingName = null
         this.#opening = null
