@@ -583,7 +583,7 @@ function dealKeys(strategy: BalancingStrategy, targets: readonly Target[], keys:
 
 const zones = (within: () => BalancingStrategy = () => new RoundRobin()): Zones =>
   new Zones({ zones: ['near'], within })
-balancingContract(test, 'zones', zones)
+balancingContract(test, 'zones', () => zones())
 balancingContract(test, 'zones of least loaded', () => zones(() => new LeastLoaded(new SeededRandom(1))))
 balancingContract(test, 'aperture', () => new Aperture({ caller: 1, callers: 3, within: new Weighted() }))
 
