@@ -912,3 +912,24 @@ slowTest('a group with an arbiter keeps its leader and its voters when all stora
   await world.during(Promise.all(writes))
   t.deepEqual(views.view, before)
 })
+
+test('a client that stops while its session opens sends nothing', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const received = []
+  const member = actor('member', () => ({
+    $open: () => {
+      void system.stop(client)
+      return 1
+    },
+    unhandled: (name) => received.push(name),
+  }))
+  system.register(raftGroup('stopping'), system.spawn(member))
+  const client = system.spawn(raftClient(raftGroup('stopping')))
+
+  const write = t.throwsAsync(client.ask('write', 'x'))
+  await runtime.advance(1_000)
+
+  t.like(await write, { reason: 'stopped' })
+  t.false(received.includes('$write'))
+})
