@@ -351,7 +351,13 @@ slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a p
 })
 
 test('a space after a comma is part of a secret, as in released versions', (t) => {
-  t.deepEqual(secretOf('new one, old one'), ['new one', ' old one'])
+  t.deepEqual(secretOf('the new long secret, the old long secret'), ['the new long secret', ' the old long secret'])
+})
+
+test('the error for a secret with a comma names the comma, and does not show the secret', (t) => {
+  const { message } = t.throws(() => secretOf('correct horse battery,staple'))
+  t.regex(message, /commas separate them.*part 2 of 2/)
+  t.notRegex(message, /staple/)
 })
 
 test('startNode names an invalid setting or option', async (t) => {
