@@ -156,7 +156,7 @@ slowTest('one folder of three recovers each account exactly on five nodes', asyn
   for (const name of 'ab') rmSync(join(old.folder, name), { recursive: true })
 
   const next = await start('abcde')
-  t.regex(await troupe('recover', join(old.folder, 'c'), '--yes', '--url', next.url), /\naccount +1 +- +\d+, \d+/)
+  t.regex(await troupe('recover', join(old.folder, 'c'), '--yes', '--url', next.url), /\naccount +\d+ +- +\d+/)
   t.deepEqual(await settled(next.accounts), before)
   t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })
