@@ -86,8 +86,8 @@ test('a restart with the option shards or spread splits a type that has one shar
   }
 })
 
-test('a type gets four equal shards when it exceeds a quarter of maxShardBytes, and keeps its states', async (t) => {
-  const { world, starts, addToAll } = await cluster('a', { maxShardBytes: 400_000 })
+test('a type gets four equal shards when it exceeds a 64th of maxShardBytes, and keeps its states', async (t) => {
+  const { world, starts, addToAll } = await cluster('a', { maxShardBytes: 6_400_000 })
   await addToAll(2_000)
   await world.advance(5_000)
   t.deepEqual(starts(), [''])

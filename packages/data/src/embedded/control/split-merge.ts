@@ -61,7 +61,7 @@ export class SplitMerge {
     if (!isCalm) return
     if (lacksShards(map, this.#options)) {
       // The write rate does not count: more shards on the same node only make smaller batches.
-      const isLarge = known.some(({ bytes }) => bytes > SMALL * this.#options.bytes)
+      const isLarge = known.some(({ bytes }) => bytes > FIRST_SPLIT * this.#options.bytes)
       if (needsMoreShards || isLarge) await this.#splitFirstShards(control, map, known)
       return
     }
@@ -157,6 +157,9 @@ export interface ResizeLimits {
 
 /** Neighbours are merged if together they stay below this fraction of each limit. It is far below 1, so that no split follows. */
 const SMALL = 0.25
+
+/** The only shard of a keyspace is split at this fraction of the size limit. A split copies rows, which a full heap has no room for. */
+const FIRST_SPLIT = 1 / 64
 
 /** A shard of this many times the size limit does not wait for the split of another one. */
 const OVERDUE = 1.25
