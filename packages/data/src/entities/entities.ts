@@ -58,8 +58,8 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   /** Whether this node runs entities. Default true; false for a node that only uses them. */
   readonly runsEntities?: boolean
   /**
-   * The initial number of shards, which are the units of rebalancing. Default: one, and 4 when the type is large or uses more nodes.
-   * With an engine the default is 16, and the number never changes.
+   * The initial number of shards, which are the units of rebalancing. Default 4, but a type with rows in files has one until it is
+   * large or uses more nodes. With an engine the default is 16, and the number never changes.
    */
   readonly shards?: number
   /** A shard is split when it exceeds this size. Default 64 MiB. */

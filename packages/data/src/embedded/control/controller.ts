@@ -1,5 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import type { Named } from '../../rows/errors.ts'
+import type { RowStore } from '../../rows/table.ts'
 import {
   type Group,
   groupName,
@@ -22,6 +23,8 @@ import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 import { withLocations } from './topology.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
+  /** Null if the rows are in memory. */
+  readonly rows: RowStore | null
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
   readonly replaceAfterMs: number
 }
@@ -187,8 +190,9 @@ export class Controller {
 
   /** The first shards, spread over the live nodes. */
   #withShards(map: ShardMap, hosts: readonly HostView[], options: PlanOptions): ShardMap {
-    const { partition, shards: count, startsWithOneShard } = this.#options
-    const hasOneShard = startsWithOneShard && !this.#leavesNodesUnused(map, hosts)
+    const { partition, shards: count, startsWithOneShard, rows } = this.#options
+    // A split copies rows. If they are in memory, the copies of a type that grows fast can overflow the heap.
+    const hasOneShard = startsWithOneShard && rows !== null && !this.#leavesNodesUnused(map, hosts)
     const starts = partition.starts(hasOneShard ? 1 : count)
     const shards = starts.map((from, i): Shard => {
       const first = { from, to: starts[i + 1] ?? null }

@@ -5,6 +5,7 @@ import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Entities, type EntitiesOptions, entities, entity, store } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { evenStarts } from '../../rows/partition.ts'
+import { SimulatedRows } from '../../testing/simulated-rows.ts'
 
 interface Cell {
   add: (bytes?: number) => number
@@ -24,13 +25,15 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `k${i}`)
 async function cluster(names: string, options: EntitiesOptions = {}, seed = 1) {
   const world = new World({ seed })
   const joined = new Map<string, Entities<Cell>>()
+  const drives: Record<string, SimulatedRows> = {}
   const add = (name: string) =>
     world.add(name, async (node) => {
       const { clock } = node.runtime
       const runtime = { ...node.runtime, clock: { now: () => clock.now(), wall: () => clock.wall(), busyMs: () => 0 } }
       const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100 }
       const system = await node.createSystem({ seeds: node.others, membership, runtime, log: false })
-      store(system, { disk: node.disk })
+      drives[name] ??= new SimulatedRows()
+      store(system, { disk: node.disk, rows: drives[name].mount(system) })
       joined.set(name, entities(system, cell, options))
     })
   for (const name of names) add(name)
@@ -63,8 +66,9 @@ for (const names of ['a', 'abc'])
     t.deepEqual(starts(), [''])
   })
 
-test('a type with the option shards or spread starts with all of its shards', async (t) => {
+test('a type with the option shards or spread, or with rows in memory, starts with all of its shards', async (t) => {
   t.deepEqual((await cluster('a', { shards: 3 })).starts(), evenStarts(3))
+  t.deepEqual((await cluster('a', { rows: 'memory' })).starts(), evenStarts(4))
   t.deepEqual((await cluster('abc', { spread: true })).starts(), evenStarts(4))
 })
 

@@ -158,7 +158,7 @@ export interface ResizeLimits {
 /** Neighbours are merged if together they stay below this fraction of each limit. It is far below 1, so that no split follows. */
 const SMALL = 0.25
 
-/** The only shard of a keyspace is split at this fraction of the size limit. A split copies rows, which a full heap has no room for. */
+/** The only shard of a keyspace is split at this fraction of the size limit, while that is cheap. */
 const FIRST_SPLIT = 1 / 64
 
 /** A shard of this many times the size limit does not wait for the split of another one. */

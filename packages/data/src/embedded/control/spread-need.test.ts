@@ -3,6 +3,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Entities, type EntitiesOptions, entities, entity } from '../../index.ts'
+import { SimulatedRows } from '../../testing/simulated-rows.ts'
 import { type CpuLoad, SpreadNeed } from './spread-need.ts'
 
 const costly = (busy: number): CpuLoad => ({ busy, messageMs: 0.5 })
@@ -89,7 +90,10 @@ async function cluster(options: EntitiesOptions, unmeasured: readonly string[] =
         return name
       }
       const worker = entity(Worker, () => ({ work }))
-      joined.set(name, entities(system, worker, { disk: node.disk, ...options }))
+      joined.set(
+        name,
+        entities(system, worker, { disk: node.disk, rows: new SimulatedRows().mount(system), ...options }),
+      )
     })
   await world.start()
   await world.advance(3_000)
