@@ -28,36 +28,36 @@ import { Stash, stashedHead } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import { type Handler, HIGH_WATER, PendingTurn, takeOldest, Waiting, waitingIn } from './waiting.ts'
 
-// Where an actor's messages wait: bits of `mode`.
+// The bits of `mode` say where an actor's messages are queued.
 
-/** In the dispatcher's ring alone. */
+/** Only in the dispatcher's ring. */
 const DIRECT = 0
-/** In queues of the actor's own: it is busy, or has more to do than one turn allows. */
+/** In the actor's own queues, because it is busy or has more messages than one turn allows. */
 const QUEUED = 1
-/** With either of these: the actor's first start is still in the ring, ahead of its messages. */
+/** With DIRECT or QUEUED: the actor's first start is still in the ring, ahead of its messages. */
 const FRESH = 2
-/** With QUEUED: the actor ends with the present turn, and leaves nothing behind. */
+/** With QUEUED: the actor stops after the current turn, and has nothing to clean up. */
 const LAST = 4
-/** With QUEUED: a state or a queue has changed since a visit began, and the visit may not simply go on. */
+/** With QUEUED: the state or a queue has changed during a visit, so the visit must end. */
 const DISTURBED = 8
 
-// Entries of the ring that are no messages.
+// Entries of the ring that are not messages.
 
 const START: unknown = Object.freeze({ entry: 'start' })
-/** Look into the queues. */
+/** A visit handles the messages in the actor's own queues. */
 const VISIT: unknown = Object.freeze({ entry: 'visit' })
 
 type HandlerTable = Record<string, ((...args: readonly unknown[]) => unknown) | undefined>
 
 const NO_HANDLERS: HandlerTable = {}
 
-/** Half a character: no message has that name, and none can come over a link. */
+/** A lone surrogate, which is not the name of any message. */
 const NO_NAME = '\ud800'
 
-/** Stands where no handler is cached. */
+/** The placeholder for an empty entry of the handler cache. */
 function noHandler(): undefined {}
 
-/** Handlers cached besides the first one, each with its name: searching more takes longer than a look-up. */
+/** The length of `otherHandlers`, which has a name and a handler for each entry. A longer search is slower than a property lookup. */
 const MAX_CACHED = 10
 
 /** `toString` and the like are messages only where a behaviour defines them itself. */
@@ -65,19 +65,19 @@ const INHERITED = Object.prototype as object as HandlerTable
 /** Members of a behaviour that only the runtime calls. */
 const RESERVED: ReadonlySet<string> = new Set(['constructor', 'unhandled', CHILD_FAILED])
 
-/** The latest name that no object inherits: actors of one kind are mostly started in a row, and get the same first message. */
+/** The latest name that is not inherited from `Object`. Actors of one kind often start together, and get the same first message. */
 let lastPlainName = NO_NAME
 
 /**
- * One running actor: its messages and its turns. The steps of its life are in `lifecycle.ts`, and messages
+ * One running actor: its messages and its turns. Its start, restart and stop are in `lifecycle.ts`, and messages
  * that need not wait for a pending handler in `interleaving.ts`.
  *
- * A message takes this way: `enqueue`, the dispatcher's ring, `receive`, `handleTell` or `handleFrom`, the handler. As long as
- * the actor has less to do than one turn allows, the ring is its mailbox: no message is queued twice, and an idle actor has no
+ * A message passes through `enqueue`, the dispatcher's ring, `receive`, `handleTell` or `handleFrom`, the handler. As long as
+ * the actor has fewer messages than one turn allows, the ring is its mailbox: no message is queued twice, and an idle actor has no
  * queue. Otherwise messages wait in the queues of `Waiting`, and an entry of the ring leads to `visit`.
  *
- * There may be millions of cells, so their size counts. What an actor rarely needs is in `Waiting` and `Life`, made when first
- * needed. Members are `private`, not `#private`: `#methods` mark each instance, which takes 8 bytes.
+ * There may be millions of cells, so their size counts. Rarely used fields are in `Waiting` and `Life`, which are created
+ * lazily. Members are `private`, not `#private`: `#methods` mark each instance, which takes 8 bytes.
  */
 export class Cell extends Asker implements Runnable, LocalTarget {
   // Declared only: defined as fields, they would be set twice for each actor (`npm run bench -- actors --only=create`).
@@ -85,15 +85,15 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   declare readonly dispatcher: Dispatcher
   declare state: number
   declare private mode: number
-  /** Entries of this actor in the ring that are messages. */
+  /** The number of this actor's messages in the ring. */
   declare inRing: number
   declare waiting: Waiting | null
   declare life: Life | null
   declare handlers: HandlerTable
-  /** The cached handler that is wanted most of the time. */
+  /** The most frequently used entry of the handler cache. */
   declare private firstName: string
   declare private firstHandler: Handler
-  /** Behind the message being handled; null when it is a plain tell or its answer was taken over. */
+  /** The origin of the current message. Null for a plain tell, and after its reply was deferred or forwarded. */
   declare origin: Origin | null
   declare incarnation: Incarnation | null
   declare readonly parent: Cell | null
@@ -101,7 +101,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   declare readonly actor: AnyActor
   declare readonly options: AnySpawnOptions
   declare readonly ref: LocalRef<never>
-  /** Its siblings. */
+  /** The links of its parent's list of children. */
   declare older: Cell | null
   declare younger: Cell | null
 
@@ -141,7 +141,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.options.name ?? null
   }
 
-  /** Given, or made of its uid. */
+  /** The given name, or one that is derived from the uid. */
   get name(): string {
     return this.givenName ?? `$${this.uid}`
   }
@@ -157,7 +157,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   // Sending
 
-  /** Queues a message behind all that were queued before. @returns false when the mailbox has rejected it */
+  /** Appends a message to the mailbox. @returns false when the mailbox has rejected it */
   enqueue(head: Head, payload: unknown): boolean {
     if (this.mode !== DIRECT || this.inRing >= this.dispatcher.room) return this.enqueueQueued(head, payload)
     this.inRing++
@@ -165,7 +165,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return true
   }
 
-  /** Queues a message where the ring alone is not the mailbox: the actor has not started, is busy or ending, or is observed. */
+  /** The slow path of `enqueue`: the actor has not started, is busy, is stopping, or is observed by hooks. */
   private enqueueQueued(head: Head, payload: unknown): boolean {
     const { tracing } = this.host
     if (tracing !== null) return this.enqueueTraced(tracing, head, payload)
@@ -181,7 +181,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.pushInto(waiting.plainMailbox, waiting, head, payload)
   }
 
-  /** The same while messages have contexts of traces. */
+  /** Queues a message with its trace context. */
   private enqueueTraced(tracing: Tracing, head: Head, payload: unknown): boolean {
     const { hooks } = this.host
     const sent = untraced(head)
@@ -198,7 +198,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.enqueuePassed(traced, passing.payload, isTell)
   }
 
-  /** The same where hooks, the actor's end or interleaving may have a say in it. */
+  /** Queues a message that a hook may change, that the actor's stop may reject, or that may be interleaved. */
   private enqueueChecked(head: Head, payload: unknown): boolean {
     const { hooks } = this.host
     const isTell = isTold(head)
@@ -254,7 +254,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     waiting.highWater *= 2
   }
 
-  /** Queues a message of the actor's own: a tick, a notice. If the actor stops, it leaves no dead letter. */
+  /** Queues a timer's tick, a notification or a piped result. Such a message never becomes a dead letter. */
   enqueueOwn(origin: Origin, payload: unknown): void {
     if (this.state < STOPPING) this.enqueue(origin, payload)
   }
@@ -278,7 +278,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   // Receiving
 
-  /** Takes an entry of the ring. */
+  /** Handles an entry of the ring. */
   receive(head: unknown, payload: unknown): void {
     if (this.mode !== DIRECT) return void this.receiveQueued(head, payload)
     this.inRing--
@@ -287,7 +287,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (this.mode !== DIRECT) {
       if ((this.mode & LAST) !== 0) this.endWithTurn()
     } else if (this.dispatcher.slow === true && this.inRing > 0) {
-      // Handlers are slow: with more in the ring, the others go first.
+      // The handlers are slow, so other actors run before this one's remaining messages.
       this.mode = QUEUED
       this.ownWaiting.deferred ??= new Fifo()
     }
@@ -326,7 +326,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     else this.dispatcher.putAside()
   }
 
-  /** Handles what was queued when it began: an actor that sends to itself must not run ahead of the others. */
+  /** Handles only the messages that are queued now, so that an actor that sends to itself cannot starve the others. */
   private visit(): void {
     const waiting = this.ownWaiting
     if (!this.canHandle) {
@@ -336,7 +336,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const { dispatcher } = this
     const most = dispatcher.beginVisit()
     const queued = waitingIn(waiting)
-    // Nearly always there is but one queue, and whatever makes another one disturbs the visit.
+    // There is usually only one queue. Code that creates another one sets DISTURBED.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
     this.mode &= ~DISTURBED
     // biome-ignore lint/complexity/useMathMinMax: Math.min would have it counted in floating point
@@ -344,7 +344,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
       if (queue === null) break
       const { head, payload } = queue
-      // Before the handler can send anything: the room is for offers that wait for it.
+      // Waiting offers get the free slot before the handler can send a message.
       if (waiting.offers !== null) this.admitOffers(waiting, waiting.offers)
       this.handle(head as Head, payload)
       if (this.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
@@ -363,9 +363,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return waiting === null || !(waiting.busy || waiting.suspended)
   }
 
-  /** Posts a visit if a message waits and may be handled. With nothing left, the ring is the mailbox again. */
+  /** Posts a visit if a queued message can be handled. If the queues are empty, the actor returns to DIRECT. */
   schedule(): void {
-    // Messages in the ring come first, and the last one leads here again.
+    // Messages in the ring come first. The last one calls this method again.
     if (this.mode === DIRECT || this.inRing > 0) return
     const waiting = this.ownWaiting
     if (!this.canHandle) {
@@ -393,7 +393,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) this.mode &= ~(QUEUED | DISTURBED)
   }
 
-  /** From here on messages wait in the actor's own queues. To be called whenever its state or its queues change. */
+  /** Switches to the actor's own queues. Call it whenever its state or its queues change. */
   useQueues(): void {
     this.mode |= QUEUED | DISTURBED
   }
@@ -403,7 +403,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.waiting
   }
 
-  /** Messages waiting. */
+  /** The number of queued messages. */
   get queued(): number {
     return this.waiting === null ? this.inRing : this.inRing + waitingIn(this.waiting)
   }
@@ -430,13 +430,13 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       this.turnFailed(null, null, toError(thrown), dispatcher.head)
       return
     }
-    // Most handlers of tells return nothing: one comparison, where a look at what it is takes ten.
+    // Most handlers of tells return undefined. This check takes one comparison, and the check for a promise ten.
     if (result === undefined) return
     const promise = typeof result === 'object' || typeof result === 'function' ? promiseOf(result) : null
     if (promise !== null) this.awaitTurn(promise)
   }
 
-  /** Calls the handler of a message with something behind it: an ask, a tick, a notice. */
+  /** Calls the handler of a message with an origin: an ask, a tick or a notification. */
   private handleFrom(origin: Origin, payload: unknown): void {
     if (!origin.begin()) {
       if (origin instanceof TracedHead) this.handleTraced(origin, payload)
@@ -460,7 +460,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     else this.answer(result)
   }
 
-  /** Calls the handler of a message with contexts of traces. */
+  /** Calls the handler of a message in its trace context. */
   private handleTraced(traced: TracedHead, payload: unknown): void {
     const { head } = traced
     const origin = originOf(head)
@@ -488,7 +488,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   /**
-   * A handler threw or rejected. One that was interrupted for its asker, or for the end of its actor, has not failed.
+   * Handles the error of a handler. The actor does not fail if the asker's timeout or the actor's stop has interrupted the handler.
    *
    * @param handled the message, unless it was stashed
    */
@@ -537,7 +537,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.schedule()
   }
 
-  /** A pending handler has settled. @returns false when it belongs to an incarnation that is over */
+  /** A pending handler has settled. @returns false if its incarnation has ended */
   private endsPending(turn: PendingTurn): boolean {
     if (!this.isPending(turn)) {
       this.host.report({ type: 'stale-result', path: this.path })
@@ -550,7 +550,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return true
   }
 
-  /** Whether a handler of the present incarnation is pending, as `turn`. */
+  /** Whether a handler of the current incarnation is pending, as `turn`. */
   isPending(turn: PendingTurn): boolean {
     const { waiting } = this
     return waiting?.busy === true && waiting.turn === turn
@@ -599,7 +599,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       for (let i = 0; i < otherHandlers.length; i += 2) {
         if (otherHandlers[i] !== name) continue
         const handler = otherHandlers[i + 1] as Handler
-        // Moves to the front now and then: the message wanted most is there most of the time.
+        // An occasional move to the front keeps the most frequent message there most of the time.
         if (this.dispatcher.nowAndThen) {
           otherHandlers[i] = this.firstName
           otherHandlers[i + 1] = this.firstHandler
@@ -637,9 +637,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.actor.options === undefined ? null : this.actor.options.interleave
   }
 
-  // The message being handled, for the context
+  // The current message, for the context
 
-  /** Null where there is none: in the set-up, in clean-ups, outside of handlers, and once it was stashed. */
+  /** Null outside of handlers, as in the setup and in cleanups, and after the message was stashed. */
   get current(): Head | null {
     const turn = this.pendingOwn
     if (turn !== null) return turn.head
@@ -655,7 +655,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.origin
   }
 
-  /** Takes over the answer to the message being handled: the handler's result is no answer any more. */
+  /** Takes over the reply to the current message. The handler's result is then ignored. */
   takeOrigin(): Origin | null {
     const { origin } = this
     this.origin = null
@@ -670,12 +670,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return (this.actor.options ?? DEFAULT_ACTOR_OPTIONS).stashCapacity
   }
 
-  /** Whether another message can be stashed. Asks that are over do not count. */
+  /** Whether another message can be stashed. Expired and aborted asks do not count. */
   get hasStashRoom(): boolean {
     return this.waiting?.stash?.hasRoom(this.stashCapacity, this.host.runtime.clock) ?? true
   }
 
-  /** Sets the message being handled aside, with its asker. There must be one. */
+  /** Stashes the current message, which must exist, together with its origin. */
   stash(scope: { readonly live: boolean }): void {
     const stashed = stashedHead(this.current!, this.origin, scope)
     const head = this.host.tracing?.queued(stashed, this) ?? stashed
@@ -691,13 +691,13 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     stash.messages.push(head, payload)
   }
 
-  /** Puts all stashed messages before those that wait, in their order. */
+  /** Returns all stashed messages to the front of the mailbox, in order. */
   unstash(): void {
     this.emptyStash()
     this.schedule()
   }
 
-  /** Puts messages that the actor has taken, but not handled, before those that wait. */
+  /** Returns messages that the actor has received, but not handled, to the front of the mailbox. */
   requeue(messages: readonly (readonly [head: Head, payload: unknown])[]): void {
     if (messages.length === 0) return
     const { ownWaiting } = this
@@ -715,7 +715,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     while (unstashed?.take()) messages.push(unstashed.head, unstashed.payload)
     waiting.unstashed = messages
     waiting.stash = null
-    // Messages still in the ring go behind.
+    // Messages that are still in the ring are handled after these.
     waiting.deferred ??= new Fifo()
     waiting.unsorted = true
   }
@@ -744,12 +744,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return ending === null ? null : ending.limit
   }
 
-  /** Calls `ask` as if in the pending handler: the ask is made for its message, in the name of this actor. */
+  /** Calls `ask` as if inside the pending handler, so that it inherits that message's deadline and ends with this actor. */
   asking<T>(ask: () => T): T {
     const { dispatcher } = this
     const { running, head } = dispatcher
     if (running === this && (!this.busy || this.waiting!.interleaving)) return ask()
-    // Out of turn the clock may not have been looked at for long.
+    // Outside of a turn, the dispatcher's cached time may be old.
     if (running === null) dispatcher.startLazyTimeouts()
     dispatcher.running = this
     dispatcher.head = this.busy ? this.pendingHead : undefined
@@ -764,8 +764,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   // Start and end
 
   /**
-   * Asks for the first start: behind all that was sent before, and what is spawned in a set-up before anything else. If a handler
-   * spawns thousands, their set-ups take turns with the messages of others, and the garbage collector has fewer to copy.
+   * Schedules the first start after all messages that were sent before, or immediately for an actor that a setup has spawned. If a
+   * handler spawns thousands, their setups alternate with other messages, so the garbage collector copies fewer live actors.
    */
   private postStart(): void {
     const { dispatcher } = this
@@ -796,20 +796,20 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.schedule()
   }
 
-  /** Takes a step of its life, posted in the dispatcher's system lane. */
+  /** Runs a lifecycle step from the dispatcher's system lane. */
   obey(signal: lifecycle.Signal): void {
     lifecycle.obey(this, signal)
   }
 
-  /** Fails it from outside a handler: a piped promise, a linked actor, an escalating child. */
+  /** Fails the actor for an error outside its handlers: of a piped promise, a linked actor or an escalating child. */
   fail(error: Error, circumstances: Circumstances = IN_A_TURN): void {
     lifecycle.fail(this, error, circumstances)
   }
 
-  /** From here on messages wait, and the actor ends once it has handled the present one. It must leave nothing behind. */
+  /** Stops the actor after the current message. The actor must have nothing to clean up. */
   endAfterTurn(): void {
     const { dispatcher } = this
-    // With nobody's step before this one it needs no place in the system lane.
+    // If no other lifecycle step is waiting, this one can bypass the system lane.
     if (this.mode === DIRECT && dispatcher.running === this && dispatcher.beforeMessage) this.mode = QUEUED | LAST
     else {
       this.useQueues()
@@ -823,7 +823,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     lifecycle.endAtOnce(this)
   }
 
-  /** The results of pending handlers count no more, and stashed messages wait again. */
+  /** Abandons the pending handlers, and returns stashed messages to the mailbox. */
   endTurns(): void {
     const { waiting } = this
     if (waiting !== null) {
@@ -842,7 +842,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.waiting?.offers?.rejectAll('stopping')
   }
 
-  /** From the next message on all wait. A pending handler goes on, and so do steps of the actor's life. */
+  /** Pauses the handling of messages. A pending handler and lifecycle steps continue. */
   suspend(): boolean {
     if (this.state >= STOPPING) return false
     this.useQueues()
@@ -867,7 +867,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.life === null ? null : this.life.ending
   }
 
-  /** How many restarts before this incarnation. */
+  /** The number of restarts before this incarnation. */
   get restarts(): number {
     return this.life === null ? 0 : this.life.restarts
   }
@@ -876,7 +876,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.state === RESTARTING
   }
 
-  /** Whether a stop or a restart is under way. */
+  /** Whether a stop or a restart is in progress. */
   get isEnding(): boolean {
     return this.state >= RESTARTING
   }
@@ -910,7 +910,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.life?.children?.oldest ?? null
   }
 
-  /** False from the moment on that its children end with it. */
+  /** False once its children have to stop with it. */
   get keepsChildren(): boolean {
     return this.state < RESTARTING || (this.state === RESTARTING && this.options.keepChildren === true)
   }
@@ -923,19 +923,19 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return null
   }
 
-  /** The actor at a path that begins below this one. */
+  /** The actor at a path relative to this one. */
   descendant(path: string): Cell | null {
     let cell: Cell | null = this
     for (const name of path.split('/')) if (name !== '') cell = cell?.child(name) ?? null
     return cell
   }
 
-  /** @returns false for a ref to an actor that is no child of this one */
+  /** @returns false if the actor is not a child of this one */
   stopChild(ref: AnyRef, drain: boolean): boolean {
     if (!(ref instanceof ActorRef) || ref.nodeUid !== this.ref.nodeUid) return false
     const child = this.childOf(ref)
     if (child === null) {
-      // It may have stopped by itself, unseen as yet: then there is nothing to do.
+      // The child may have stopped itself, and its parent does not know yet.
       const place = ref instanceof LocalRef && ref.target instanceof Cell ? ref.target.place : ref.path
       return place.slice(0, place.lastIndexOf('/')) === this.place
     }
@@ -948,7 +948,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (ref instanceof LocalRef && ref.target instanceof Cell) {
       return ref.target.parent === this && !ref.target.stopped ? ref.target : null
     }
-    // A ref that has been on another node.
+    // The ref has returned from another node.
     const child = this.child(ref.path.slice(ref.path.lastIndexOf('/') + 1))
     return child?.ref.id === ref.id ? child : null
   }
@@ -972,7 +972,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.ownLife.known = true
   }
 
-  // For inspectors: they change nothing
+  // Read-only views for inspectors
 
   get info(): ActorInfo {
     const { path, handling, queued, restarts } = this
@@ -996,7 +996,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 }
 
-/** Whether a message of that name may call that function. */
+/** Whether a message may call this member of a behaviour. */
 function isMessage(name: string, handler: unknown): boolean {
   if (RESERVED.has(name) || handler === INHERITED[name]) return false
   if (!(name in INHERITED)) lastPlainName = name
