@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, nkeyAuthenticator, nkeys } from '@nats-io/transport-node'
 import {
   type ActorSystem,
+  AddressInUseError,
   actor,
   type CreateSystemOptions,
   createSystem,
@@ -25,6 +26,7 @@ import { encode, integers, Kind, VERSION } from './wire.ts'
 type Run = (t: ExecutionContext) => void | Promise<void>
 const skip = (title: string, run: Run): void => ava.skip(`${title} [needs nats-server]`, run)
 const test = hasNatsServer ? ava : Object.assign((title: string, run: Run) => skip(title, run), { skip })
+const serialTest = hasNatsServer ? ava.serial : skip
 const slowTest = hasNatsServer ? anySlowTest : skip
 
 const MIB = 1024 * 1024
@@ -262,6 +264,19 @@ test('a link ends at its next message when the peer has left NATS, which a newer
   await other.client.close()
   await until(() => !other.link.link.send(Uint8Array.of(1)))
   t.is(await other.link.ended(), 'lost: the peer is no longer connected to NATS')
+})
+
+// Serial, because it blocks the thread of all tests.
+serialTest('a node whose thread is blocked during its start still notices that its name is taken', async (t) => {
+  const options = { ...apart(), name: 'a' }
+  await endpoint(t, options)
+  const monitor = await connect({ servers: shared.url, timeout: PATIENT.connectTimeoutMs })
+  t.teardown(() => monitor.close())
+  const block = (): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_500)
+  monitor.subscribe(`${options.prefix}.>`, { max: 1, callback: block })
+  await monitor.flush()
+
+  await t.throwsAsync(endpoint(t, options), { instanceOf: AddressInUseError })
 })
 
 test('a server that is not running fails the start, and the same transport starts later', async (t) => {

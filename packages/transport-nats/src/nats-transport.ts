@@ -87,6 +87,8 @@ const REDIAL_MS = 500
 const RESUBSCRIBE_MS = 500
 /** A subscriber that does not answer a probe in this time is a dead node or a monitoring tool, and the name is free. */
 const PROBE_TIMEOUT_MS = 2_000
+/** That time is counted in steps, so that it does not pass while this thread is blocked and cannot read an answer. */
+const PROBE_STEP_MS = 100
 
 /** One node's name on NATS, and its links. */
 class Endpoint {
@@ -206,7 +208,12 @@ class Endpoint {
         unsubscribe()
         resolve(isAnswered)
       }
-      const timer = this.#runtime.scheduler.after(PROBE_TIMEOUT_MS, () => done(false))
+      let timer: Cancellable
+      const wait = (remainingMs: number): void => {
+        if (remainingMs <= 0) done(false)
+        else timer = this.#runtime.scheduler.after(PROBE_STEP_MS, () => wait(remainingMs - PROBE_STEP_MS))
+      }
+      wait(PROBE_TIMEOUT_MS)
       const unsubscribe = this.#broker.subscribe(inbox, ({ data }) => done(data.length > 0))
       this.#broker.publish(nodeSubject(prefix, this.#name), inbox, probe)
     })
