@@ -4,8 +4,10 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import type { ClusterView } from '@troupe/console'
 import test from 'ava'
 import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
@@ -124,7 +126,9 @@ slowTest('the three nodes of the tutorial answer its requests while one is kille
     })
     return node
   })
-  await Promise.all(nodes.map(({ stdout }) => once(stdout, 'data')))
+  const banners = await Promise.all(nodes.map(({ stdout }) => once(stdout, 'data')))
+  // Two nodes form the cluster, so the third may get its replicas a moment later. A reader types more slowly than that.
+  await untilReplicated(/^dashboard: (\S+)$/m.exec(String(banners[0]))![1]!, nodes.length)
 
   t.plan(3)
   for (const [line, url, answer] of commands.matchAll(/^curl -X POST localhost(\S+) +# (.+)$|^kill -9 %1$/gm)) {
@@ -132,3 +136,19 @@ slowTest('the three nodes of the tutorial answer its requests while one is kille
     else t.is(await (await fetch(`http://127.0.0.1${url}`, { method: 'POST' })).text(), `${answer}\n`)
   }
 })
+
+/** Resolves when each shard has that many complete replicas. */
+async function untilReplicated(dashboard: string, replicas: number): Promise<void> {
+  for (;;) {
+    const { nodes } = (await (await fetch(`${dashboard}/statusz`)).json()) as ClusterView
+    const statuses = nodes.flatMap(({ parts }) =>
+      parts.flatMap((part) => (part.kind === 'keyspace' ? [part.status] : [])),
+    )
+    const isComplete = statuses.every(
+      ({ shards, missing }) =>
+        missing === 0 && shards.length > 0 && shards.every(({ copies }) => copies.length === replicas),
+    )
+    if (statuses.length === replicas && isComplete) return
+    await sleep(100)
+  }
+}
