@@ -40,7 +40,8 @@ slowTest('the first status of a console has all of 55 members, though most have 
   for (const system of systems) appearInConsole(system)
   await systems[0]!.ready({ members: 55 })
   const { url } = await serveConsole(systems[0]!)
-  await sleep(1_500)
+  // Many short waits: the other tests block this thread for seconds, in which no member can answer.
+  for (let i = 0; i < 75; i++) await sleep(20)
 
   const { nodes, silent } = (await (await fetch(`${url}/statusz`)).json()) as ClusterView
 
