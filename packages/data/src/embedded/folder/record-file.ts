@@ -1,7 +1,7 @@
 import { checksum, DataCodec, type Disk, FileNotFoundError, NewerFormatError, Serial } from '@troupe/core'
 import { CorruptFolderError } from '../../rows/errors.ts'
 
-/** The checksum, which covers everything from byte 6 on, and the format. */
+/** The checksum (4 bytes), two zeros, and the format (2 bytes). The checksum covers everything after the zeros. */
 const HEAD_BYTES = 8
 
 const codec = /* @__PURE__ */ new DataCodec()
@@ -26,9 +26,9 @@ export class RecordFile<T> {
     const bytes = await this.#serial.run(() => this.#bytes())
     if (bytes === null) return null
     const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
+    if (bytes.length < HEAD_BYTES || head.getUint16(4) !== 0 || head.getUint32(0) !== checksum(bytes))
       throw new CorruptFolderError(`the file ${this.name} is corrupt`)
-    const format = head.getUint32(4)
+    const format = head.getUint16(6)
     if (format > this.#format) throw new NewerFormatError(this.name, format, this.#format)
     return codec.decode(bytes.subarray(HEAD_BYTES)) as T
   }
@@ -68,7 +68,7 @@ export class RecordFile<T> {
     const bytes = new Uint8Array(HEAD_BYTES + encoded.length)
     bytes.set(encoded, HEAD_BYTES)
     const head = new DataView(bytes.buffer)
-    head.setUint32(4, this.#format)
+    head.setUint16(6, this.#format)
     head.setUint32(0, checksum(bytes))
     const next = `${this.name}.next`
     const file = await this.#disk.open(next)
