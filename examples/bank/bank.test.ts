@@ -14,7 +14,7 @@ import { hasNatsServer, NatsServer } from '../../scripts/testing/nats-server.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { Account, account, OPENING_CENTS } from './account.ts'
-import { Servers } from './servers.ts'
+import { startBank } from './servers.ts'
 
 test('a repeated transfer moves its money once, and one above the balance moves none', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
@@ -76,26 +76,16 @@ async function bank(t) {
   const troupe = async (...args) =>
     (await promisify(execFile)(process.execPath, [programs.path(command), ...args])).stdout
   async function start(names, env) {
-    const servers = new Servers(programs.path(main), env)
-    await servers.start([...names])
-    const client = await servers.client()
-    let stopped = null
-    const running = new Set(names)
-    const kill = () => (stopped ??= servers.kill([...running]).then(() => client.stop()))
-    const killSome = (some, signal) =>
-      servers.kill(
-        [...some].filter((name) => running.delete(name)),
-        signal,
-      )
-    const startSome = (some) => servers.start([...some].filter((name) => running.add(name)))
-    t.teardown(() => kill().then(() => rmSync(servers.folder, { recursive: true, force: true })))
+    const { cluster, client } = await startBank(programs.path(main), [...names], env)
+    t.teardown(() => cluster.stop())
+    const killSome = (some, signal) => Promise.all([...some].map((name) => cluster.get(name).kill(signal)))
     return {
-      folder: servers.folder,
-      url: servers.consoles.get('a'),
+      folder: cluster.folder,
+      url: cluster.get('a').url,
       accounts: clientEntities(client, Account),
-      kill,
+      kill: () => killSome(names).then(() => client.stop()),
       killSome,
-      startSome,
+      startSome: (some) => Promise.all([...some].map((name) => cluster.get(name).restart())),
     }
   }
   return { troupe, start }

@@ -1,12 +1,11 @@
 /** A client makes 2,000 transfers while two of three servers are killed in turn, and then all. Each transfer is made once. */
-import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { AskError } from '@troupe/core'
 import { entities } from '@troupe/data/client'
 import { Account, OPENING_CENTS, type Statement } from './account.ts'
 import { serve } from './server.ts'
-import { Servers } from './servers.ts'
+import { startBank } from './servers.ts'
 
 const SERVERS = ['a', 'b', 'c']
 const ACCOUNTS = 20
@@ -21,10 +20,7 @@ const KILLS = new Map([
 ])
 
 async function main(): Promise<void> {
-  const servers = new Servers(new URL(import.meta.url))
-  process.on('exit', () => rmSync(servers.folder, { recursive: true, force: true, maxRetries: 5 }))
-  await servers.start(SERVERS)
-  const client = await servers.client()
+  const { cluster, client } = await startBank(import.meta.url, SERVERS)
   const accounts = entities(client, Account)
   /** The statements that the acknowledged transfers must lead to. */
   const books = Array.from({ length: ACCOUNTS }, () => ({ cents: OPENING_CENTS, sent: 0, received: 0 }))
@@ -64,8 +60,7 @@ async function main(): Promise<void> {
       if (names !== undefined && KILLS.delete(next)) {
         console.log(`transfer ${next}: kill -9 of ${names.join(', ')}`)
         restarted = sleep(20).then(async () => {
-          await servers.kill(names)
-          await servers.start(names)
+          await Promise.all(names.map((name) => cluster.get(name).restart()))
         })
       }
       await transfer(next++)
@@ -87,14 +82,11 @@ async function main(): Promise<void> {
   console.log(`${sum(found, 'cents')} of ${ACCOUNTS * OPENING_CENTS} cents`)
   console.log(isExact ? 'each transfer was made once' : 'WRONG')
   process.exitCode = isExact ? 0 : 1
-  await client.stop()
-  await servers.kill(SERVERS)
+  await cluster.stop()
 }
 
 function sum(statements: readonly Statement[], field: keyof Statement): number {
   return statements.reduce((total, statement) => total + statement[field], 0)
 }
 
-const [serverOptions] = process.argv.slice(2)
-if (serverOptions === undefined) await main()
-else await serve(JSON.parse(serverOptions))
+await (process.argv[2] === 'serve' ? serve() : main())

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
@@ -8,36 +9,29 @@ import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
 import { Account, account } from './account.ts'
 
-export interface ServerOptions {
-  readonly name: string
-  /** 0 for any free port. */
-  readonly port: number
-  readonly seeds: readonly string[]
-  readonly folder: string
-}
-
-/** Runs one server. It sends its parent its addresses, and then `ready` when all replicas of the accounts have caught up. */
-export async function serve({ name, port, seeds, folder }: ServerOptions): Promise<void> {
-  process.on('disconnect', () => process.exit())
+/** Runs one server of `startProcesses`. Resolves when all replicas of the accounts have caught up. */
+export async function serve(): Promise<void> {
+  const { NAME: name = '', PORT, NODE_PORT, SEEDS = '', DATA_FOLDER = '' } = process.env
   const { BANK_DATABASE_URL: connectionString, BANK_NATS_URL: servers } = process.env
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'bank' })
   const system = await createSystem({
     name,
-    transport: servers === undefined ? webSocketTransport({ port }) : natsTransport({ servers, name }),
-    ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
+    transport:
+      servers === undefined ? webSocketTransport({ port: Number(NODE_PORT) }) : natsTransport({ servers, name }),
+    ...(engine === null
+      ? { seeds: SEEDS.split(','), membership: { minMembers: 2 } }
+      : { membership: engine.membership }),
     expose: [entitiesOf(Account, { messages: ['transfer', 'statement'] })],
     stopOnSignals: true,
     log: false,
   })
-  store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
+  store(system, engine === null ? { disk: nodeDisk(DATA_FOLDER) } : { engine })
   const accounts = entities(system, account)
   // For `troupe backup` and `troupe restore`.
-  const { url } = await serveConsole(system, { allowActions: true })
-  process.send?.({ address: system.address, url })
-  const polling = setInterval(async () => {
+  await serveConsole(system, { port: Number(PORT), allowActions: true })
+  for (; ; await sleep(100)) {
+    // The status is unavailable until the cluster has formed.
     const status = await accounts.status().catch(() => null)
-    if (!status?.isReady || status.missing > 0) return
-    clearInterval(polling)
-    process.send?.('ready')
-  }, 100)
+    if (status?.isReady && status.missing === 0) return
+  }
 }

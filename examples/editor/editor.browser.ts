@@ -1,12 +1,12 @@
 import test from 'ava'
 import { chromium, type Page } from 'playwright-core'
-import { PASSWORD, ServerProcess } from './server-process.ts'
+import { PASSWORD, startServers } from './server-process.ts'
 
 test('two people sign in, see each other, and edit one text', async (t) => {
   const args = ['--no-sandbox', '--disable-dev-shm-usage']
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM!, args })
   t.teardown(() => browser.close())
-  const [server] = await ServerProcess.cluster(t, 1)
+  const [server] = await startServers(t, 1)
   const visit = async (name: string, password: string): Promise<Page> => {
     const page = await browser.newPage()
     await page.goto(server!.url)

@@ -9,7 +9,7 @@ import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { document } from './document.ts'
-import { PASSWORD, ServerProcess } from './server-process.ts'
+import { PASSWORD, startServers } from './server-process.ts'
 
 const signIn = ({ url }, password) =>
   fetch(`${url}/sign-in`, { method: 'POST', headers: { 'x-password': Buffer.from(password).toString('base64') } })
@@ -60,7 +60,7 @@ test('a document merges its updates, and a stream that has begun misses none', a
 
 slowTest('stock clients of three servers share 10 MB and their names, and lose nothing in crashes', async (t) => {
   t.timeout(240_000)
-  const [a, b, c] = await ServerProcess.cluster(t, 3)
+  const [a, b, c] = await startServers(t, 3)
   t.is((await signIn(a, 'coffee')).status, 401)
   const token = await (await signIn(a, PASSWORD)).text()
   const stranger = open(t, b, `${token}0`, 'Stranger')
@@ -80,7 +80,7 @@ slowTest('stock clients of three servers share 10 MB and their names, and lose n
   await a.kill()
   ada.text.insert(0, 'offline ')
   grace.text.insert(book.length, ' online')
-  await a.start()
+  await a.restart()
   const edited = `offline ${book} online`
   await Promise.all([ada.has(edited), grace.has(edited), ada.sees('Ada', 'Grace')])
   grace.provider.destroy()
@@ -88,6 +88,6 @@ slowTest('stock clients of three servers share 10 MB and their names, and lose n
   ada.provider.destroy()
 
   await Promise.all([a, b, c].map((server) => server.kill()))
-  await Promise.all([a, b, c].map((server) => server.start()))
+  await Promise.all([a, b, c].map((server) => server.restart()))
   await open(t, c, token, 'Edsger').has(edited)
 })

@@ -1,44 +1,24 @@
 /** Customers order while one of five servers is killed, a sixth is added, and one is drained. No order is lost. */
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { KeyspaceStatus, Row } from '@troupe/data'
+import { type ProcessCluster, startProcesses } from 'troupe/server'
 import { checkOut } from './checkout/demo.ts'
 import { serveCheckouts } from './checkout/server.ts'
-import { type Started, serve } from './server.ts'
+import { serve } from './server.ts'
 import type { Order, Tea } from './shop.ts'
 
 const TEAS = ['assam', 'darjeeling', 'oolong', 'sencha', 'pu-erh', 'matcha']
 const TEAS_OF_EACH = 1_000
 const CUSTOMERS = 8
 
-interface Server extends Started {
-  readonly name: string
-  readonly process: ChildProcess
-}
-
-const servers: Server[] = []
+let cluster: ProcessCluster
 let ordered = 0
 let isOpen = true
-
-async function start(name: string): Promise<void> {
-  const child = fork(new URL(import.meta.url), ['serve', name, ...servers.map(({ address }) => address)])
-  const [started] = (await once(child, 'message')) as [Started]
-  servers.push({ name, process: child, ...started })
-}
-
-async function stop(name: string, signal: NodeJS.Signals): Promise<void> {
-  const [server] = servers.splice(
-    servers.findIndex((one) => one.name === name),
-    1,
-  )
-  server!.process.kill(signal)
-  await once(server!.process, 'exit')
-}
 
 /** Sends a request to one server after the other until one answers. */
 async function request<T>(path: string, method = 'GET'): Promise<T> {
   for (let i = ordered; ; i++) {
+    const servers = cluster.processes.filter(({ pid }) => pid !== null)
     try {
       const response = await fetch(`${servers[i % servers.length]!.url}/${path}`, { method })
       if (response.ok) return (await response.json()) as T
@@ -74,23 +54,22 @@ async function settled(event: string, isDone: (all: readonly KeyspaceStatus[]) =
 
 async function main(): Promise<void> {
   console.log('    a    b    c    d    e    f   orders')
-  await start('a')
-  await Promise.all(['b', 'c', 'd', 'e'].map(start))
+  cluster = await startProcesses(import.meta.url, ['a', 'b', 'c', 'd', 'e'], { args: ['serve'] })
   await settled('five servers start')
   for (const tea of TEAS) await request(`stock/${tea}/${TEAS_OF_EACH}`, 'PUT')
   const buying = Array.from({ length: CUSTOMERS }, buy)
   await sleep(1_000)
 
-  await stop('c', 'SIGKILL')
+  await cluster.get('c').kill()
   await settled('c is killed')
-  await start('f')
+  await cluster.add('f')
   const copiesOf = (all: readonly KeyspaceStatus[], name: string): number =>
     all.flatMap(({ nodes }) => nodes).reduce((sum, node) => sum + (node.name === name ? node.copies : 0), 0)
   await settled('f is added', (all) => copiesOf(all, 'f') > 0)
   for (const { nodes } of (await status()).slice(0, 1))
     await request(`drain/${nodes.find((node) => node.name === 'b')!.id}`, 'POST')
   await settled('b is drained', (all) => copiesOf(all, 'b') === 0)
-  await stop('b', 'SIGTERM')
+  await cluster.get('b').kill('SIGTERM')
 
   isOpen = false
   await Promise.all(buying)
@@ -100,11 +79,11 @@ async function main(): Promise<void> {
   const left = stock.reduce((sum, { value }) => sum + value.left, 0)
   console.log(`${ordered} orders, ${packed} packed; ${TEAS.length * TEAS_OF_EACH} teas, ${left} left`)
   console.log(packed === ordered && left === TEAS.length * TEAS_OF_EACH - ordered ? 'nothing is lost' : 'WRONG')
-  await Promise.all(servers.map(({ name }) => name).map((name) => stop(name, 'SIGTERM')))
+  await cluster.stop()
 }
 
-const [role, name = '', ...seeds] = process.argv.slice(2)
-if (role === 'serve') await serve(name, seeds)
-else if (role === 'checkout') await checkOut(new URL(import.meta.url), Number(name || 500))
-else if (role?.startsWith('{')) await serveCheckouts(JSON.parse(role))
+const [role, count = 500] = process.argv.slice(2)
+if (role === 'serve') await serve()
+else if (role === 'checkout') await checkOut(new URL(import.meta.url), Number(count))
+else if (role === 'serve-checkouts') await serveCheckouts()
 else await main()

@@ -1,23 +1,16 @@
 import { createServer, type IncomingMessage } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { createSystem } from '@troupe/core'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { openShop, type Shop } from './shop.ts'
 
-/** The first message of a server to the process that has started it. */
-export interface Started {
-  /** Seed for the next servers. */
-  readonly address: string
-  readonly url: string
-}
-
 const PACK_EVERY_MS = 500
 
 /** Runs one server of the shop. At SIGTERM it gives its copies to the others and ends. */
-export async function serve(name: string, seeds: readonly string[]): Promise<void> {
-  process.on('disconnect', () => process.exit())
-  const transport = webSocketTransport({ port: 0 })
-  const system = await createSystem({ name, transport, seeds, membership: true, stopOnSignals: true, log: false })
+export async function serve(): Promise<void> {
+  const { NAME: name = '', PORT, NODE_PORT, SEEDS = '' } = process.env
+  const transport = webSocketTransport({ port: Number(NODE_PORT) })
+  const cluster = { seeds: SEEDS.split(','), membership: { minMembers: 3 } }
+  const system = await createSystem({ name, transport, ...cluster, stopOnSignals: true, log: false })
   const shop = openShop(system)
   const http = createServer((request, response) => {
     answer(shop, request).then(
@@ -30,9 +23,7 @@ export async function serve(name: string, seeds: readonly string[]): Promise<voi
     clearInterval(packing)
     http.close()
   })
-  await new Promise<void>((listening) => http.listen(0, '127.0.0.1', listening))
-  const started: Started = { address: system.address, url: `http://127.0.0.1:${(http.address() as AddressInfo).port}` }
-  process.send?.(started)
+  await new Promise<void>((listening) => http.listen(Number(PORT), '127.0.0.1', listening))
 }
 
 async function answer(shop: Shop, { method, url = '' }: IncomingMessage): Promise<unknown> {

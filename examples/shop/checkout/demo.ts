@@ -1,7 +1,6 @@
-import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { QueueStatus, RunInfo } from '@troupe/workflows'
-import { Servers } from '../../bank/servers.ts'
+import { startProcesses } from 'troupe/server'
 import { serveCards } from './cards.ts'
 import { APPROVAL_CENTS, type Order } from './saga.ts'
 
@@ -17,16 +16,14 @@ export async function checkOut(program: URL, count: number): Promise<void> {
   const cards = await serveCards()
   // The last customers find their tea sold out.
   const teasOfEach = Math.ceil((0.8 * count) / TEAS.length)
-  const env = { ...process.env, SHOP_CARDS_URL: cards.url, SHOP_TEAS: String(teasOfEach), SHOP_RELEASE: '1' }
-  const servers = new Servers(program, env)
-  process.on('exit', () => rmSync(servers.folder, { recursive: true, force: true, maxRetries: 5 }))
-  await servers.start(SERVERS)
+  const env = { SHOP_CARDS_URL: cards.url, SHOP_TEAS: String(teasOfEach), SHOP_RELEASE: '1' }
+  const cluster = await startProcesses(program, SERVERS, { args: ['serve-checkouts'], env })
 
   let turn = 0
   /** Sends a request to one server after the other until one answers. @returns null if the run refuses it */
   async function request<T>(method: string, path: string, body?: Order): Promise<T> {
     for (const endMs = Date.now() + END_MS; Date.now() < endMs; await sleep(50)) {
-      const url = `${servers.consoles.get(SERVERS[turn++ % SERVERS.length]!)}/${path}`
+      const url = `${cluster.get(SERVERS[turn++ % SERVERS.length]!).url}/${path}`
       try {
         const response = await fetch(url, { method, body: body === undefined ? null : JSON.stringify(body) })
         const text = await response.text()
@@ -56,9 +53,8 @@ export async function checkOut(program: URL, count: number): Promise<void> {
     // The fault hits while the checkouts of this round are in their steps.
     await Promise.all(starts.slice(0, starts.length / 2))
     console.log(`checkouts ${from} to ${to - 1}: ${what} of ${name}`)
-    await servers.kill([name], signal)
-    env.SHOP_RELEASE = release
-    await Promise.all([servers.start([name]), ...starts])
+    await cluster.get(name).kill(signal)
+    await Promise.all([cluster.get(name).restart({ SHOP_RELEASE: release }), ...starts])
   }
   console.log(`the dashboard is at ${await request('GET', 'dashboard')}`)
 
@@ -77,7 +73,7 @@ export async function checkOut(program: URL, count: number): Promise<void> {
     const { waiting, delayed, active } = await request<QueueStatus['counts']>('GET', 'mails')
     if (waiting + delayed + active === 0) break
   }
-  await servers.kill(SERVERS)
+  await cluster.stop()
   cards.close()
 
   const standing = [...cards.charges].filter(([id]) => !cards.refunds.has(id))

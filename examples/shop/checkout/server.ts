@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
@@ -9,23 +9,24 @@ import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { WorkflowError } from '@troupe/workflows'
 import pg from 'pg'
-import type { ServerOptions } from '../../bank/server.ts'
 import { Cards } from './cards.ts'
 import { type Checkouts, type Order, openCheckouts } from './saga.ts'
 
-/** Runs one server. It sends its parent its addresses, and then `ready` when all replicas have caught up. */
-export async function serveCheckouts({ name, port, seeds, folder }: ServerOptions): Promise<void> {
-  process.on('disconnect', () => process.exit())
+/** Runs one server. Resolves when all replicas have caught up. */
+export async function serveCheckouts(): Promise<void> {
+  const { NAME: name = '', PORT, NODE_PORT, SEEDS = '', DATA_FOLDER = '' } = process.env
   const { SHOP_DATABASE_URL: connectionString, SHOP_CARDS_URL = '', SHOP_TEAS, SHOP_RELEASE } = process.env
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'shop' })
   const system = await createSystem({
     name,
-    transport: webSocketTransport({ port }),
-    ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
+    transport: webSocketTransport({ port: Number(NODE_PORT) }),
+    ...(engine === null
+      ? { seeds: SEEDS.split(','), membership: { minMembers: 2 } }
+      : { membership: engine.membership }),
     stopOnSignals: true,
     log: false,
   })
-  const storage = store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
+  const storage = store(system, engine === null ? { disk: nodeDisk(DATA_FOLDER) } : { engine })
   const checkouts = openCheckouts(system, new Cards(SHOP_CARDS_URL), Number(SHOP_TEAS), Number(SHOP_RELEASE))
   const dashboard = await serveConsole(system)
   const http = createServer((request, response) => {
@@ -36,15 +37,12 @@ export async function serveCheckouts({ name, port, seeds, folder }: ServerOption
     )
   })
   system.onStop('before-stop', 'http', () => http.close().closeAllConnections())
-  await new Promise<void>((listening) => http.listen(0, '127.0.0.1', listening))
-  process.send?.({ address: system.address, url: `http://127.0.0.1:${(http.address() as AddressInfo).port}` })
-  const polling = setInterval(async () => {
+  await new Promise<void>((listening) => http.listen(Number(PORT), '127.0.0.1', listening))
+  for (; ; await sleep(100)) {
     // The status is unavailable until the cluster has formed.
     const status = await storage.status().catch(() => null)
-    if (!status?.isReady || status.missing > 0) return
-    clearInterval(polling)
-    process.send?.('ready')
-  }, 100)
+    if (status?.isReady && status.missing === 0) return
+  }
 }
 
 async function answer({ stock, mails, runs }: Checkouts, request: IncomingMessage): Promise<unknown> {

@@ -1,5 +1,6 @@
 import { type ConsoleOptions, serveConsole } from '@troupe/console'
 import { type ActorSystem, alwaysRestart, type CreateSystemOptions, createSystem } from '@troupe/core'
+import { reportJoin } from './processes/child.ts'
 
 /** The steps of a start, in their order. */
 export interface LaunchPlan {
@@ -26,6 +27,7 @@ export async function launch(plan: LaunchPlan): Promise<ActorSystem> {
       throw plan.explain(error, 'console')
     })
     await plan.start(system, url)
+    if (plan.system.membership !== undefined) reportJoin(system)
     return system
   } catch (error) {
     await system.stop()

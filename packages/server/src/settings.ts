@@ -225,6 +225,11 @@ function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1')
 }
 
+/** Only a majority of the seeds may bootstrap, so that there is only one cluster. */
+export function membershipOf(seeds: readonly string[]): { readonly minMembers: number } {
+  return { minMembers: Math.floor(seeds.length / 2) + 1 }
+}
+
 /** Splits at commas and white space. */
 export function listOf(text: string | undefined): string[] {
   return text?.match(/[^\s,]+/g) ?? []

@@ -3,6 +3,7 @@ import type { ActorSystem, CreateSystemOptions } from '@troupe/core'
 import type { Engine } from '@troupe/data'
 import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { type LaunchPlan, launch } from './launch.ts'
+import { isChild } from './processes/child.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode, type StoredNode } from './stored-node.ts'
@@ -63,7 +64,9 @@ export async function startNode({
 
 async function planMember(settings: Settings, { tls: givenTls, ...node }: MemberOptions): Promise<Plan> {
   const { engine, options } = node
-  const endpoint = settings.nodeEndpoint('PORT')
+  // `startProcesses` gives each program a port for HTTP and one for the node, whichever function it calls.
+  const portSetting = isChild() ? 'NODE_PORT' : 'PORT'
+  const endpoint = settings.nodeEndpoint(portSetting)
   const tls = await nodeTlsOf(settings, givenTls)
   settings.checkAdvertised(endpoint, tls !== null)
   return planStoredNode(settings, {
@@ -71,7 +74,7 @@ async function planMember(settings: Settings, { tls: givenTls, ...node }: Member
     transport: webSocketTransport({ ...endpoint, ...(tls && { tls: tls.options }) }),
     tls,
     endpoint,
-    portSetting: 'PORT',
+    portSetting,
     seeds: engine === undefined ? seedsOf(settings, options, tls === null ? 'ws' : 'wss') : [],
     ...node,
   })

@@ -6,7 +6,7 @@ import type { WebSocketTransport } from '@troupe/transport-ws'
 import { startBackups } from './backups.ts'
 import type { LaunchPlan } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
-import { type Endpoint, listenError, type Settings } from './settings.ts'
+import { type Endpoint, listenError, membershipOf, type Settings } from './settings.ts'
 import { followTlsFiles, type NodeTls } from './tls-files.ts'
 
 /** The values in which the nodes of `startServer` and `startNode` differ. */
@@ -40,8 +40,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       name: settings.name(`${hostname()}-${port}`),
       transport,
       ...(engine !== undefined && { membership: engine.membership }),
-      // Only a majority of the seeds may bootstrap, so that there is only one cluster.
-      ...(seeds.length > 0 && { seeds, membership: { minMembers: Math.floor(seeds.length / 2) + 1 } }),
+      ...(seeds.length > 0 && { seeds, membership: membershipOf(seeds) }),
       ...(secret !== undefined && { secret }),
       ...options,
       ...settings.development(),

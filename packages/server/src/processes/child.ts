@@ -1,0 +1,81 @@
+/*
+ * The code that runs in a process of `startProcesses`. The parent and the child share one pipe. The child writes to it when it has
+ * started, and ends when the pipe closes.
+ */
+
+import type { ActorSystem } from '@troupe/core'
+
+/** The value of `TROUPE_CHILD`, as JSON. */
+export interface ChildSettings {
+  /** The URL of the user's module. */
+  readonly module: string
+  /** The number of members that its node waits for. */
+  readonly members: number
+  /** The folder to delete if the parent ends first; null if the user owns it. */
+  readonly temporary: string | null
+}
+
+/** The global that `PRELOAD` defines. */
+interface Child extends ChildSettings {
+  readonly joins: Promise<void>[]
+}
+
+/** It runs in a thread, so that it also ends a process whose event loop is blocked. */
+const WATCHDOG = `
+const { workerData: temporary } = require('node:worker_threads')
+new (require('node:net').Socket)({ fd: 3 }).on('error', () => {}).resume().on('close', () => {
+  try {
+    if (temporary !== null) require('node:fs').rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
+  } finally {
+    process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL')
+  }
+})
+`
+
+/** Threads and processes that the module starts inherit the option `--import`, but not `TROUPE_CHILD`. */
+const PROGRAM = `
+import { writeSync } from 'node:fs'
+import { Worker } from 'node:worker_threads'
+const settings = process.env.TROUPE_CHILD
+delete process.env.TROUPE_CHILD
+if (settings !== undefined) {
+  const child = { ...JSON.parse(settings), joins: [] }
+  globalThis[Symbol.for('troupe.child')] = child
+  new Worker(${JSON.stringify(WATCHDOG)}, { eval: true, execArgv: [], env: {}, workerData: child.temporary }).unref()
+  // Node imports the module first, and reports its error. This import only waits for the same instance.
+  setImmediate(() => import(child.module).then(() => Promise.all(child.joins)).then(() => writeSync(3, '.'), () => {}))
+}
+`
+
+/** The URL for `--import`. It is not a file, so that it needs no path in a bundle of Troupe. */
+export function preload(): string {
+  return `data:text/javascript,${encodeURIComponent(PROGRAM)}`
+}
+
+/** Whether `startProcesses` has started this process. */
+export function isChild(): boolean {
+  return ownChild() !== undefined
+}
+
+/** Makes `startProcesses` wait until the node has joined its cluster. Does nothing in other processes. */
+export function reportJoin(system: ActorSystem): void {
+  const child = ownChild()
+  if (child === undefined) return
+  const hasJoined = (): boolean => {
+    const up = system.members.filter(({ state }) => state === 'up')
+    return up.length >= child.members && up.some(({ uid }) => uid === system.uid)
+  }
+  if (hasJoined()) return
+  const joined = new Promise<void>((resolve) => {
+    const unsubscribe = system.events.subscribe(() => {
+      if (!hasJoined()) return
+      unsubscribe()
+      resolve()
+    })
+  })
+  child.joins.push(joined)
+}
+
+function ownChild(): Child | undefined {
+  return Reflect.get(globalThis, Symbol.for('troupe.child')) as Child | undefined
+}
