@@ -77,7 +77,10 @@ async function bank(t) {
     (await promisify(execFile)(process.execPath, [programs.path(command), ...args])).stdout
   async function start(names, env) {
     const { cluster, client } = await startBank(programs.path(main), [...names], env)
-    t.teardown(() => cluster.stop())
+    t.teardown(async () => {
+      await cluster.stop()
+      if (cluster.crashes.length > 0) throw cluster.crashes[0]
+    })
     const killSome = (some, signal) => Promise.all([...some].map((name) => cluster.get(name).kill(signal)))
     return {
       folder: cluster.folder,

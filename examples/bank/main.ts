@@ -76,7 +76,7 @@ async function main(): Promise<void> {
   for (let i = 0; i < 300 && sum(found, 'received') < sum(found, 'sent'); i++, found = await statements())
     await sleep(100)
 
-  const isExact = isDeepStrictEqual(found, books)
+  const isExact = isDeepStrictEqual(found, books) && cluster.crashes.length === 0
   console.log(`${sum(books, 'sent')} transfers acknowledged, ${repeats} requests repeated`)
   console.log(`${sum(found, 'sent')} sent, ${sum(found, 'received')} received`)
   console.log(`${sum(found, 'cents')} of ${ACCOUNTS * OPENING_CENTS} cents`)

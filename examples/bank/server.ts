@@ -14,13 +14,13 @@ export async function serve(): Promise<void> {
   const { NAME: name = '', PORT, NODE_PORT, SEEDS = '', DATA_FOLDER = '' } = process.env
   const { BANK_DATABASE_URL: connectionString, BANK_NATS_URL: servers } = process.env
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'bank' })
+  const seeds = SEEDS.split(',')
+  const minMembers = Math.floor(seeds.length / 2) + 1
   const system = await createSystem({
     name,
     transport:
       servers === undefined ? webSocketTransport({ port: Number(NODE_PORT) }) : natsTransport({ servers, name }),
-    ...(engine === null
-      ? { seeds: SEEDS.split(','), membership: { minMembers: 2 } }
-      : { membership: engine.membership }),
+    ...(engine === null ? { seeds, membership: { minMembers } } : { membership: engine.membership }),
     expose: [entitiesOf(Account, { messages: ['transfer', 'statement'] })],
     stopOnSignals: true,
     log: false,

@@ -79,6 +79,7 @@ async function main(): Promise<void> {
   const left = stock.reduce((sum, { value }) => sum + value.left, 0)
   console.log(`${ordered} orders, ${packed} packed; ${TEAS.length * TEAS_OF_EACH} teas, ${left} left`)
   console.log(packed === ordered && left === TEAS.length * TEAS_OF_EACH - ordered ? 'nothing is lost' : 'WRONG')
+  await Promise.all(cluster.processes.map((server) => server.kill('SIGTERM')))
   await cluster.stop()
 }
 

@@ -91,6 +91,7 @@ export async function checkOut(program: URL, count: number): Promise<void> {
     const allowed = status === 'completed' ? ['receipt'] : ['', 'refund', 'receipt,refund']
     if (!allowed.includes(`${subjects}`)) problems.push(`checkout ${i} is ${status}, and has the mails [${subjects}]`)
   }
+  problems.push(...cluster.crashes.map(({ message }) => message))
   const sold = TEAS.map((tea) => runs.filter(({ charge }, i) => charge !== null && orders[i]!.tea === tea).length)
   for (const [i, tea] of TEAS.entries())
     if (sold[i]! + left[i]! !== teasOfEach)

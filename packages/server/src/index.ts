@@ -1,6 +1,6 @@
 export { type HttpHandler, type HttpHandlerOptions, httpHandler } from './http/handler.ts'
 export type { ClusterProcess } from './processes/cluster-process.ts'
-export { ProcessError } from './processes/errors.ts'
+export { ProcessError, type ProcessFailure } from './processes/errors.ts'
 export { type ProcessCluster, type ProcessOptions, startProcesses } from './processes/start-processes.ts'
 export type { S3CredentialProvider, S3Credentials } from './s3/credentials.ts'
 export { type S3BucketOptions, s3Bucket } from './s3/s3-bucket.ts'

@@ -15,7 +15,13 @@ export interface LaunchPlan {
 }
 
 /** Starts a node that restarts its failed actors, stops gracefully on a signal, and has a console. Stops it if a step fails. */
-export async function launch(plan: LaunchPlan): Promise<ActorSystem> {
+export function launch(plan: LaunchPlan): Promise<ActorSystem> {
+  const starting = start(plan)
+  reportJoin(starting, Boolean(plan.system.membership))
+  return starting
+}
+
+async function start(plan: LaunchPlan): Promise<ActorSystem> {
   const system = await createSystem({ supervise: alwaysRestart, stopOnSignals: true, ...plan.system }).catch(
     (error) => {
       throw plan.explain(error, 'system')
@@ -27,7 +33,6 @@ export async function launch(plan: LaunchPlan): Promise<ActorSystem> {
       throw plan.explain(error, 'console')
     })
     await plan.start(system, url)
-    if (plan.system.membership !== undefined) reportJoin(system)
     return system
   } catch (error) {
     await system.stop()

@@ -49,6 +49,10 @@ export class Settings {
     this.#env = env
   }
 
+  has(setting: string): boolean {
+    return this.#read(setting) !== undefined
+  }
+
   name(fallback: string): string {
     return this.#read('NAME') ?? fallback
   }

@@ -65,7 +65,7 @@ export async function startNode({
 async function planMember(settings: Settings, { tls: givenTls, ...node }: MemberOptions): Promise<Plan> {
   const { engine, options } = node
   // `startProcesses` gives each program a port for HTTP and one for the node, whichever function it calls.
-  const portSetting = isChild() ? 'NODE_PORT' : 'PORT'
+  const portSetting = isChild() && settings.has('NODE_PORT') ? 'NODE_PORT' : 'PORT'
   const endpoint = settings.nodeEndpoint(portSetting)
   const tls = await nodeTlsOf(settings, givenTls)
   settings.checkAdvertised(endpoint, tls !== null)

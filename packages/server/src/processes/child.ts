@@ -20,12 +20,16 @@ interface Child extends ChildSettings {
   readonly joins: Promise<void>[]
 }
 
+/** It runs in a process of its own, after the children have ended and write no more. */
+const CLEANER = `setTimeout(() => require('node:fs').rmSync(process.argv[1], { recursive: true, force: true, maxRetries: 10 }), 500)`
+
 /** It runs in a thread, so that it also ends a process whose event loop is blocked. */
 const WATCHDOG = `
 const { workerData: temporary } = require('node:worker_threads')
 new (require('node:net').Socket)({ fd: 3 }).on('error', () => {}).resume().on('close', () => {
   try {
-    if (temporary !== null) require('node:fs').rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
+    const args = ['-e', ${JSON.stringify(CLEANER)}, temporary]
+    if (temporary !== null) require('node:child_process').spawn(process.execPath, args, { detached: true, stdio: 'ignore' })
   } finally {
     process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL')
   }
@@ -43,7 +47,14 @@ if (settings !== undefined) {
   globalThis[Symbol.for('troupe.child')] = child
   new Worker(${JSON.stringify(WATCHDOG)}, { eval: true, execArgv: [], env: {}, workerData: child.temporary }).unref()
   // Node imports the module first, and reports its error. This import only waits for the same instance.
-  setImmediate(() => import(child.module).then(() => Promise.all(child.joins)).then(() => writeSync(3, '.'), () => {}))
+  const report = async () => {
+    await import(child.module)
+    // The module may have called \`startNode\` without awaiting it.
+    await new Promise(setImmediate)
+    await Promise.all(child.joins)
+    writeSync(3, '.')
+  }
+  setImmediate(() => report().catch(() => {}))
 }
 `
 
@@ -57,23 +68,28 @@ export function isChild(): boolean {
   return ownChild() !== undefined
 }
 
-/** Makes `startProcesses` wait until the node has joined its cluster. Does nothing in other processes. */
-export function reportJoin(system: ActorSystem): void {
+/** Makes `startProcesses` wait until a node has started, and has joined if it is a member. Does nothing in other processes. */
+export function reportJoin(starting: Promise<ActorSystem>, isMember: boolean): void {
   const child = ownChild()
   if (child === undefined) return
-  const hasJoined = (): boolean => {
-    const up = system.members.filter(({ state }) => state === 'up')
-    return up.length >= child.members && up.some(({ uid }) => uid === system.uid)
-  }
-  if (hasJoined()) return
-  const joined = new Promise<void>((resolve) => {
-    const unsubscribe = system.events.subscribe(() => {
-      if (!hasJoined()) return
+  // If the start fails, the module gets the error.
+  const join = (system: ActorSystem): Promise<void> | undefined =>
+    isMember ? untilUp(system, child.members) : undefined
+  child.joins.push(starting.then(join, () => {}))
+}
+
+/** Unlike `system.ready`, it also requires that the node itself is up. */
+function untilUp(system: ActorSystem, members: number): Promise<void> {
+  return new Promise((resolve) => {
+    const check = (): void => {
+      const up = system.members.filter(({ state }) => state === 'up')
+      if (up.length < members || up.every(({ uid }) => uid !== system.uid)) return
       unsubscribe()
       resolve()
-    })
+    }
+    const unsubscribe = system.events.subscribe(check)
+    check()
   })
-  child.joins.push(joined)
 }
 
 function ownChild(): Child | undefined {

@@ -85,6 +85,7 @@ export class ManagedProcess implements ClusterProcess {
   readonly address: string
   readonly url: string
   readonly folder: string
+  readonly crashes: ProcessError[] = []
   readonly #program: Program
   /** Emits `change` after each change of a run. */
   readonly #events = new EventEmitter().setMaxListeners(0)
@@ -112,12 +113,19 @@ export class ManagedProcess implements ClusterProcess {
 
   /** @param members see `ChildSettings` */
   async start(members: number): Promise<void> {
-    if (this.#isClosed) throw new ProcessError(this.name, 'cannot start, because its cluster has stopped', this.output)
-    if (this.#run?.ending === null) throw new ProcessError(this.name, 'is being restarted already', this.output)
+    if (this.#isClosed)
+      throw new ProcessError(this.name, 'refused', 'cannot start, because its cluster has stopped', this.output)
+    if (this.#run?.ending === null)
+      throw new ProcessError(this.name, 'refused', 'is being restarted already', this.output)
     const run = this.#spawn(members)
     this.#run = run
-    const late = 'has not started: its module must reach its end, and its node must find a majority of the processes'
-    await this.#until(run, () => run.hasStarted, 'during its start', late)
+    const late = `has not started: its module must reach its end, and its node must join ${members > 1 ? 'all' : 'a majority of the'} processes`
+    try {
+      await this.#until(run, () => run.hasStarted, 'during its start', late)
+    } catch (error) {
+      this.#killNow(run)
+      throw error
+    }
   }
 
   async waitFor(pattern: RegExp): Promise<RegExpMatchArray> {
@@ -134,8 +142,7 @@ export class ManagedProcess implements ClusterProcess {
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const run = this.#run
     if (run === null) return null
-    run.isKilled = true
-    run.child.kill(signal)
+    if (run.child.kill(signal)) run.isKilled = true
     // A paused process handles no signal.
     if (HAS_PROCESS_GROUPS) this.resume()
     await this.#until(run, () => run.ending !== null, '', `has not ended after ${signal}`)
@@ -159,7 +166,17 @@ export class ManagedProcess implements ClusterProcess {
   /** Kills the process permanently. The signal is sent before this returns. */
   close(): Promise<unknown> {
     this.#isClosed = true
+    if (this.#run !== null) this.#killNow(this.#run)
     return this.kill()
+  }
+
+  /** It does not wait for the event `exit`, which an exiting parent never handles. */
+  #killNow(run: Run): void {
+    const { pid, exitCode, signalCode } = run.child
+    if (pid === undefined || (exitCode ?? signalCode) !== null) return
+    run.isKilled = true
+    killGroup(pid)
+    run.child.kill('SIGKILL')
   }
 
   #spawn(members: number): Run {
@@ -206,7 +223,10 @@ export class ManagedProcess implements ClusterProcess {
 
   #end(run: Run, ending: string): void {
     run.ending ??= ending
-    if (run.hasStarted && !run.isKilled) this.#program.log(this.name, `the process ${ending}`)
+    if (run.hasStarted && !run.isKilled && run.child.exitCode !== 0) {
+      this.#program.log(this.name, `the process ${ending}`)
+      this.crashes.push(new ProcessError(this.name, 'ended', ending, run.output))
+    }
     this.#events.emit('change')
   }
 
@@ -217,17 +237,19 @@ export class ManagedProcess implements ClusterProcess {
   #until(run: Run, holds: () => boolean, whenEnded: string, whenLate: string): Promise<void> {
     const { timeoutMs } = this.#program
     return new Promise((resolve, reject) => {
-      const settle = (failure: string | null): void => {
+      const settle = (failure: ProcessError | null): void => {
         clearTimeout(timer)
         this.#events.off('change', check)
         if (failure === null) resolve()
-        else reject(new ProcessError(this.name, failure, run.output))
+        else reject(failure)
       }
       const check = (): void => {
         if (holds()) settle(null)
-        else if (run.ending !== null) settle(`${run.ending} ${whenEnded}`)
+        else if (run.ending !== null)
+          settle(new ProcessError(this.name, 'ended', `${run.ending} ${whenEnded}`, run.output))
       }
-      const timer = setTimeout(() => settle(`${whenLate} (timeoutMs is ${timeoutMs})`), timeoutMs)
+      const late = `${whenLate} (timeoutMs is ${timeoutMs})`
+      const timer = setTimeout(() => settle(new ProcessError(this.name, 'timeout', late, run.output)), timeoutMs)
       this.#events.on('change', check)
       check()
     })

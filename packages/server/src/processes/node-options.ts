@@ -1,8 +1,9 @@
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 
-/** Options with which a child would run the parent's program, or take its debugger's port. */
-const PARENT_ONLY = /^(-e|-p|--eval|--print|--input-type|--inspect[\w-]*|--test[\w-]*|--watch[\w-]*)(=|$)/
+/** Options with which a child would run the parent's program, take its debugger's port, or read the settings of a deployment. */
+const PARENT_ONLY =
+  /^(-e|-p|-pe|--eval|--env-file[\w-]*|--print|--input-type|--inspect[\w-]*|--test[\w-]*|--watch[\w-]*)(=|$)/
 const LOADER = /(^|\s)--(import|loader|experimental-loader)\b/
 
 /** The Node options of this process that a child needs, and tsx if nothing else can load its module. */

@@ -143,21 +143,46 @@ test('a paused process handles its signal, and its own children end with it', as
   await untilEnded([Number(child)])
 })
 
-slowTest('blocked processes and their folder go when their parent is killed', async (t) => {
-  const blocked = moduleOf(t, "setTimeout(() => { console.log('blocked'); for (;;); }, 500)")
-  const code = `import { startProcesses } from '${new URL('start-processes.ts', import.meta.url)}'
-    const { processes, folder } = await startProcesses(${JSON.stringify(blocked)}, 2, { log: false, execArgv: [] })
-    await Promise.all(processes.map((one) => one.waitFor(/blocked/)))
-    console.log(JSON.stringify({ folder, pids: processes.map(({ pid }) => pid) }))`
-  const parent = spawn(process.execPath, [...nodeOptions, moduleOf(t, code)], { stdio: ['ignore', 'pipe', 'inherit'] })
-  t.teardown(() => parent.kill('SIGKILL'))
-  const { folder, pids } = JSON.parse((await once(createInterface({ input: parent.stdout }), 'line'))[0])
-  t.true(existsSync(folder) && pids.every(isRunning))
+for (const ending of ["process.kill(process.pid, 'SIGKILL')", 'process.exit()'])
+  slowTest(`blocked processes, their children and their folder go after ${ending} in their parent`, async (t) => {
+    const writer = `import { spawn } from 'node:child_process'
+      import { mkdirSync, writeFileSync } from 'node:fs'
+      const child = spawn(process.execPath, ['-e', '${STAYS}'])
+      process.once('SIGUSR2', () => {
+        mkdirSync(process.env.DATA_FOLDER)
+        console.log('child', child.pid)
+        for (let i = 0; ; i++) writeFileSync(process.env.DATA_FOLDER + '/' + (i % 100), '')
+      })`
+    const code = `import { startProcesses } from '${new URL('start-processes.ts', import.meta.url)}'
+      const { processes, folder } = await startProcesses(${JSON.stringify(moduleOf(t, writer))}, 2, { log: false, execArgv: [] })
+      const pids = processes.map(({ pid }) => pid)
+      for (const pid of pids) process.kill(pid, 'SIGUSR2')
+      for (const one of processes) pids.push(Number((await one.waitFor(/child (.+)/))[1]))
+      process.stdout.write(JSON.stringify({ folder, pids }) + '\\n', () => ${ending})`
+    const parent = spawn(process.execPath, [...nodeOptions, moduleOf(t, code)], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    const { folder, pids } = JSON.parse((await once(createInterface({ input: parent.stdout }), 'line'))[0])
 
-  parent.kill('SIGKILL')
-  await untilEnded(pids)
+    await untilEnded(pids)
+    for (let tries = 0; tries < 300 && existsSync(folder); tries++) await sleep(100)
 
-  t.false(existsSync(folder))
+    t.is(pids.length, 4)
+    t.false(existsSync(folder))
+  })
+
+test('a process that fails by itself is among the crashes, and a killed one is not', async (t) => {
+  const cluster = await started(t, moduleOf(t, `process.on('SIGUSR2', () => process.exit(3)); ${STAYS}`), 2)
+  const [failing, killed] = cluster.processes
+
+  process.kill(failing.pid, 'SIGUSR2')
+  await t.throwsAsync(failing.waitFor(/never/))
+  await Promise.all([killed.kill(), failing.restart()])
+
+  t.deepEqual(
+    cluster.crashes.map(({ message }) => message),
+    ['process n1 has exited with code 3; it has printed nothing'],
+  )
 })
 
 test('a folder that the caller names is kept', async (t) => {
@@ -178,7 +203,17 @@ test('invalid arguments are refused before a process starts', async (t) => {
 })
 
 test('a process gets the loaders of its parent, but not its program or its debugger', (t) => {
-  const own = ['--inspect=9229', '--import', 'tsx', '--input-type', 'module', '-e', 'run()', '--test', '--no-warnings']
+  const own = [
+    '--inspect=9229',
+    '--import',
+    'tsx',
+    '--input-type',
+    'module',
+    '-e',
+    'run()',
+    '--env-file=.env',
+    '--no-warnings',
+  ]
 
   t.deepEqual(nodeOptionsFor('file:///main.ts', own), ['--import', 'tsx', '--no-warnings'])
 })

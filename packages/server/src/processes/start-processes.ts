@@ -37,6 +37,8 @@ export interface ProcessOptions {
 export interface ProcessCluster {
   /** All processes, including those that have ended, in the order of their names and of `add`. */
   readonly processes: readonly ClusterProcess[]
+  /** An error for each time that a process has failed by itself after its start. */
+  readonly crashes: readonly ProcessError[]
   /** The parent of their data folders. */
   readonly folder: string
   /** @throws {InvalidOptionError} if no process has that name */
@@ -58,7 +60,7 @@ const MAX_PROCESSES = 100
 const NAME = /^\w[\w.-]{0,63}$/
 /** The settings of a deployment. Inherited by accident, they could make a test restore or overwrite real backups. */
 const NOT_INHERITED =
-  /^(HOST|ADVERTISE|ZONE|ORIGIN|CONSOLE_PORT|CONSOLE_TOKEN|BACKUP_\w+|TROUPE_TLS_\w+|TROUPE_SECRET)$/
+  /^(SEEDS|HOST|ADVERTISE|ZONE|ORIGIN|CONSOLE_PORT|CONSOLE_TOKEN|BACKUP_\w+|TROUPE_TLS_\w+|TROUPE_SECRET)$/
 const strings = (value: unknown): string | null =>
   Array.isArray(value) && value.every((one) => typeof one === 'string') ? null : 'an array of strings'
 
@@ -129,6 +131,10 @@ class Cluster implements ProcessCluster {
     return [...this.#processes]
   }
 
+  get crashes(): readonly ProcessError[] {
+    return this.#processes.flatMap(({ crashes }) => crashes)
+  }
+
   get(name: string): ClusterProcess {
     const found = this.#processes.find((one) => one.name === name)
     if (found !== undefined) return found
@@ -153,16 +159,17 @@ class Cluster implements ProcessCluster {
     for (const name of names)
       identities.push({ name, folder: join(this.folder, name), port: await this.#port(), nodePort: await this.#port() })
     if (this.#stopped !== null)
-      throw new ProcessError(names.join(), 'cannot start, because its cluster has stopped', '')
+      throw new ProcessError(names.join(), 'refused', 'cannot start, because its cluster has stopped')
     if (this.#seeds.length === 0) this.#seeds = identities.map(addressOf)
-    const env = { ...this.#env, SEEDS: this.#seeds.join() }
+    const env = { SEEDS: this.#seeds.join(), ...this.#env }
     const added = identities.map((identity) => new ManagedProcess(this.#program, identity, env))
     this.#processes.push(...added)
     await Promise.all(added.map((one) => one.start(members)))
   }
 
   async connect(options: Partial<CreateSystemOptions> = {}): Promise<ActorSystem> {
-    if (this.#stopped !== null) throw new ProcessError('parent', 'cannot connect, because the cluster has stopped', '')
+    if (this.#stopped !== null)
+      throw new ProcessError('parent', 'refused', 'cannot connect, because the cluster has stopped')
     const secret = secretOf(this.#env.TROUPE_SECRET)
     const starting = createSystem({
       name: 'parent',
