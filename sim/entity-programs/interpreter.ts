@@ -239,6 +239,8 @@ class Life {
     this.#isOver = true
     this.#journal.aborts++
     if (turn !== null) Object.assign(turn, { end: 'failure', isAborted: true })
+    const last = this.#journal.turns.findLast(({ life }) => life === this.#number)
+    if (turn === null && last?.message === null) last.precedesFailure = true
   }
 
   readonly #apply = (state: State, { turn, isSilent, pad, deletesField }: Event): void => {

@@ -51,6 +51,8 @@ export interface Turn {
   end: 'running' | 'answer' | 'refusal' | 'later' | 'stash' | 'failure'
   /** Whether a link or `overdueHandlerMs` has made it a failure. */
   isAborted?: boolean
+  /** For a task: whether a linked actor has failed next, before any handler ran. */
+  precedesFailure?: boolean
 }
 
 export interface Seen {

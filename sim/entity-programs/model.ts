@@ -100,13 +100,16 @@ function alarmOf(message: Message | null): string | null {
 }
 
 function next(journal: Journal, before: Snapshot, turn: Turn): Snapshot[] {
-  // A failure may drop what tasks have done since the last handler.
-  if (turn.end === 'failure' && before.turn?.message === null && before.turn.life === turn.life)
-    return [...afterFailure(before, turn), ...next(journal, before.before!, turn)]
-  if (turn.end === 'failure') return afterFailure(before, turn)
-  if (!hasEffects(turn)) return [before]
+  if (turn.end === 'failure') return survivorsOf(before, turn.life).flatMap((snapshot) => afterFailure(snapshot, turn))
   const isForgotten = turn.steps.some(({ part }) => part.op === 'forget')
-  return [{ ...(isForgotten ? NEW : applied(journal, before, turn)), turn, before }]
+  const after = hasEffects(turn) ? { ...(isForgotten ? NEW : applied(journal, before, turn)), turn, before } : before
+  return turn.precedesFailure ? survivorsOf(after, turn.life) : [after]
+}
+
+/** The snapshots that a failure may leave. It may drop what tasks have done since the last handler. */
+function survivorsOf(last: Snapshot, life: number): Snapshot[] {
+  const isOfTask = last.turn?.message === null && last.turn.life === life
+  return isOfTask ? [last, ...survivorsOf(last.before!, life)] : [last]
 }
 
 /** The last attempt of an alarm or a job deletes it. */
