@@ -7,7 +7,9 @@ export interface Element {
 
 /** @returns the root element; null unless the text is a whole XML document */
 export async function parseXml(text: string): Promise<Element | null> {
-  const { SaxesParser } = await import('saxes')
+  const saxes = await import('saxes')
+  // The package is CommonJS, so a bundler may give it only a default export.
+  const { SaxesParser } = saxes.default ?? saxes
   const parser = new SaxesParser()
   const open: Element[] = [{ name: '', text: '', children: [] }]
   const append = (part: string): void => {

@@ -54,7 +54,9 @@ async function* limited(body: AsyncIterable<Uint8Array>, error: Error): AsyncGen
 /** Takes time and memory linear in the size of the document. @throws {FileSystemError} BAD_REQUEST */
 export async function parseXml(bytes: Uint8Array): Promise<Element> {
   // Loaded with the first document: most clients send none.
-  const { SaxesParser } = await import('saxes')
+  const saxes = await import('saxes')
+  // The package is CommonJS, so a bundler may give it only a default export.
+  const { SaxesParser } = saxes.default ?? saxes
   try {
     const text = new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes)
     // Answers are XML 1.0, and contain stored properties. Those must not have the control characters of XML 1.1.
