@@ -5,7 +5,7 @@ import type { Program } from './scenario-file.ts'
 import type { Report, Task } from './tasks.ts'
 import { WorkerErrors } from './worker-errors.ts'
 
-/** A run that takes longer than this is stuck in code that blocks its thread. */
+/** A worker that reports no work for this long hangs. A run may take any time while it makes progress. */
 const HANG_MS = 300_000
 /** Loading a scenario takes less, unless its file hangs. */
 const START_MS = 60_000
@@ -27,6 +27,8 @@ export class Worker {
   /** The reason why it accepts no more tasks. */
   #lost: WorkerLostError | null = null
   #settle: ((report: Report | Error) => void) | null = null
+  /** Kills the process when it expires; null between tasks. */
+  #limit: NodeJS.Timeout | null = null
   #onProgress: (report: Extract<Report, { report: 'progress' }>) => void = () => {}
 
   constructor({ file, args = [], nodeOptions = [] }: Program) {
@@ -40,7 +42,8 @@ export class Worker {
     const errors = new WorkerErrors(this.#process.stderr!)
     open.add(this)
     this.#process.on('message', (report: Report) => {
-      if (report.report === 'progress') this.#onProgress(report)
+      if (report.report === 'working') this.#limit?.refresh()
+      else if (report.report === 'progress') this.#onProgress(report)
       else this.#done(report)
     })
     this.#process.on('error', (error) => this.#lose(error.message))
@@ -97,14 +100,15 @@ export class Worker {
   }
 
   async #within<T>(limitMs: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => {
-      this.#lose(`the worker process did not finish within ${limitMs / 1_000} s and was killed`)
+    this.#limit = setTimeout(() => {
+      this.#lose(`the worker process made no progress for ${limitMs / 1_000} s and was killed`)
       this.close()
     }, limitMs)
     try {
       return await work
     } finally {
-      clearTimeout(timer)
+      clearTimeout(this.#limit)
+      this.#limit = null
     }
   }
 

@@ -18,6 +18,10 @@ import {
 } from '@troupe/testkit'
 import { isNondeterminism, type Report, type RunDetails, type Task } from './tasks.ts'
 
+/** A worker reports that it is working after this much CPU time, in ms. It checks once in each period. */
+const WORK_MS = 100
+const WORK_PERIOD_MS = 500
+
 /**
  * Performs the tasks of the parent process until that exits.
  *
@@ -58,6 +62,19 @@ export async function work(
     })
   })
   send({ report: 'ready', traits: traitsOf(scenario) })
+  reportWork()
+}
+
+/** Lets the parent tell a slow machine from a worker that hangs. */
+function reportWork(): void {
+  let reported = process.cpuUsage()
+  const check = (): void => {
+    const { user, system } = process.cpuUsage(reported)
+    if (user + system < WORK_MS * 1_000 || !process.connected) return
+    reported = process.cpuUsage()
+    send({ report: 'working' })
+  }
+  setInterval(check, WORK_PERIOD_MS).unref()
 }
 
 /** The message of an error, and the first line of its stack outside Troupe. */

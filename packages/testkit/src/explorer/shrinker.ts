@@ -137,6 +137,7 @@ class Search {
   async confirmed(original: Violation): Promise<Repro | null> {
     if (this.#kept === 0) return null
     const options = { ...simulateOptions(this.#scenario, this.best.seed, this.best), ...limitsFor(original) }
+    // A run that cannot finish confirms nothing, and the caller keeps the original repro.
     const run = await (this.#options.simulate ?? simulate)(options).catch(() => null)
     if (run === null) return null
     const violation = shows(run, original)
