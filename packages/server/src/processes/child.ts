@@ -48,13 +48,14 @@ if (settings !== undefined) {
   new Worker(${JSON.stringify(WATCHDOG)}, { eval: true, execArgv: [], env: {}, workerData: child.temporary }).unref()
   // Node imports the module first, and reports its error. This import only waits for the same instance.
   const report = async () => {
-    await import(child.module)
+    const hasLoaded = await import(child.module).then(() => true, () => false)
+    if (!hasLoaded) return
     // The module may have called \`startNode\` without awaiting it.
     await new Promise(setImmediate)
     await Promise.all(child.joins)
     writeSync(3, '.')
   }
-  setImmediate(() => report().catch(() => {}))
+  setImmediate(report)
 }
 `
 
