@@ -65,7 +65,7 @@ export class EventReporter {
       this.#snapshot = snapshot.index
       this.#report({ type: 'snapshot-taken', id, index: snapshot.index })
     }
-    if (this.#core.isResting) this.#rest(nowMs)
+    if (this.#core.isQuiescent) this.#quiesced(nowMs)
     else if (nowMs - this.#checked.atMs >= this.#checkMs) this.#check(nowMs)
   }
 
@@ -74,7 +74,7 @@ export class EventReporter {
   }
 
   /** The members will not answer for a while. Those that are absent are behind, the others have everything. */
-  #rest(nowMs: number): void {
+  #quiesced(nowMs: number): void {
     this.#checked = { atMs: nowMs, commit: this.#core.log.committed }
     this.#compare(({ isAbsent }) => isAbsent)
   }
@@ -87,14 +87,14 @@ export class EventReporter {
 
   /** Reports the members for which that has changed. */
   #compare(isBehindNow: (progress: Progress, last: Checked | undefined) => boolean): void {
-    const { id, log, leadership, isResting } = this.#core
+    const { id, log, leadership, isQuiescent } = this.#core
     const before = this.#members
     this.#members = new Map()
     for (const [member, progress] of leadership?.progress ?? []) {
       if (member === id) continue
       const last = before.get(member)
       const isBehind = isBehindNow(progress, last)
-      this.#members.set(member, { round: isResting ? -1 : progress.round, isBehind })
+      this.#members.set(member, { round: isQuiescent ? -1 : progress.round, isBehind })
       if (isBehind === (last?.isBehind ?? false)) continue
       if (isBehind)
         this.#report({ type: 'member-behind', id, member, lag: Math.max(0, log.committed - progress.match) })

@@ -4,7 +4,6 @@ import {
   DataCodec,
   type Deferred,
   type Forwarded,
-  type Handlers,
   InvalidOptionError,
   type Ref,
   StashFullError,
@@ -13,30 +12,29 @@ import { CatchUp } from './archived-entries.ts'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'
 import type { RaftMessage } from './core/message.ts'
-import type { Links, RaftCore } from './core/raft-core.ts'
+import type { RaftCore } from './core/raft-core.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Ready } from './core/ready.ts'
-import { HistoryLostError, LeaderLostError, RaftRefusedError, ResultsDifferError } from './errors.ts'
+import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts'
 import type { EventReporter } from './events.ts'
 import type {
   AwaitedChange,
   Inner,
   Introduction,
   LeaderListener,
-  Loaded,
   MemberRef,
   SessionWrite,
   SnapshotPiece,
 } from './group.ts'
-import { ConnectionWatch, checkFounders, Peers } from './peers.ts'
+import { ConnectionWatch, checkFounders, type Peers } from './peers.ts'
 import { OPENING, Proposals, settle } from './proposals.ts'
 import { Queries } from './queries.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
-import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
+import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
-import type { Part, PartResult } from './uploads.ts'
+import type { Part } from './uploads.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
 import { isChange, isMemberList, isMessageTo, isPartWrite, isPiece, isSessionWrite, isView } from './well-formed.ts'
 import { Writes } from './writes.ts'
@@ -50,11 +48,11 @@ export interface MemberParts {
   readonly snapshotEvery: number
   readonly maxOperationBytes: number
   readonly stateBytes: number
-  /** Clients that follow the leader, by id. They ask once, so the list outlasts restarts of this actor. */
+  /** Clients that follow the leader, by id. They subscribe only once, so the list survives restarts of this actor. */
   readonly clients: Map<string, Ref<LeaderListener>>
-  /** Null when nobody listens. */
+  /** Null without a listener for events. */
   readonly reporter: EventReporter | null
-  /** Null when the members elect their leader by themselves. */
+  /** Null unless an external arbiter chooses the leader. */
   readonly arbiter: ArbiterOptions | null
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
@@ -64,101 +62,17 @@ export interface MemberParts {
 /** The leader drops an upload that has made no progress for this long, in ms. A client that still runs starts it again. */
 const IDLE_UPLOAD_MS = 15_000
 
-/** How long a turn may take before the rest of its work waits for the next one, in ms. */
+/** How long a turn may take before its remaining work waits for the next one, in ms. */
 const TURN_MS = 5
 
-/** Large messages from the leader's node put off an election by at most this time, in ms. They may belong to other groups. */
+/** Large messages from the leader's node delay an election by at most this time, in ms. They may belong to other groups. */
 const MAX_TRANSFER_MS = 10_000
 
-/** How long a change waits for new members, in ms. */
-const MEETING_MS = 1_000
+/** How long a configuration change waits for new members to become reachable, in ms. */
+const NEW_MEMBER_WAIT_MS = 1_000
 
-/**
- * The handlers of the actor of a member. Requests wait until `$loaded` has arrived.
- *
- * @param storage closed when the actor ends
- */
-export function memberHandlers(
-  ctx: Context<Inner>,
-  id: string,
-  storage: RaftStorage,
-  partsOf: (loaded: Loaded, links: Links) => MemberParts,
-): Handlers<Inner> {
-  const peers = new Peers(ctx, id, (other) => ctx.self.tell('$met', other))
-  let member: Member | null = null
-  let registered: readonly MemberRef[] = []
-  let isNew = false
-  let storageName: string | undefined
-  const whenLoaded = <T>(act: (member: Member) => T): T | Forwarded =>
-    member === null ? setAside(ctx, id) : act(member)
-  ctx.onStop(() => {
-    member?.leave()
-    return storage.close()
-  })
-  return {
-    write: (operation) => whenLoaded((member) => member.write([PLAIN, operation])),
-    $open: (request) => whenLoaded((member) => member.open(request)),
-    $write: (request) => whenLoaded((member) => member.writeOnce(request)),
-    $part: (request) => whenLoaded((member) => member.writePart(request) as Deferred<PartResult> | Forwarded),
-    read: (question) => whenLoaded(({ queries }) => queries.read(question)),
-    followerRead: (question) => whenLoaded(({ queries }) => queries.followerRead(question)),
-    staleRead: (question) => whenLoaded(({ queries }) => queries.staleRead(question)),
-    $readIndex: () => whenLoaded(({ queries }) => queries.readIndex()),
-    $entries: (range) => whenLoaded(({ queries }) => queries.entries(range)),
-    status: () => whenLoaded((member) => member.status()),
-    change: (change) => whenLoaded((member) => member.change(change)),
-    $change: (change) => member?.changeAgain(change),
-    transfer: (to) => whenLoaded((member) => member.transfer(to)),
-    settle: (members) => whenLoaded((member) => member.settle(members)),
-    $compact: () => whenLoaded((member) => member.compact()),
-    $follow: (client) => whenLoaded((member) => member.follow(client)),
-    $left: (client) => member?.left(client),
-    $id: () =>
-      whenLoaded(({ founders, position }) => ({
-        id,
-        founders,
-        isNew,
-        ...position,
-        ...(storageName !== undefined && { storage: storageName }),
-      })),
-    // Messages that arrive before the log is loaded are dropped: their senders repeat them.
-    $step: (message) => member?.step(message),
-    $view: (view) => member?.view(view),
-    $piece: (piece) => whenLoaded((member) => member.piece(piece)),
-    $members: (refs) => {
-      registered = refs
-      if (member === null) return
-      peers.update(refs)
-      member.watchOthers()
-    },
-    $met: (other) => {
-      member?.meet(other)
-      ctx.unstash()
-    },
-    $meet: (ref) => peers.meet(ref),
-    $forgotten: (name) => {
-      if (isNew || (name !== undefined && name === storageName)) throw new HistoryLostError(id, {})
-    },
-    $outvoted: (index) => {
-      throw new HistoryLostError(id, { cause: new ResultsDifferError(index) })
-    },
-    $loaded: (loaded) => {
-      isNew = loaded.isNew
-      storageName = loaded.stored.snapshot.storage
-      member = new Member(ctx, peers, partsOf(loaded, peers))
-      // Peers check the founders of the group, which are known only now.
-      peers.update(registered)
-      ctx.unstash()
-    },
-    $lost: (other) => member?.lost(other),
-    $turn: () => member?.turn(),
-    $tick: () => member?.tick(),
-    $sweep: () => member?.sweep(),
-  }
-}
-
-/** Stashes the present message until the log is loaded, or a leader is known. */
-function setAside(ctx: Context<Inner>, id: string): Forwarded {
+/** Stashes the current message until the log is loaded, or a leader is known. */
+export function stashOrRefuse(ctx: Context<Inner>, id: string): Forwarded {
   try {
     return ctx.stash()
   } catch (error) {
@@ -167,7 +81,7 @@ function setAside(ctx: Context<Inner>, id: string): Forwarded {
   }
 }
 
-/** Carries out the effects of the core of a member, and answers the asks of clients. A write of a client begins at `writeOnce`. */
+/** Drives the Raft core: passes requests and messages to it, and performs its effects. A client's write starts at `writeOnce`. */
 export class Member {
   readonly queries: Queries
   readonly #ctx: Context<Inner>
@@ -188,22 +102,22 @@ export class Member {
   readonly #proposals: Proposals
   readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
-  #isAwake = false
+  #isTurnQueued = false
   /** Whether writes are stashed until the node has memory for them. */
-  #isHolding = false
+  #isThrottled = false
   /** A new commit index. It is written with the next entries, or at a later tick. */
   #unsaved: Persist | null = null
   /** Whether entries were written since the last tick. */
   #hasWritten = false
   #tickAtMs = Infinity
-  /** Whether the last tick was put off. */
+  /** Whether the last tick was postponed. */
   #isDelayed = false
   readonly #connections: ConnectionWatch
   /** True from a lost connection with the leader until the next message of a leader. Nothing is watched meanwhile. */
   #isLeaderLost = false
-  /** Whether it is to begin the first election of the group: one of the founders does. */
-  #isFirst: boolean
-  /** False until it has applied the changes of the members in its log. */
+  /** Whether this member must start the group's first election. Only one initial member does. */
+  #mustBootstrap: boolean
+  /** False until this member has applied the configuration changes in its log. */
   #knowsVoters = false
   /** Whether a `$sweep` is scheduled. */
   #willSweep = false
@@ -222,7 +136,7 @@ export class Member {
     this.#clients = parts.clients
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
-    this.#isFirst = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
+    this.#mustBootstrap = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
     this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
     this.#proposals = new Proposals(core.id)
     this.#results = new ResultChecks(ctx, core, peers, parts.reporter)
@@ -244,15 +158,15 @@ export class Member {
 
   // Requests
 
-  /** @param request names the command across the attempts of its client */
+  /** @param request identifies the command across the retries of its client */
   write(command: Command, request: string | null = null): Deferred<unknown> | Forwarded {
-    if (this.#core.role !== 'leader') return this.elsewhere()
+    if (this.#core.role !== 'leader') return this.forwardToLeader()
     const waiting = request === null ? undefined : this.#proposals.repliesOf(request, this.#core.term)
     if (waiting !== undefined) {
       waiting.push(this.#ctx.reply())
       return waiting.at(-1)!
     }
-    if (this.#holdsWrites()) return setAside(this.#ctx, this.#core.id)
+    if (this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
     let data: Uint8Array
     try {
       data = this.#codec.encode(command)
@@ -263,20 +177,20 @@ export class Member {
     return this.#proposal(this.#core.propose(data.slice()), request)
   }
 
-  /** Writes wait while they come faster than the machine's files take them. */
-  #holdsWrites(): boolean {
-    const room = this.#isHolding ? null : (this.#machine.files?.room() ?? null)
-    if (room === null) return this.#isHolding
-    this.#isHolding = true
+  /** Backpressure: writes wait while they arrive faster than the state machine can write its files. */
+  #throttlesWrites(): boolean {
+    const room = this.#isThrottled ? null : (this.#machine.files?.room() ?? null)
+    if (room === null) return this.#isThrottled
+    this.#isThrottled = true
     this.#ctx.task(async (signal) => {
       await room
-      this.#isHolding = false
+      this.#isThrottled = false
       if (!signal.aborted) this.#ctx.unstash()
     })
     return true
   }
 
-  /** @param name of the request; clients of bd99a459 send none */
+  /** Opens a client session. @param name identifies the request; clients before 0.1.0 may send none */
   open(name: string | undefined): Deferred<unknown> | Forwarded {
     if (typeof name !== 'string') return this.write([OPEN])
     const opened = this.#proposals.openedBy(OPENING + name)
@@ -300,7 +214,7 @@ export class Member {
     return outcome === undefined ? this.write(command, `${session} ${sequence}`) : settle(this.#ctx.reply(), outcome)
   }
 
-  /** Each member watches the uploads, because it may lead next. A proposal of a follower has no effect. */
+  /** Drops idle uploads. Each member tracks them, because it may become the leader. A follower's proposal has no effect. */
   sweep(): void {
     this.#willSweep = false
     for (const session of this.#machine.uploads.takeIdle())
@@ -311,14 +225,14 @@ export class Member {
   change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
     if (!isChange(change)) return this.refuse('malformed')
     if (this.#views !== null) return this.refuse('arbiter')
-    if (this.#core.role !== 'leader') return this.elsewhere()
+    if (this.#core.role !== 'leader') return this.forwardToLeader()
     if (this.#keepsMajority(change)) return this.#proposal(this.#core.proposeChange(change))
     const reply = this.#ctx.reply<unknown>()
-    this.changeAgain({ change, reply, untilMs: this.#clock.now() + MEETING_MS + 2 * this.#core.lagMs(null) })
+    this.changeAgain({ change, reply, untilMs: this.#clock.now() + NEW_MEMBER_WAIT_MS + 2 * this.#core.lagMs(null) })
     return reply
   }
 
-  /** New members may have started just now, and not be known yet. */
+  /** Retries a change until a quorum of its voters is reachable. New members may still be starting. */
   changeAgain(awaited: AwaitedChange): void {
     const { change, reply, untilMs } = awaited
     const { id, role } = this.#core
@@ -337,25 +251,25 @@ export class Member {
   #keepsMajority(change: ConfigurationChange): boolean {
     const { configuration, id, leadership } = this.#core
     const next = changedBy(configuration, change)
-    // The core says what is wrong with an invalid change.
+    // The core rejects an invalid change with its reason.
     if (typeof next === 'string' || isLeaving(change)) return true
-    const isThere = (member: string): boolean => {
+    const isReachable = (member: string): boolean => {
       const progress = leadership?.progress.get(member)
       if (progress === undefined) return this.#peers.get(member) !== undefined
       return member === id || progress.isActive || progress.wasActive
     }
-    return voteResult(next, isThere) === 'won'
+    return voteResult(next, isReachable) === 'won'
   }
 
   settle(members: readonly string[]): boolean | Forwarded {
     if (!isMemberList(members)) return this.refuse('malformed')
     if (this.#views === null) return this.refuse('no-arbiter')
-    return this.#core.role === 'leader' ? this.#views.settle(members) : this.elsewhere()
+    return this.#core.role === 'leader' ? this.#views.settle(members) : this.forwardToLeader()
   }
 
   #proposal(proposal: Proposal, request: string | null = null): Deferred<unknown> | Forwarded {
     if ('dropped' in proposal) {
-      if (proposal.dropped === 'no-leader') return this.elsewhere()
+      if (proposal.dropped === 'no-leader') return this.forwardToLeader()
       return this.refuse(proposal.dropped)
     }
     const reply = this.#ctx.reply<unknown>()
@@ -373,33 +287,33 @@ export class Member {
   }
 
   transfer(to: string): boolean | Forwarded {
-    if (this.#core.role !== 'leader') return this.elsewhere()
+    if (this.#core.role !== 'leader') return this.forwardToLeader()
     this.wake()
     return this.#core.transfer(to, this.#clock.now())
   }
 
-  /** This member is about to stop. If it leads, another one begins an election at once, unless an arbiter gives the terms away. */
+  /** Called before this member stops. A leader sends TimeoutNow to its successor, unless an arbiter assigns the terms. */
   leave(): void {
     this.#saveCommit()
-    const message = this.#views === null ? this.#core.farewell() : null
+    const message = this.#views === null ? this.#core.handOver() : null
     if (message !== null) this.#peers.send(message)
   }
 
-  /** Forwards the present message to the leader, or stashes it until there is one. */
-  elsewhere(): Forwarded {
+  /** Forwards the current message to the leader, or stashes it until there is one. */
+  forwardToLeader(): Forwarded {
     const { id, configuration } = this.#core
     const leader = this.otherLeader
     if (leader !== undefined) {
-      this.stir()
+      this.unquiesce()
       return this.#ctx.forward(leader)
     }
-    return membersOf(configuration).includes(id) ? setAside(this.#ctx, id) : this.refuse('no-member')
+    return membersOf(configuration).includes(id) ? stashOrRefuse(this.#ctx, id) : this.refuse('no-member')
   }
 
-  /** Ends the rest, as a request is sent to the leader, which may not answer, or a member is there that may lack entries. */
-  stir(): void {
-    if (!this.#core.isResting) return
-    this.#core.stir(this.#clock.now())
+  /** Ends quiescence. A request to the leader needs the election timeout, and a new peer may need entries. */
+  unquiesce(): void {
+    if (!this.#core.isQuiescent) return
+    this.#core.unquiesce(this.#clock.now())
     this.wake()
   }
 
@@ -447,7 +361,7 @@ export class Member {
       return void this.#ctx.log.warn('ignored a message that is malformed or addressed to another member')
     this.#peers.heard(message)
     const nowMs = this.#clock.now()
-    // The answer would come late, and could depose a leader that was elected meanwhile. The candidate asks again.
+    // With a slow disk the vote would be late, and could depose a leader that was elected meanwhile. The candidate retries.
     if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
     // A follower without memory for entries drops them. The leader sends them again.
     if (message.kind === 'append' && message.entries.length > 0 && this.#machine.files?.room() != null) return
@@ -471,7 +385,7 @@ export class Member {
     return isPiece(piece) ? this.#snapshots.take(piece) : this.refuse('malformed')
   }
 
-  /** How far its storage has come; empty if an arbiter assigns the terms. */
+  /** The term and the last log index; empty if an arbiter assigns the terms. */
   get position(): Pick<Introduction, 'term' | 'lastIndex'> {
     const { term, log } = this.#core
     return this.#views === null ? { term, lastIndex: log.lastIndex } : {}
@@ -484,27 +398,27 @@ export class Member {
   /** Another member has introduced itself. @throws {FoundersDifferError} */
   meet(other: Introduction): void {
     checkFounders(this.#core.id, this.#machine, other, this.#ctx.log)
-    this.stir()
-    if (this.#isFirst) this.wake()
+    this.unquiesce()
+    if (this.#mustBootstrap) this.wake()
   }
 
   // Turns
 
-  /** The core may have effects. Messages that are queued now are handled first, so that their entries are sent together. */
+  /** Schedules a turn for the core's effects. Messages that are already queued come first, so their entries form one batch. */
   wake(): void {
-    if (this.#isAwake) return
-    this.#isAwake = true
+    if (this.#isTurnQueued) return
+    this.#isTurnQueued = true
     this.#ctx.self.tell('$turn')
   }
 
   turn(): void {
-    this.#isAwake = false
+    this.#isTurnQueued = false
     const nowMs = this.#clock.now()
-    this.#keepPromises()
-    if (this.#isFirst) this.#found(nowMs)
+    this.#acknowledgeWrites()
+    if (this.#mustBootstrap) this.#bootstrap(nowMs)
     for (let ready = this.#core.ready(nowMs); ready !== null; ready = this.#core.ready(nowMs)) {
-      this.#do(ready)
-      // A member that starts may have to apply a million entries. Other work of the node goes on meanwhile.
+      this.#handleReady(ready)
+      // A starting member may have to apply a million entries. It yields to the node's other work.
       if (this.#clock.now() - nowMs < TURN_MS) continue
       this.wake()
       break
@@ -526,7 +440,7 @@ export class Member {
     this.#ctx.timer('tick').after(deadline - nowMs, '$tick')
   }
 
-  /** The only voter of a group has nobody to wait for after a restart. */
+  /** After a restart, the only voter of a group campaigns immediately. */
   #leadIfAlone(nowMs: number): void {
     const { configuration, id, term, leader, log } = this.#core
     if (log.hasUnappliedChange) return
@@ -537,40 +451,40 @@ export class Member {
     this.wake()
   }
 
-  /** Begins the first election of the group, once most founders can be reached. */
-  #found(nowMs: number): void {
+  /** Starts the group's first election once a quorum of the initial members is reachable. */
+  #bootstrap(nowMs: number): void {
     const { configuration, id, term, leader } = this.#core
     if (voteResult(configuration, (member) => member === id || this.#peers.get(member) !== undefined) !== 'won') return
-    this.#isFirst = false
+    this.#mustBootstrap = false
     if (term === 0 && leader === null) this.#core.campaign(nowMs)
   }
 
-  /** Call it after each turn, and when others were registered or are gone. */
+  /** Chooses the connections to watch. Call it after each turn, and when peers were added or removed. */
   watchOthers(): void {
-    const { isResting, leadership } = this.#core
+    const { isQuiescent, leadership } = this.#core
     const [least, most] = this.#electionMs
-    // A leader that rests has nothing to do for a lost member but to report it.
+    // A quiescent leader watches its followers only to report a lost one.
     if (leadership !== null) {
-      const others = isResting ? [...leadership.progress.keys()].flatMap((id) => this.#peers.get(id) ?? []) : []
-      if (this.#connections.watch(others, 2 * most) && isResting) this.lost()
+      const others = isQuiescent ? [...leadership.progress.keys()].flatMap((id) => this.#peers.get(id) ?? []) : []
+      if (this.#connections.watch(others, 2 * most) && isQuiescent) this.lost()
       return
     }
     const leader = this.#isLeaderLost || this.#views !== null ? undefined : this.otherLeader
     const isMissing = this.#connections.watch(leader === undefined ? [] : [leader], least)
-    if (isResting && (isMissing || leader === undefined)) this.lost()
+    if (isQuiescent && (isMissing || leader === undefined)) this.lost()
   }
 
-  /** A watched connection is lost. A follower watches its leader, and a leader that rests watches all others. */
+  /** A watched connection is lost. A follower watches its leader, and a quiescent leader watches its followers. */
   lost(other?: MemberRef): void {
     const leader = this.otherLeader
     // The notice is about an earlier leader.
     if (other !== undefined && leader !== undefined && other.id !== leader.id) return
     const nowMs = this.#clock.now()
-    // A watch reports one loss. The next one begins anew.
+    // A watch reports only one loss, so the next turn must create a new one.
     this.#connections.watch([], 0)
     this.#isLeaderLost = this.#core.leadership === null
     if (this.#isLeaderLost) this.#core.leaderLost(nowMs)
-    else this.#core.stir(nowMs)
+    else this.#core.unquiesce(nowMs)
     this.wake()
   }
 
@@ -579,11 +493,11 @@ export class Member {
     const isLate = nowMs - this.#tickAtMs > this.#heartbeatMs
     this.#tickAtMs = Infinity
     // This process was paused: messages of the leader may wait in the mailbox. One delay is enough to handle them, and a process
-    // whose timers are always late has to begin elections too.
+    // whose timers are always late must still start elections.
     this.#isDelayed = isLate && !this.#isDelayed && this.#core.role !== 'leader'
     if (this.#isDelayed) return void this.#tickAfter(this.#heartbeatMs, nowMs)
     const { leadership, deadline } = this.#core
-    // A busy leader writes the commit index with its next entries. It has further ticks before it rests.
+    // A busy leader writes the commit index with its next entries. Further ticks follow before it quiesces.
     if (leadership === null || !this.#hasWritten) this.#saveCommit()
     this.#hasWritten = false
     if (leadership === null && nowMs >= deadline && !this.#writes.mayCampaign(nowMs)) {
@@ -592,7 +506,7 @@ export class Member {
       return void this.#ctx.unstash()
     }
     if (this.#isBehindTransfer(nowMs, deadline)) return void this.#tickAfter(this.#heartbeatMs, nowMs)
-    for (const id of leadership?.progress.keys() ?? []) if (this.#isCarrying(id, nowMs)) leadership?.delayed(id)
+    for (const id of leadership?.progress.keys() ?? []) if (this.#isTransferring(id, nowMs)) leadership?.delayed(id)
     this.#core.advance(nowMs)
     this.#resignIfStalled(nowMs)
     // Drops stashed asks that are past their deadline, and stashes the others again. They would fill the stash otherwise.
@@ -600,14 +514,14 @@ export class Member {
     this.turn()
   }
 
-  /** Whether the heartbeats of the leader may wait behind a large message, on a link that has not been measured yet. */
+  /** Whether the heartbeats of the leader may be queued behind a large message, on a link that has not been measured yet. */
   #isBehindTransfer(nowMs: number, deadline: number): boolean {
     const { leader, leadership } = this.#core
     if (leadership !== null || leader === null || nowMs < deadline) return false
-    return nowMs < deadline + MAX_TRANSFER_MS && this.#isCarrying(leader, nowMs)
+    return nowMs < deadline + MAX_TRANSFER_MS && this.#isTransferring(leader, nowMs)
   }
 
-  #isCarrying(id: string, nowMs: number): boolean {
+  #isTransferring(id: string, nowMs: number): boolean {
     return nowMs - this.#peers.carriedMs(id) < this.#electionMs[0]
   }
 
@@ -622,12 +536,12 @@ export class Member {
     if (leadership === null || !this.#writes.isSlow(nowMs)) return
     const { heir, progress } = leadership
     if (heir === null) return
-    // A group that waits for all voters commits nothing without this one, until the heir has dropped it.
+    // A group that waits for all voters commits nothing without this member, until the successor removes it.
     const replicated = this.#views?.waitsForAll === true ? progress.get(heir)!.match : log.committed
     if (this.#writes.isBottleneck(replicated, nowMs)) this.#core.transfer(heir, nowMs)
   }
 
-  #do({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
+  #handleReady({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
     for (const message of now) {
       if (message.kind === 'install') this.#snapshots.send(message)
       else if (!this.#send(message)) this.#core.unreachable(message.to)
@@ -636,7 +550,7 @@ export class Member {
     else {
       if (persist !== null) this.#unsaved = persist
       if (afterPersist.length > 0) this.#writes.add(null, afterPersist, this.#clock.now())
-      this.#keepPromises()
+      this.#acknowledgeWrites()
     }
     if (committed.length > 0) this.#apply(committed)
     for (const { tag } of reads) this.queries.confirmed(tag)
@@ -660,8 +574,8 @@ export class Member {
     if (unsaved !== null) this.#ctx.task(() => this.#storage.write(unsaved))
   }
 
-  #persist(persist: Persist, promises: Ready['afterPersist']): void {
-    const write = this.#writes.add(persist.token, promises, this.#clock.now())
+  #persist(persist: Persist, responses: Ready['afterPersist']): void {
+    const write = this.#writes.add(persist.token, responses, this.#clock.now())
     const unsaved = this.#unsaved
     this.#unsaved = null
     this.#hasWritten = true
@@ -674,12 +588,13 @@ export class Member {
     })
   }
 
-  #keepPromises(): void {
-    for (const { token, promises, install } of this.#writes.takeDone(this.#clock)) {
+  /** Reports durable writes to the core, and sends the responses that waited for them. */
+  #acknowledgeWrites(): void {
+    for (const { token, responses, install } of this.#writes.takeDone(this.#clock)) {
       install?.()
       if (token !== null) this.#core.persisted(token)
       if (install !== null) this.#proposals.forgetUpTo(this.#core.log.applied)
-      for (const message of promises) {
+      for (const message of responses) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
         else this.#send(message)
       }

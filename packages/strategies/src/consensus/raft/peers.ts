@@ -193,7 +193,7 @@ export function checkFounders(
 }
 
 /**
- * Watches the connections with other members. A member that rests gets no heartbeats, and has no other sign of a loss. A busy one
+ * Watches the connections with other members. A quiescent member gets no heartbeats, and has no other sign of a loss. A busy one
  * learns of it sooner than by missing heartbeats.
  */
 export class ConnectionWatch {

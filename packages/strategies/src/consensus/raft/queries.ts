@@ -77,7 +77,7 @@ export class Queries {
 
   /** Calls `answer` once a majority has confirmed that this member leads. */
   #whenConfirmed(answer: () => unknown): Deferred<unknown> | Forwarded {
-    if (this.#core.role !== 'leader') return this.#member.elsewhere()
+    if (this.#core.role !== 'leader') return this.#member.forwardToLeader()
     const reply = this.#ctx.reply<unknown>()
     this.#unconfirmed.set(++this.#lastTag, { answer, reply })
     this.#core.read(this.#lastTag, this.#ctx.clock.now())
@@ -89,7 +89,7 @@ export class Queries {
   followerRead(question: unknown): unknown {
     const leader = this.#member.otherLeader
     if (leader === undefined) return this.read(question)
-    this.#member.stir()
+    this.#member.unquiesce()
     const reply = this.#ctx.reply<unknown>()
     this.#ctx.ask(leader, '$readIndex').then(
       (index) => {

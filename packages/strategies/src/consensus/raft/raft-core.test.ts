@@ -80,7 +80,7 @@ function quiet(options: Partial<RaftCoreOptions> = {}): { cluster: Cluster; lead
 
 const deadlines = (cluster: Cluster): number[] => TRIO.map((id) => cluster.core(id).deadline)
 
-test('a group without requests rests, and none of its members has a deadline', (t) => {
+test('a group without requests quiesces, and none of its members has a deadline', (t) => {
   const { cluster } = quiet()
   t.deepEqual(deadlines(cluster), [Infinity, Infinity, Infinity])
   t.true(deadlines(quiet({ restAfterMs: Infinity }).cluster).every(Number.isFinite))
@@ -90,7 +90,7 @@ test('a group without requests rests, and none of its members has a deadline', (
   t.is(alone.core('1').deadline, Infinity)
 })
 
-test('a write, a read, a transfer and a vote request wake a group that rests', (t) => {
+test('a write, a read, a transfer and a vote request wake a quiescent group', (t) => {
   const requests: Record<string, (leader: RaftCore, nowMs: number) => void> = {
     write: (leader) => void leader.propose(DATA),
     read: (leader, nowMs) => leader.read(1, nowMs),
@@ -113,7 +113,7 @@ test('a write, a read, a transfer and a vote request wake a group that rests', (
   }
 })
 
-test('members that rest elect another leader as soon as their host misses the old one', (t) => {
+test('quiescent members elect another leader as soon as their host misses the old one', (t) => {
   let drawn = 0
   const { cluster, follower } = quiet({ random: (bound) => (++drawn * 37) % bound })
   cluster.cutOff.add('1')
@@ -126,7 +126,7 @@ test('members that rest elect another leader as soon as their host misses the ol
   t.is(TRIO.slice(1).filter((id) => cluster.core(id).role === 'leader').length, 1)
 })
 
-test('a group rests without a member that is absent, and that member gets its entries when it returns', (t) => {
+test('a group quiesces without a member that is absent, and that member gets its entries when it returns', (t) => {
   const { cluster, leader } = quiet()
   cluster.cutOff.add('3')
   cluster.core('3').leaderLost(cluster.nowMs)
@@ -145,13 +145,13 @@ test('a group rests without a member that is absent, and that member gets its en
   t.deepEqual(deadlines(cluster), [Infinity, Infinity, Infinity])
 })
 
-test('a leader without an active majority does not rest', (t) => {
+test('a leader without an active majority does not quiesce', (t) => {
   const { cluster, leader } = quiet()
   for (const id of ['2', '3']) {
     cluster.cutOff.add(id)
     leader.unreachable(id)
   }
-  leader.stir(cluster.nowMs)
+  leader.unquiesce(cluster.nowMs)
   cluster.pass(3 * ELECTION_MS)
 
   t.is(leader.role, 'follower')
@@ -185,7 +185,7 @@ test('a busy follower that loses its leader begins an election sooner, but not w
   t.is(gainedMs(leased(true)), 0)
 })
 
-test('a leader that was started again is replaced at its first vote request, though the others rest', (t) => {
+test('a leader that was started again is replaced at its first vote request, though the others are quiescent', (t) => {
   const { cluster, leader } = quiet()
   const { snapshot } = beginning(TRIO)
   const hard = { term: leader.term, vote: '1', commit: leader.log.committed }
@@ -197,7 +197,7 @@ test('a leader that was started again is replaced at its first vote request, tho
   t.is(cluster.core('2').leader, '1')
 })
 
-test('a group with a member of a version that does not rest goes on with heartbeats', (t) => {
+test('a group with a member of a version that does not quiesce goes on with heartbeats', (t) => {
   const { cluster, leader } = quiet()
   const { snapshot } = beginning(TRIO)
   const entries = leader.log.from(leader.log.firstIndex, Infinity)!

@@ -17,10 +17,10 @@ export function isStalled(waitedMs: number, usualMs: number): boolean {
   return waitedMs > Math.max(STALL_MS, STALL_RATIO * usualMs)
 }
 
-/** One write to the storage, and the promises that rest on it. */
+/** One write to the storage, and the responses that depend on it. */
 export interface Write {
   readonly token: PersistToken | null
-  readonly promises: readonly RaftMessage[]
+  readonly responses: readonly RaftMessage[]
   readonly sinceMs: number
   /** Replaces the state by that of its snapshot; null without a snapshot. */
   install: (() => void) | null
@@ -30,7 +30,7 @@ export interface Write {
 }
 
 /**
- * The writes of a member that are in progress, in order, and the effects of a slow storage on its role. A promise is sent when its write
+ * The writes of a member that are in progress, in order, and the effects of a slow storage on its role. A response is sent when its write
  * and all earlier ones are durable.
  */
 export class Writes {
@@ -50,9 +50,9 @@ export class Writes {
     this.#heartbeatMs = heartbeatMs
   }
 
-  /** @param token null when nothing is written, and the promises rest on earlier writes */
-  add(token: PersistToken | null, promises: readonly RaftMessage[], nowMs: number): Write {
-    const write = { token, promises, sinceMs: nowMs, install: null, isDone: token === null, othersMs: Infinity }
+  /** @param token null when nothing is written, and the responses depend on earlier writes */
+  add(token: PersistToken | null, responses: readonly RaftMessage[], nowMs: number): Write {
+    const write = { token, responses, sinceMs: nowMs, install: null, isDone: token === null, othersMs: Infinity }
     if (token !== null || this.#queue.length < MAX_WAITING_ANSWERS) this.#queue.push(write)
     return write
   }

@@ -91,8 +91,8 @@ export class Walk {
 
   /** A member that rests notices that its leader is lost, some time after the connection. */
   #noticeLoss(member: WalkingMember): void {
-    const { isResting, leader, role, id } = member.core
-    if (!member.isUp || !isResting || role === 'leader') return
+    const { isQuiescent, leader, role, id } = member.core
+    if (!member.isUp || !isQuiescent || role === 'leader') return
     this.rested++
     const isCut = this.#apart.has(id) !== this.#apart.has(leader!)
     if (!isCut && this.#member(leader!).isUp) return

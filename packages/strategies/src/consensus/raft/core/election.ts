@@ -42,35 +42,35 @@ export class Voter {
   /** When it begins an election, in ms; Infinity for never. */
   get deadline(): number {
     const isNeeded = this.#mayLead || this.#options.arbiter !== undefined
-    return isNeeded && !this.isResting ? this.#watch.deadline(this.#core.lagMs(this.leader)) : Infinity
+    return isNeeded && !this.isQuiescent ? this.#watch.deadline(this.#core.lagMs(this.leader)) : Infinity
   }
 
   hasJustHeardLeader(nowMs: number): boolean {
     return this.leader !== null && nowMs < this.#watch.deadline(0)
   }
 
-  // Rest
+  // Quiescence
 
-  get isResting(): boolean {
-    return this.#watch.isResting && this.leader !== null
+  get isQuiescent(): boolean {
+    return this.#watch.isQuiescent && this.leader !== null
   }
 
-  /** Waits for no leader until another message arrives. */
-  rest(): void {
-    this.#watch.isResting = true
+  /** Stops the election timeout until another message arrives. */
+  quiesce(): void {
+    this.#watch.isQuiescent = true
   }
 
-  /** Waits for the leader again, and asks it for heartbeats. */
-  stir(nowMs: number): void {
-    const { leader, isResting } = this
-    if (leader === null || !isResting) return
+  /** Restarts the election timeout, and asks the leader for heartbeats. */
+  unquiesce(nowMs: number): void {
+    const { leader, isQuiescent } = this
+    if (leader === null || !isQuiescent) return
     this.#watch.waitAnew(nowMs)
     this.#core.send({ kind: 'heartbeat-reply', from: this.#core.id, to: leader, term: this.#term, round: 0 })
   }
 
   leaderLost(nowMs: number): void {
-    if (this.isResting) {
-      this.stir(nowMs)
+    if (this.isQuiescent) {
+      this.unquiesce(nowMs)
       this.#watch.shorten(nowMs)
     }
     // A leader that lives has two heartbeats to be heard on a new connection.
@@ -108,7 +108,7 @@ export class Voter {
 
   follow(term: number, leader: string | null, nowMs: number): void {
     // A follower keeps its deadline. Otherwise, candidates with short logs could delay the one that would win.
-    if (this.#election !== null || this.leader === this.#core.id || this.isResting) this.#watch.waitAnew(nowMs)
+    if (this.#election !== null || this.leader === this.#core.id || this.isQuiescent) this.#watch.waitAnew(nowMs)
     this.#enter(term)
     this.leader = leader
   }
@@ -237,8 +237,8 @@ class LeaderWatch {
   #waitMs = 0
   /** When any leader was heard last. A start counts too: the member may have heard one before it. */
   #heardMs: number
-  /** Whether it waits for nothing. The host notices if the leader is lost. */
-  isResting = false
+  /** Whether the election timeout is stopped. The host then detects the loss of the leader. */
+  isQuiescent = false
 
   constructor(options: RaftCoreOptions, nowMs: number) {
     this.#options = options
@@ -267,7 +267,7 @@ class LeaderWatch {
   /** Begins a wait of the same length. */
   wait(nowMs: number): void {
     this.#sinceMs = nowMs
-    this.isResting = false
+    this.isQuiescent = false
   }
 
   /** Ends the fixed part of the wait by `endMs`, and leaves the random one: the leader is probably lost. */
@@ -282,7 +282,7 @@ class LeaderWatch {
 
   /** Whether its leader is active, so that no other is needed. @see Ongaro 2014, 4.2.3 */
   isContent(nowMs: number): boolean {
-    return this.isResting || nowMs - this.#sinceMs < this.#options.electionMs[0]
+    return this.isQuiescent || nowMs - this.#sinceMs < this.#options.electionMs[0]
   }
 
   /**

@@ -45,14 +45,14 @@ export class Leadership {
   /** The voter that is to lead next. No entries are accepted meanwhile. */
   #transferee: string | null = null
   #isRoundWanted = false
-  /** Whether it sends no heartbeats: all members rest. */
-  #isResting = false
-  /** Whether it has just rested, so that its times are old. */
-  #hasRested = false
+  /** Whether all members have quiesced. The leader then sends no heartbeats. */
+  #isQuiescent = false
+  /** Whether quiescence has just ended, so that the leader's timestamps are old. */
+  #wasQuiescent = false
   /** Rounds of heartbeats since the last request. */
   #quietRounds = 0
-  /** The first round in which the members were allowed to rest; Infinity while they are not. */
-  #restRound = Infinity
+  /** The first round in which the members were allowed to quiesce; Infinity while they are not. */
+  #quiesceRound = Infinity
   /** When members that lack the commit index get it without new entries, in ms; Infinity if all have it. */
   #commitAtMs = Infinity
   /** When the last heartbeats left. */
@@ -94,7 +94,7 @@ export class Leadership {
   // Time
 
   get deadline(): number {
-    if (this.#isResting) return Infinity
+    if (this.#isQuiescent) return Infinity
     return Math.min(this.#commitAtMs, this.#beatMs + this.#options.heartbeatMs, this.#checkedMs + this.#checkMs)
   }
 
@@ -123,26 +123,26 @@ export class Leadership {
     return true
   }
 
-  // Rest
+  // Quiescence
 
-  get isResting(): boolean {
-    return this.#isResting
+  get isQuiescent(): boolean {
+    return this.#isQuiescent
   }
 
-  /** Something happens in the group. */
-  stir(): void {
+  /** Records activity in the group, and ends its quiescence. */
+  unquiesce(): void {
     this.#quietRounds = 0
-    this.#restRound = Infinity
-    if (!this.#isResting) return
-    this.#isResting = false
-    this.#hasRested = true
+    this.#quiesceRound = Infinity
+    if (!this.#isQuiescent) return
+    this.#isQuiescent = false
+    this.#wasQuiescent = true
     this.#isRoundWanted = true
   }
 
-  /** The members had no reason to answer while it rested. */
+  /** The members had no reason to answer during quiescence. */
   #resume(nowMs: number): void {
-    if (!this.#hasRested) return
-    this.#hasRested = false
+    if (!this.#wasQuiescent) return
+    this.#wasQuiescent = false
     this.#beatMs = nowMs
     this.#checkedMs = nowMs
   }
@@ -160,11 +160,11 @@ export class Leadership {
     return voteResult(configuration, (id) => this.progress.get(id)?.isAbsent === false) === 'won'
   }
 
-  /** Rests once all others do. */
-  #restIfAllDo(): void {
-    for (const [id, { restRound, isAbsent }] of this.progress)
-      if (id !== this.#core.id && restRound < this.#restRound && !isAbsent) return
-    this.#isResting = this.#isQuiet()
+  /** Quiesces once all other members have. */
+  #quiesceIfAllDo(): void {
+    for (const [id, { quiesceRound, isAbsent }] of this.progress)
+      if (id !== this.#core.id && quiesceRound < this.#quiesceRound && !isAbsent) return
+    this.#isQuiescent = this.#isQuiet()
   }
 
   #isMajorityActive(): boolean {
@@ -181,7 +181,7 @@ export class Leadership {
   // Proposals
 
   propose(data: Uint8Array): Proposal {
-    this.stir()
+    this.unquiesce()
     const reason = this.#obstacle(data.length)
     if (reason !== null) return { dropped: reason }
     this.#uncommittedBytes += data.length
@@ -189,7 +189,7 @@ export class Leadership {
   }
 
   proposeChange(change: ConfigurationChange): Proposal {
-    this.stir()
+    this.unquiesce()
     const reason = this.#obstacle(0)
     if (reason !== null) return { dropped: reason }
     const { log, configuration } = this.#core
@@ -399,7 +399,7 @@ export class Leadership {
   transfer(to: string, nowMs: number): boolean {
     const { configuration, id, log } = this.#core
     if (to === id || !isVoter(configuration, to)) return false
-    this.stir()
+    this.unquiesce()
     if (to === this.#transferee) return true
     this.#transferee = to
     this.#checkedMs = nowMs
@@ -435,7 +435,7 @@ export class Leadership {
     const round = this.#rounds.begin(nowMs)
     const { log, id, term } = this.#core
     const mayRest = this.#isQuiet()
-    if (mayRest) this.#restRound = Math.min(this.#restRound, round)
+    if (mayRest) this.#quiesceRound = Math.min(this.#quiesceRound, round)
     for (const [to, progress] of this.progress) {
       if (to === id) continue
       const commit = Math.min(progress.match, log.committed)
@@ -445,7 +445,7 @@ export class Leadership {
     }
     this.#countRounds()
     // This may be the only member.
-    if (mayRest) this.#restIfAllDo()
+    if (mayRest) this.#quiesceIfAllDo()
   }
 
   /** Begins a round of heartbeats if a read waits for one. Reads asked during a round share the next one. */
@@ -458,9 +458,9 @@ export class Leadership {
     const progress = this.progress.get(from)
     if (progress === undefined) return
     progress.isAbsent = false
-    progress.restRound = rests === true ? round : 0
-    if (rests === true) this.#restIfAllDo()
-    else if (this.#isResting) this.stir()
+    progress.quiesceRound = rests === true ? round : 0
+    if (rests === true) this.#quiesceIfAllDo()
+    else if (this.#isQuiescent) this.unquiesce()
     progress.isActive = true
     progress.isPaused = false
     // Even a full window gets an empty append: the appends that filled it may have been lost.
@@ -481,7 +481,7 @@ export class Leadership {
   }
 
   read(tag: number, nowMs: number): void {
-    this.stir()
+    this.unquiesce()
     const { log, configuration, term, id } = this.#core
     // The commit index is known only after the first entry of the term is committed. @see Ongaro 2014, 6.4
     if (log.termAt(log.committed) !== term) return void this.#reads.addEarly(tag)
@@ -497,10 +497,10 @@ export class Leadership {
    */
   answersNow(nowMs: number): boolean {
     const { log, configuration, term, id } = this.#core
-    // A group that rests has to wake up, or its lease ends.
-    if (this.#isResting || log.applied < log.committed || log.termAt(log.committed) !== term) return false
+    // A quiescent group has to wake up, or its lease ends.
+    if (this.#isQuiescent || log.applied < log.committed || log.termAt(log.committed) !== term) return false
     if (!isOnlyVoter(configuration, id) && !this.#rounds.isLeased(nowMs)) return false
-    this.stir()
+    this.unquiesce()
     return true
   }
 

@@ -40,7 +40,7 @@ interface Heartbeat extends Addressed {
   readonly commit: number
   /** Number of the round. A reply proves that the sender led when the round began. */
   readonly round: number
-  /** Nothing happens in the group: the receiver may rest if it has no entry behind `commit`. Versions before 0.1 ignore it. */
+  /** The group is idle: the receiver may quiesce if it has no entry after `commit`. Versions before 0.1 ignore it. */
   readonly mayRest?: boolean
 }
 

@@ -26,8 +26,8 @@ export class Progress {
   wasActive = false
   /** The last round of heartbeats that it has answered. */
   round = 0
-  /** The last round since which it rests; 0 while it does not. */
-  restRound = 0
+  /** The round in which the member has quiesced; 0 while it is active. */
+  quiesceRound = 0
   /** Whether the host does not know where it is, as when its node is down. */
   isAbsent = false
   readonly inflight: Inflight

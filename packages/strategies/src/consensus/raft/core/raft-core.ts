@@ -15,7 +15,7 @@ export interface RaftCoreOptions {
   readonly electionMs: readonly [least: number, most: number]
   readonly heartbeatMs: number
   /**
-   * After so long without a request, members that have everything rest: they send no heartbeats and wait for none. They rely on
+   * After so long without a request, members that have all entries quiesce: they send no heartbeats and wait for none. They rely on
    * the host to call `leaderLost`. Infinity for never.
    */
   readonly restAfterMs: number
@@ -183,18 +183,18 @@ export class RaftCore {
     return this.#voter.hasJustHeardLeader(nowMs)
   }
 
-  /** Whether it needs no time to pass, as nothing happens in the group. */
-  get isResting(): boolean {
-    return this.#leadership?.isResting ?? this.#voter.isResting
+  /** Whether the group is idle, so that this member has no deadline. */
+  get isQuiescent(): boolean {
+    return this.#leadership?.isQuiescent ?? this.#voter.isQuiescent
   }
 
-  /** Ends the rest: the host has sent a request to the leader, which may be lost. */
-  stir(nowMs: number): void {
-    if (this.#leadership !== null) this.#leadership.stir()
-    else this.#voter.stir(nowMs)
+  /** Ends quiescence: the host has sent a request to the leader, which may be lost. */
+  unquiesce(nowMs: number): void {
+    if (this.#leadership !== null) this.#leadership.unquiesce()
+    else this.#voter.unquiesce(nowMs)
   }
 
-  /** The host has lost the connection with the leader. Ends the rest, and shortens the wait for an election. */
+  /** The host has lost the connection with the leader. Ends quiescence, and shortens the wait for an election. */
   leaderLost(nowMs: number): void {
     if (this.#leadership === null) this.#voter.leaderLost(nowMs)
   }
@@ -236,7 +236,7 @@ export class RaftCore {
    * This member is about to stop. Returns a message to the voter that is to lead next; null unless this member leads. Nothing else may
    * be asked of this object then: the next leader may be there before the end of a lease.
    */
-  farewell(): RaftMessage | null {
+  handOver(): RaftMessage | null {
     const to = this.#leadership?.heir ?? null
     return to === null ? null : { kind: 'timeout-now', from: this.id, to, term: this.term }
   }
@@ -294,7 +294,7 @@ export class RaftCore {
 
   /** Handles a message, even of a sender that is no member: it may know of a later configuration. */
   step(message: RaftMessage, nowMs: number): void {
-    if (message.kind === 'vote' && this.#voter.isLoyal(message, nowMs)) return void this.stir(nowMs)
+    if (message.kind === 'vote' && this.#voter.isLoyal(message, nowMs)) return void this.unquiesce(nowMs)
     if (message.term > this.term) this.#voter.heardLaterTerm(message, nowMs)
     if (message.term < this.term) return void this.#answerOldTerm(message)
     const leadership = this.#leadership
@@ -324,7 +324,7 @@ export class RaftCore {
       log.commitTo(message.commit)
       const { from: to, term, round, mayRest } = message
       const rests = mayRest === true && message.commit === log.lastIndex && this.#options.restAfterMs < Infinity
-      if (rests) this.#voter.rest()
+      if (rests) this.#voter.quiesce()
       const reply = { kind: 'heartbeat-reply', from: this.id, to, term, round } as const
       this.send(rests ? { ...reply, rests } : reply)
     }

@@ -16,7 +16,7 @@ export interface Ready {
   /** May be sent before anything is on disk. */
   readonly now: readonly RaftMessage[]
   readonly persist: Persist | null
-  /** Promises that rest on `persist`, or an earlier one: send them when it is on disk. */
+  /** Responses that depend on `persist`, or on an earlier write. Send them once it is durable. */
   readonly afterPersist: readonly RaftMessage[]
   /** In order, each once. */
   readonly committed: readonly Entry[]
@@ -36,7 +36,7 @@ export interface Persist {
   readonly entries: readonly Entry[]
   /** Replaces the whole log. The host has received the state at this entry. */
   readonly snapshot: SnapshotId | null
-  /** Whether a promise rests on it. If not, a crash may lose it. */
+  /** Whether a response depends on it. If not, a crash may lose it. */
   readonly sync: boolean
   /** To be passed to `persisted`. */
   readonly token: PersistToken
