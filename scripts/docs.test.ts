@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
-import { checkSystemOptions } from '../packages/core/src/system/system-options.ts'
+import { checkSystemOptions } from '../packages/core/src/system-options.ts'
 import { anchorOf, contents } from './manual.mjs'
 import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
@@ -145,7 +145,7 @@ const tables = [
   {
     name: 'createSystem',
     part: systemPart,
-    file: 'system/system-options.ts',
+    file: 'system-options.ts',
     types: ['CreateSystemOptions'],
     defaults: checkSystemOptions({ name: 'a' }),
   },

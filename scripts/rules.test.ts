@@ -174,9 +174,9 @@ test('an import in the right direction is not reported', (t) => {
 
 test('a circle through a type import between folders is reported', (t) => {
   const problems = cycles([
-    sample('packages/core/src/a.ts', `import type { B } from './x/b.ts'`),
-    sample('packages/core/src/x/b.ts', `export { c } from '../c.ts'`),
-    sample('packages/core/src/c.ts', `import { a } from './a.ts'`),
+    sample('packages/strategies/src/a.ts', `import type { B } from './x/b.ts'`),
+    sample('packages/strategies/src/x/b.ts', `export { c } from '../c.ts'`),
+    sample('packages/strategies/src/c.ts', `import { a } from './a.ts'`),
   ])
 
   t.is(problems.length, 1)
@@ -184,17 +184,17 @@ test('a circle through a type import between folders is reported', (t) => {
 })
 
 test('a circle within a folder is reported unless a type import closes it', (t) => {
-  const a = sample('packages/core/src/a.ts', `import { b } from './b.ts'`)
+  const a = sample('packages/strategies/src/a.ts', `import { b } from './b.ts'`)
 
-  t.deepEqual(cycles([a, sample('packages/core/src/b.ts', `import type { A } from './a.ts'`)]), [])
-  t.is(cycles([a, sample('packages/core/src/b.ts', `import { type A, a } from './a.ts'`)]).length, 1)
+  t.deepEqual(cycles([a, sample('packages/strategies/src/b.ts', `import type { A } from './a.ts'`)]), [])
+  t.is(cycles([a, sample('packages/strategies/src/b.ts', `import { type A, a } from './a.ts'`)]).length, 1)
 })
 
 test('a type import may close a circle between two folders within one of src', (t) => {
-  const a = sample('packages/core/src/x/one/a.ts', `import { b } from '../two/b.ts'`)
+  const a = sample('packages/strategies/src/x/one/a.ts', `import { b } from '../two/b.ts'`)
 
-  t.deepEqual(cycles([a, sample('packages/core/src/x/two/b.ts', `import type { A } from '../one/a.ts'`)]), [])
-  t.is(cycles([a, sample('packages/core/src/x/two/b.ts', `import { a } from '../one/a.ts'`)]).length, 1)
+  t.deepEqual(cycles([a, sample('packages/strategies/src/x/two/b.ts', `import type { A } from '../one/a.ts'`)]), [])
+  t.is(cycles([a, sample('packages/strategies/src/x/two/b.ts', `import { a } from '../one/a.ts'`)]).length, 1)
 })
 
 /** A file of packages/data that imports a type from each of the others. */
@@ -207,6 +207,16 @@ test('in packages/data an import from a higher floor, or from a neighbour on the
   t.regex(cycles([dataFile('rows/a.ts', './b.ts', '../shards/b.ts')]).join(), /rows\/a\.ts:2: .* not on a lower floor/)
   t.is(cycles([dataFile('engine/x/a.ts', '../../embedded/b.ts')]).length, 1)
   t.is(cycles([dataFile('store/a.ts', '../index.ts')]).length, 1)
+})
+
+test('in packages/core an import from a higher floor is reported, also of a type, and by a file at the top', (t) => {
+  const upward = (path: string, text: string): string => cycles([sample(`packages/core/src/${path}`, text)]).join()
+
+  t.is(upward('system/a.ts', "import { b } from '../remoting/b.ts'\nimport { c } from '../errors.ts'"), '')
+  t.regex(upward('remoting/a.ts', "import type { B } from '../system/b.ts'"), /not on a lower floor/)
+  t.regex(upward('errors.ts', "import type { B } from './actor/b.ts'"), /not on a lower floor/)
+  t.regex(upward('cluster/a.ts', "import { b } from '../create-system.ts'"), /not on a lower floor/)
+  t.regex(upward('actor/a.ts', "import { b } from '../index.ts'"), /not on a lower floor/)
 })
 
 test('in packages/data a folder without a floor is reported', (t) => {

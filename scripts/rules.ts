@@ -67,8 +67,8 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
       'data imports @troupe/core, @troupe/strategies, croner, sorted-btree, react in react.ts, and @langchain/* in langgraph/',
   },
   workflows: {
-    allowed: (specifier) => /^@troupe\/(core(\/internal|\/client)?|data(\/client)?)$/.test(specifier),
-    wayOut: 'workflows imports @troupe/core and the public API of @troupe/data only',
+    allowed: (specifier) => /^@troupe\/(core(\/internal|\/client)?|data(\/client|\/internal)?)$/.test(specifier),
+    wayOut: 'workflows imports @troupe/core and @troupe/data only',
   },
   console: {
     allowed: (specifier) => /^(@troupe\/(core|(core|data|workflows)\/internal)|prom-client|node:.*)$/.test(specifier),
@@ -129,40 +129,68 @@ export function directions(sources: readonly Source[]): string[] {
   })
 }
 
+const CORE = 'packages/core/src'
 const DATA = 'packages/data/src'
 
-/** The floors of packages/data, from the bottom. A folder imports only from lower floors. `.` holds the entry points. */
-const FLOORS: readonly (readonly string[])[] = [
-  ['time'],
-  ['rows'],
-  ['shards'],
-  ['engine', 'embedded'],
-  ['local'],
-  ['keyspace'],
-  ['entities'],
-  ['backup'],
-  ['store'],
-  ['.'],
-  ['langgraph'],
-]
+type Floors = readonly (readonly string[])[]
 
-/** Circles of imports between files, and in packages/data also between directories. */
-export function cycles(sources: readonly Source[]): string[] {
-  const data = sources.filter(({ path }) => path.startsWith(`${DATA}/`) && !isTest(path))
-  return [...fileCycles(sources), ...floors(data), ...directoryCycles(data)]
+/**
+ * The floors of a package, from the bottom. A folder or file imports only from lower floors. `.` stands for the files at the top of
+ * `src` that are not listed: the entry points.
+ */
+const FLOORS: Readonly<Record<string, Floors>> = {
+  [CORE]: [
+    ['brand.ts', 'bind-on-access.ts'],
+    ['errors.ts'],
+    ['options.ts'],
+    ['runtime'],
+    ['mailbox', 'supervision', 'transport'],
+    ['actor'],
+    ['codec'],
+    ['remoting'],
+    ['system'],
+    ['cluster'],
+    ['system-options.ts', 'node-cluster'],
+    ['create-system.ts', 'client'],
+    ['threads', 'rx'],
+    ['.'],
+  ],
+  [DATA]: [
+    ['time'],
+    ['rows'],
+    ['shards'],
+    ['engine', 'embedded'],
+    ['local'],
+    ['keyspace'],
+    ['entities'],
+    ['backup'],
+    ['store'],
+    ['.'],
+    ['langgraph'],
+  ],
 }
 
-function floors(sources: readonly Source[]): string[] {
-  const folderOf = (path: string): string => /^[^/]+(?=\/)/.exec(posix.relative(DATA, path))?.[0] ?? '.'
-  const floorOf = (folder: string): number => FLOORS.findIndex((folders) => folders.includes(folder))
+/** Circles of imports between files, imports from a higher floor, and in packages/data also circles between directories. */
+export function cycles(sources: readonly Source[]): string[] {
+  const below = (root: string): Source[] => sources.filter(({ path }) => path.startsWith(`${root}/`) && !isTest(path))
+  const upward = Object.entries(FLOORS).flatMap(([root, floors]) => upwardImports(below(root), root, floors))
+  return [...fileCycles(sources), ...upward, ...directoryCycles(below(DATA))]
+}
+
+function upwardImports(sources: readonly Source[], root: string, floors: Floors): string[] {
+  const floorOf = (part: string): number => floors.findIndex((parts) => parts.includes(part))
+  const partOf = (path: string): string => {
+    const [first = '', ...inside] = posix.relative(root, path).split('/')
+    return inside.length > 0 || floorOf(first) !== -1 ? first : '.'
+  }
   return each(sources, (source, report) => {
-    const own = folderOf(source.path)
+    const own = partOf(source.path)
     if (floorOf(own) === -1) return report(1, `${own}/ has no floor; add it to FLOORS in scripts/rules.ts`)
     for (const { specifier, line } of source.imports) {
       if (!specifier.startsWith('.')) continue
-      const other = folderOf(resolve(source, specifier))
+      const other = partOf(resolve(source, specifier))
       if (other !== own && floorOf(other) >= floorOf(own))
-        report(line, `${own}/ imports ${specifier}, which is not on a lower floor; move what both need to a lower one`)
+        report(line, `${own} imports ${specifier}, which is not on a lower floor; move what both need to a lower one`)
     }
   })
 }

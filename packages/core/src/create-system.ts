@@ -1,8 +1,6 @@
 import { SeedSearch } from './cluster/discovery/seed-search.ts'
-import type { Member } from './cluster/membership/member.ts'
 import { type MembershipSettings, membershipRules } from './cluster/membership/options.ts'
 import { MEMBERSHIP_PATH, MembershipService } from './cluster/membership/service.ts'
-import { PLAIN } from './cluster/membership/stake.ts'
 import { TableMembership } from './cluster/membership/table-membership.ts'
 import { InvalidOptionError } from './errors.ts'
 import { Guard } from './remoting/handshake/proofs.ts'
@@ -11,8 +9,9 @@ import { Remoting } from './remoting/remoting.ts'
 import { DIALECT, type Dialect } from './remoting/wire/dialect.ts'
 import type { ActorSystem } from './system/actor-system.ts'
 import { LocalSystem } from './system/local-system.ts'
+import type { Member } from './system/members.ts'
 import { PeerChange, RECEPTIONIST_PATH, type ReceptionistSync } from './system/receptionist-sync.ts'
-import { type CreateSystemOptions, checkSystemOptions, type Settings } from './system/system-options.ts'
+import { type CreateSystemOptions, checkSystemOptions, type Settings } from './system-options.ts'
 import type { Transport } from './transport/transport.ts'
 
 /**
@@ -177,7 +176,7 @@ function warnOfRefusal(event: PeerEvent, system: LocalSystem, { discovery, role,
   // Visitors who have not signed in are normal for a server.
   if (event.code === 'denied' && role === 'node') return
   // A node with a store needs no restart, and logs by itself that it is down.
-  if (event.code === 'quarantined' && membership !== null && system.stake !== PLAIN) return
+  if (event.code === 'quarantined' && membership !== null && system.hasStore) return
   // A lookup of seeds finds the node itself too. A member table lists its earlier run until that lease expires.
   if (event.code === 'self' && (discovery !== null || membership?.table !== undefined)) return
   system.logger('/').warn(`connection with ${event.peer} refused (${event.code}): ${event.message}`)

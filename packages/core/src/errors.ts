@@ -1,4 +1,3 @@
-import type { TerminationReason } from './actor/watcher.ts'
 import { isOfClass } from './brand.ts'
 
 /**
@@ -128,6 +127,21 @@ export class NoMessageError extends TroupeError {
     super(`${path}: ${action} requires a current message; ${wayOut}`)
   }
 }
+
+/** Why an actor has terminated. */
+export type TerminationReason =
+  /** The actor stopped gracefully. */
+  | 'stopped'
+  /** The actor failed, and was not restarted. */
+  | 'failed'
+  /** The actor exceeded its stop timeout, or was stopped without a chance to clean up. */
+  | 'killed'
+  /** The actor had terminated before the watch began. */
+  | 'not-found'
+  /** Its node is unreachable for longer than `disconnectGraceMs`, or has left. */
+  | 'node-down'
+  /** Its node restarted at the same address. */
+  | 'node-restarted'
 
 /** A linked actor has ended, and did not stop in order, so this actor fails too. */
 export class LinkedActorError extends TroupeError {

@@ -28,11 +28,9 @@ export {
 } from './actor/protocol.ts'
 export { queuedFor } from './actor/queued-for.ts'
 export type { AnyRef, Ref } from './actor/ref.ts'
-export { askAll, tellAll } from './actor/ref.ts'
 export type { KeyedTimer } from './actor/timer.ts'
-export type { Terminated, TerminationReason } from './actor/watcher.ts'
+export type { Terminated } from './actor/watcher.ts'
 export { type Discovery, type MemorySeeds, memorySeeds, staticSeeds } from './cluster/discovery/discovery.ts'
-export type { Member, MemberEvent, MemberEventType, MemberInfo, MemberState } from './cluster/membership/member.ts'
 export type { MembershipOptions, TableMembershipOptions } from './cluster/membership/options.ts'
 export { type ClusterLease, type MemoryLease, memoryLease } from './cluster/split-brain/lease.ts'
 export {
@@ -49,6 +47,7 @@ export {
 } from './cluster/split-brain/split-brain.ts'
 export { DataCodec } from './codec/cbor.ts'
 export { createSystem } from './create-system.ts'
+export type { TerminationReason } from './errors.ts'
 export {
   ActorFailedError,
   FrameTooLargeError,
@@ -78,6 +77,7 @@ export { checkOptions, is, type OptionCheck, requireOptions } from './options.ts
 export type { SystemOptions } from './released.ts'
 export type { Visitor } from './remoting/clients/admission.ts'
 export { type ExposeOptions, type Exposure, exposed } from './remoting/clients/exposure.ts'
+export { askAll, tellAll } from './remoting/outbound/fan-out.ts'
 export type { Peer, PeerEvent, RemoteStats } from './remoting/peers/peer.ts'
 export { checksum } from './remoting/wire/seal.ts'
 export {
@@ -128,13 +128,14 @@ export type { SystemEvent, SystemEvents } from './system/events.ts'
 export { extension } from './system/extensions.ts'
 export type { ActorSnapshot, Inspection, InspectOptions, StateLimits } from './system/inspector.ts'
 export type { DropReason, HandlingResult, InterceptedMessage, Interceptor } from './system/interceptor.ts'
+export type { Member, MemberEvent, MemberEventType, MemberInfo, MemberState } from './system/members.ts'
 export type { MessagePassing } from './system/message-hooks.ts'
 export { type OpenTelemetryApi, traceWith } from './system/open-telemetry.ts'
 export type { ReadyOptions } from './system/ready.ts'
 export type { SystemStats } from './system/reports.ts'
 export { type SharedSystemOptions, sharedSystem } from './system/shared-system.ts'
 export type { StopPhase, StopTaskFailed } from './system/stop-phases.ts'
-export type { CreateSystemOptions } from './system/system-options.ts'
+export type { CreateSystemOptions } from './system-options.ts'
 export {
   AddressInUseError,
   DialError,

@@ -41,18 +41,6 @@ export { warnLimited } from './system/actor-log.ts'
 export { Carrier, spawnedActor } from './system/carrier.ts'
 export { copyState } from './system/inspector.ts'
 export { internalsOf } from './system/internals.ts'
-export {
-  type Crashes,
-  crashed,
-  holdMs,
-  isPoison,
-  isSuspect,
-  poisonError,
-  RESUMED,
-  type Restart,
-  restartScheduler,
-  type SuspectView,
-} from './system/poison.ts'
 export { logRetry, type RetryOptions, retry } from './system/retry.ts'
 export { isShared, joinOnce } from './system/shared-system.ts'
 export { type KeyedActor, type SavedActor, type StatusPart, statusParts } from './system/status-parts.ts'

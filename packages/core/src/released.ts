@@ -1,4 +1,4 @@
-import type { CreateSystemOptions } from './system/system-options.ts'
+import type { CreateSystemOptions } from './system-options.ts'
 
 /**
  * Names that programs may still import from an earlier version, and that new ones do not need. The entry points that had

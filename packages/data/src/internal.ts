@@ -1,6 +1,8 @@
-// For the console and the server: these may change with any version.
+// For the console, the server and workflows: these may change with any version.
 
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
+export { type Crashes, crashed, holdMs, isPoison, isSuspect, poisonError, RESUMED } from './entities/crashes/poison.ts'
+export { type Restart, restartScheduler } from './entities/crashes/restart-scheduler.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
 export type {
@@ -10,4 +12,5 @@ export type {
   KeyspaceView,
   OutboxView,
   RequestCounts,
+  SuspectView,
 } from './shards/views.ts'

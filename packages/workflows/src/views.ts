@@ -1,5 +1,5 @@
 // What a node reports to consoles about its workflows and queues. All views are plain data. Nodes of older commits leave out the optional fields.
-import type { SuspectView } from '@troupe/core/internal'
+import type { SuspectView } from '@troupe/data/internal'
 
 /** The events of one workflow on a node, since its start. A failover may count an event twice. */
 export interface WorkflowsView {

@@ -1,6 +1,4 @@
 import { isOfClass } from '../brand.ts'
-import { SharedPayload } from '../codec/encoded.ts'
-import { FrameTooLargeError } from '../errors.ts'
 import type { UnawaitedAsks } from './ask/answer.ts'
 import type { AskOptions } from './ask/ask.ts'
 import type { OfferOptions } from './ask/offer.ts'
@@ -130,52 +128,4 @@ export function nodeOf(ref: AnyRef): string {
 export function remoteIdOf(ref: AnyRef): string {
   const { nodeUid, uid, path } = ref as ActorRef<never>
   return `${nodeUid}/${uid === 0 ? path : uid}`
-}
-
-/**
- * Tells many actors the same: `ref.tell` for each in turn, but for those on other nodes the payload is encoded once and
- * not for each.
- *
- * @returns the refs whose full mailbox on this node has rejected it: `tell` returns false for them
- * @throws {NotSerializableError} when one of the actors is on another node and the payload has no CBOR form; those
- *   before it have been told
- * @throws {FrameTooLargeError} when it is more than one of them takes; all others have been told
- */
-export function tellAll<P, K extends MessageName<P>>(
-  refs: Iterable<Ref<P>>,
-  name: K,
-  ...payload: Payload<P, K>
-): readonly Ref<P>[] {
-  const rejected: Ref<P>[] = []
-  let tooLarge: FrameTooLargeError | null = null
-  new SharedPayload(payload[0]).during(() => {
-    for (const ref of refs) {
-      try {
-        if (!ref.tell(name, ...payload)) rejected.push(ref)
-      } catch (error) {
-        if (!(error instanceof FrameTooLargeError)) throw error
-        tooLarge ??= error
-      }
-    }
-  })
-  if (tooLarge !== null) throw tooLarge
-  return rejected
-}
-
-/**
- * Asks many actors the same: `ref.ask` for each in turn, but for those on other nodes the payload is encoded once and not
- * for each.
- *
- * @returns the answers, in the order of the refs
- */
-export function askAll<P, K extends MessageName<P>>(
-  refs: Iterable<Ref<P>>,
-  name: K,
-  ...payloadAndOptions: [...payload: Payload<P, K>, options?: AskOptions]
-): readonly Promise<Reply<P, K>>[] {
-  const answers: Promise<Reply<P, K>>[] = []
-  new SharedPayload(payloadAndOptions[0]).during(() => {
-    for (const ref of refs) answers.push(ref.ask(name, ...(payloadAndOptions as never)))
-  })
-  return answers
 }

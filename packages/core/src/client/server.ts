@@ -1,5 +1,6 @@
 import type { AnyRef } from '../actor/ref.ts'
-import type { TerminationReason, Watcher } from '../actor/watcher.ts'
+import type { Watcher } from '../actor/watcher.ts'
+import type { TerminationReason } from '../errors.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Cell } from './cell.ts'

@@ -1,7 +1,7 @@
-import { type EndingDetails, RESTARTING, STARTING, STOPPED, STOPPING } from '../actor/cell/life.ts'
 import { UnexpectedStopError } from '../errors.ts'
 import { Cohort, type Member } from './cohort.ts'
 import { BY_ITSELF, type Circumstances, type Failed, IN_A_TURN, judge } from './judge.ts'
+import { type EndingDetails, RESTARTING, STARTING, STOPPED, STOPPING } from './states.ts'
 import type { RestartPolicy, Supervisor } from './supervision.ts'
 
 /** A `Supervision`, without the field that refers back here. */

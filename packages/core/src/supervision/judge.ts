@@ -1,8 +1,8 @@
-import { type EndingDetails, RESTARTING, STOPPING } from '../actor/cell/life.ts'
 import { toError } from '../errors.ts'
 import type { Random } from '../runtime/random.ts'
 import type { Clock } from '../runtime/runtime.ts'
 import type { Cohort, Member } from './cohort.ts'
+import { type EndingDetails, RESTARTING, STOPPING } from './states.ts'
 import {
   checkDecision,
   type Decision,

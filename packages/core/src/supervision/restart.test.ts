@@ -10,7 +10,7 @@ import { manualRuntime } from '../runtime/manual.ts'
 import { SeededRandom } from '../runtime/random.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { LocalSystem } from '../system/local-system.ts'
-import { checkSystemOptions } from '../system/system-options.ts'
+import { checkSystemOptions } from '../system-options.ts'
 import { refusal, timePasses, watchEnds, world } from '../testing/world.ts'
 import { enforcement } from './enforcement.ts'
 import {

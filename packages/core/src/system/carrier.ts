@@ -115,12 +115,12 @@ export class Carrier {
 
   /** The trace context to send with a message; undefined without one. */
   traceOf(name: string, kind: 'tell' | 'ask', to: { readonly path: string }): Uint8Array | undefined {
-    return this.#system.tracing?.leaving(name, kind, to)?.bytes
+    return this.#system.tracing?.leaving(name, kind, to) ?? undefined
   }
 
   /** Calls the handler of a message that has come with a trace context. @throws what the handler throws */
   callTraced(name: string, path: string, trace: Uint8Array, handler: () => unknown): unknown {
-    const head = this.#system.tracing?.arrived(name, { path }, { bytes: trace, start: 0, end: trace.length })
+    const head = this.#system.tracing?.arrived(name, { path }, trace)
     return head instanceof TracedHead ? head.call(handler) : handler()
   }
 

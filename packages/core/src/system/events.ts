@@ -1,8 +1,7 @@
 import type { CellEvent } from '../actor/cell/cell-host.ts'
 import type { DeadLetter } from '../actor/dead-letter.ts'
-import type { MemberEvent } from '../cluster/membership/member.ts'
-import type { SingletonEvent } from '../cluster/singleton/options.ts'
 import type { PeerEvent } from '../remoting/peers/peer.ts'
+import type { MemberEvent } from './members.ts'
 import type { StopTaskFailed } from './stop-phases.ts'
 
 /** An event of a system, for logs, metrics, tests and dashboards. */
@@ -17,6 +16,24 @@ export type SystemEvent =
   | StopTaskFailed
   /** An interceptor threw. */
   | { readonly type: 'interceptor-failed'; readonly interceptor: string; readonly step: string; readonly error: Error }
+
+/** A start or stop of a singleton on this node, as a system event. */
+export type SingletonEvent =
+  /** It runs here from now on. */
+  | { readonly type: 'singleton-started'; readonly singleton: string; readonly fence: number }
+  /**
+   * It does not run here any more.
+   *
+   * - `handed-over`: another node may start it
+   * - `gave-up`: its supervision gave up, or it stopped by itself. This run of the node never hosts it again
+   */
+  | {
+      readonly type: 'singleton-stopped'
+      readonly singleton: string
+      /** Its last fencing token. */
+      readonly fence: number
+      readonly reason: 'handed-over' | 'gave-up'
+    }
 
 /** The events of a system. Without a listener an event costs one comparison. */
 export class SystemEvents {

@@ -13,10 +13,10 @@ import { realRuntime } from '../runtime/host.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { alwaysRestart, oneForOne } from '../supervision/strategies.ts'
+import type { CreateSystemOptions } from '../system-options.ts'
 import type { ActorSystem } from './actor-system.ts'
 import type { SystemEvent } from './events.ts'
 import { copyState } from './inspector.ts'
-import type { CreateSystemOptions } from './system-options.ts'
 
 interface Worker {
   work: () => void

@@ -1,5 +1,6 @@
 import type { Cell } from '../actor/cell/cell.ts'
 import type { ActorInfo } from '../actor/cell/inspect.ts'
+import { shownState } from '../actor/cell/inspect.ts'
 import { ActorRef } from '../actor/ref.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
@@ -81,7 +82,7 @@ export class Inspector {
   snapshot(cell: Cell, limits: StateLimits = {}): ActorSnapshot {
     checkOptions('system.snapshot', limits, STATE_CHECKS)
     try {
-      return { ...cell.info, state: copyState(cell.showState(), limits, this.#clock), error: null }
+      return { ...cell.info, state: copyState(shownState(cell), limits, this.#clock), error: null }
     } catch (thrown) {
       return { ...cell.info, state: null, error: toError(thrown).message }
     }

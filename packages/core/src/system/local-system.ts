@@ -4,6 +4,7 @@ import type { Origin } from '../actor/ask/origin.ts'
 import { WaitGraph } from '../actor/ask/wait-graph.ts'
 import { Cell } from '../actor/cell/cell.ts'
 import type { CellEvent, CellHost, LocalTarget, MessageHooks } from '../actor/cell/cell-host.ts'
+import { descendant } from '../actor/cell/children.ts'
 import { drains, type StopOptions } from '../actor/cell/life.ts'
 import { drainAndStop, stop } from '../actor/cell/lifecycle.ts'
 import { GoneTarget, LocalRef } from '../actor/cell/local-ref.ts'
@@ -13,21 +14,20 @@ import { type Tracer, Tracing } from '../actor/cell/tracing.ts'
 import { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { Actor, AnyActor, FindOptions } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { Logger } from '../actor/logger.ts'
+import type { FieldLogger, Logger, LogSink } from '../actor/logger.ts'
 import { idOf, type Protocol } from '../actor/protocol.ts'
 import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
 import { bindOnAccess } from '../bind-on-access.ts'
-import type { Member } from '../cluster/membership/member.ts'
-import { HOLDER, PLAIN, type Stake, WORKER } from '../cluster/membership/stake.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
-import type { Revoked } from '../remoting/clients/admission.ts'
+import type { Admit, Revoked } from '../remoting/clients/admission.ts'
+import type { Exposure, Rules } from '../remoting/clients/exposure.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
-import { type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
-import { RequestAdmission } from '../remoting/clients/requests.ts'
+import { type ClientRate, type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
+import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
@@ -39,14 +39,38 @@ import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
-import { systemHooks } from './message-hooks.ts'
+import type { Member } from './members.ts'
+import { type HookSettings, systemHooks } from './message-hooks.ts'
 import { type ReadyOptions, ready } from './ready.ts'
 import { Receptionist, type Surroundings } from './receptionist.ts'
 import { RECEPTIONIST_NAME, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
 import { Reports, type SystemStats } from './reports.ts'
 import { Revocations } from './revocations.ts'
 import { type StopPhase, StopPhases } from './stop-phases.ts'
-import type { Settings } from './system-options.ts'
+
+/** The checked options of `createSystem` that a system needs, with or without a transport. */
+interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
+  readonly name: string
+  readonly role: 'node' | 'client'
+  readonly runtime: Runtime
+  readonly log?: LogSink | FieldLogger | boolean
+  readonly supervise?: Supervision
+  readonly diagnostics: boolean
+  readonly askTimeoutMs: number
+  readonly slowTurnMs: number
+  readonly stuckHandlerMs: number
+  readonly stopTimeoutMs: number
+  readonly stopPhaseTimeoutMs: number
+  readonly exitWhenDown: boolean
+  readonly seeds: readonly string[]
+  /** Null unless the seeds are looked up. */
+  readonly discovery: object | null
+  readonly expose: readonly Exposure[]
+  readonly exposeRules: ReadonlyMap<string, Rules | null>
+  readonly admit?: Admit
+  readonly clientRate: ClientRate | false
+  readonly clientErrors?: 'replied' | 'all'
+}
 
 /** The connections of a node, and its membership. */
 interface Remote {
@@ -120,8 +144,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly #hasSeeds: boolean
   readonly #seeds: readonly string[]
   readonly exitsWhenDown: boolean
-  /** What this node has to do with the store. It only rises. */
-  stake: Stake = PLAIN
+  /** Whether this node has opened a store. It is never reset. */
+  hasStore = false
+  /** Whether this node holds replicas, or runs entities. It is never reset. */
+  holdsData = false
   #rejoins = 0
   #remote: Remote | null = null
   /** Null on a node without `admit`, until it calls `revoke`. */
@@ -129,7 +155,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   #address = ''
   #stopped = false
 
-  constructor(settings: Settings) {
+  constructor(settings: SystemSettings) {
     this.name = settings.name
     this.runtime = settings.runtime
     const id = settings.runtime.ids.next()
@@ -248,14 +274,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** The node has a store, so it rejoins when it is marked as down. Unless it holds data, its vote only breaks ties. */
   declareStore(holdsData: boolean): void {
-    const stake = holdsData ? HOLDER : WORKER
-    if (stake <= this.stake) return
-    this.stake = stake
+    if (holdsData ? this.holdsData : this.hasStore) return
+    this.hasStore = true
+    this.holdsData = holdsData
     this.#remote?.stakeChanged()
-  }
-
-  get holdsData(): boolean {
-    return this.stake === HOLDER
   }
 
   /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */
@@ -445,7 +467,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The actor at a path, which may be the path of a cluster ref that runs on this node. */
   cellAt(path: string): Cell | null {
     const ref = this.clusterRefs.actorAt(path)
-    return ref === null ? this.#root.descendant(path) : this.#living('system.inspect', ref)
+    return ref === null ? descendant(this.#root, path) : this.#living('system.inspect', ref)
   }
 
   actorAt(path: string): AnyRef | null {
@@ -481,7 +503,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     // Not by its path: among many siblings without a name, that looks at each of them.
     if (ref instanceof LocalRef && ref.target instanceof Cell) return ref.target.stopped ? null : ref.target
     if (ref instanceof LocalRef && ref.target instanceof StandIn) return ref.target.cell
-    const cell = this.#root.descendant(ref.path)
+    const cell = descendant(this.#root, ref.path)
     return cell?.ref.id === ref.id ? cell : null
   }
 
@@ -597,7 +619,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** The receiver of another node's message, by uid, or by path where only that is known. */
   local(to: number | string): LocalTarget | null {
-    return typeof to === 'number' ? (this.#exported.get(to) ?? null) : this.#root.descendant(to)
+    return typeof to === 'number' ? (this.#exported.get(to) ?? null) : descendant(this.#root, to)
   }
 
   /** Makes a ref that works on this node. Without a transport, actors of other nodes are gone. */

@@ -7,12 +7,12 @@ import { createSystem } from '../create-system.ts'
 import { InvalidOptionError, NotSerializableError } from '../errors.ts'
 import { priority } from '../mailbox/priority.ts'
 import { manualRuntime } from '../runtime/manual.ts'
+import { checkSystemOptions } from '../system-options.ts'
 import { behaviourContract, patient } from '../testing/behaviour-contract.ts'
 import type { SystemEvent } from './events.ts'
 import type { InterceptedMessage, Interceptor } from './interceptor.ts'
 import { LocalSystem } from './local-system.ts'
 import type { MessagePassing } from './message-hooks.ts'
-import { checkSystemOptions } from './system-options.ts'
 
 behaviourContract(
   test,

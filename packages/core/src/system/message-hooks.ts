@@ -11,9 +11,8 @@ import { toError, unsentAnswer } from '../errors.ts'
 import { encodePayload } from '../remoting/wire/envelopes.ts'
 import type { Dispatcher } from '../runtime/dispatcher.ts'
 import type { Clock } from '../runtime/runtime.ts'
-import { type InterceptedMessage, Interceptors, Journey } from './interceptor.ts'
+import { type InterceptedMessage, type Interceptor, Interceptors, Journey } from './interceptor.ts'
 import type { Reports } from './reports.ts'
-import type { Settings } from './system-options.ts'
 
 /** How payloads and answers pass between two actors of one node. */
 export type MessagePassing =
@@ -24,9 +23,14 @@ export type MessagePassing =
   /** The receiver gets a copy, encoded to CBOR and back, as on another node. Sending what has no encoding fails. */
   | 'encoded'
 
+export interface HookSettings {
+  readonly messages: MessagePassing
+  readonly interceptors: readonly Interceptor[]
+}
+
 /** @returns null when neither a guard nor an interceptor sees messages */
 export function systemHooks(
-  { messages, interceptors }: Settings,
+  { messages, interceptors }: HookSettings,
   dispatcher: Dispatcher,
   clock: Clock,
   reports: Reports,

@@ -8,10 +8,10 @@ import { createSystem } from '../create-system.ts'
 import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { ProcessSignals, type SignalledProcess } from '../runtime/signals.ts'
+import type { CreateSystemOptions } from '../system-options.ts'
 import type { SystemEvent } from './events.ts'
 import { localOf } from './internals.ts'
 import type { StopPhase } from './stop-phases.ts'
-import type { CreateSystemOptions } from './system-options.ts'
 
 const CHILD = fileURLToPath(new URL('../testing/stopped-by-signal.ts', import.meta.url))
 const programs = bundlePrograms([CHILD])

@@ -15,6 +15,7 @@ import { FromPeer } from '../remoting/peers/peer.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysRestart, alwaysResume, oneForOne } from '../supervision/strategies.ts'
+import { checkSystemOptions } from '../system-options.ts'
 import { behaviourContract, patient } from '../testing/behaviour-contract.ts'
 import { createSystem, isPage, nodeTest, world } from '../testing/world.ts'
 import type { Extension } from './actor-system.ts'
@@ -23,7 +24,6 @@ import { LocalSystem } from './local-system.ts'
 import { Receptionist } from './receptionist.ts'
 import { PeerChange, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
 import { Reports } from './reports.ts'
-import { checkSystemOptions } from './system-options.ts'
 
 // That of pages has a file of its own.
 if (!isPage())

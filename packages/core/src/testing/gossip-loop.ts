@@ -1,10 +1,10 @@
 import type { MembershipEffect } from '../cluster/membership/dissemination.ts'
 import type { Gossip } from '../cluster/membership/gossip.ts'
-import type { MemberEvent } from '../cluster/membership/member.ts'
 import { Membership } from '../cluster/membership/membership.ts'
 import { checkMembershipOptions, type MembershipOptions } from '../cluster/membership/options.ts'
 import { Cbor } from '../codec/cbor.ts'
 import { SeededRandom } from '../runtime/random.ts'
+import type { MemberEvent } from '../system/members.ts'
 
 /** A node of the loop. */
 export interface LoopNode {

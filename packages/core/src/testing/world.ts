@@ -9,7 +9,7 @@ import { createSystem as createNode } from '../create-system.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
-import type { CreateSystemOptions } from '../system/system-options.ts'
+import type { CreateSystemOptions } from '../system-options.ts'
 
 /** A system for tests of this package. */
 interface World {

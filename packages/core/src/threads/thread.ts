@@ -7,6 +7,7 @@ import {
 } from 'node:worker_threads'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { Cell } from '../actor/cell/cell.ts'
+import { requeue } from '../actor/cell/stash.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { ActorFailedError, HandlerOverdueError, ReplyError, toError } from '../errors.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
@@ -133,7 +134,10 @@ export class Thread {
     }
     this.#held.clear()
     this.#onEnd(failure)
-    this.#cell.requeue(returned.map(({ name, payload, origin }) => [origin ?? name, payload]))
+    requeue(
+      this.#cell,
+      returned.map(({ name, payload, origin }) => [origin ?? name, payload]),
+    )
   }
 
   #exited(status: number, crash: Error | null): void {

@@ -1,5 +1,4 @@
 // What a node reports to consoles about its keyspaces and entities. All views are plain data. Nodes of older commits leave out the optional fields.
-import type { SuspectView } from '@troupe/core/internal'
 
 /** The report of a node about a keyspace, or about the storage of an entity type. */
 export interface KeyspaceView {
@@ -164,4 +163,12 @@ export interface BackupsView {
   readonly undeleted: string | null
   /** Why the requests of this node wait; null unless they wait for the restore at the start. */
   readonly waiting: string | null
+}
+
+/** A job, step, alarm or message that was running in several crashes in a row. */
+export interface SuspectView {
+  readonly name: string
+  readonly crashes: number
+  /** False while it is held back; absent if that is unknown. */
+  readonly isRunning?: boolean
 }

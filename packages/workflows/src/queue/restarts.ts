@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { type Restart, restartScheduler } from '@troupe/core/internal'
+import { type Restart, restartScheduler } from '@troupe/data/internal'
 import type { LeasedJob, Trial } from './messages.ts'
 
 /**

@@ -1,6 +1,7 @@
 import { type ActorSystem, type Memory, protocol } from '@troupe/core'
-import { type SuspectView, statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
+import type { SuspectView } from '@troupe/data/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { type Queue, type QueueOptions, queue, type Workflows, workflow, workflows } from '../index.ts'
 import type { QueueView } from '../views.ts'

@@ -1,16 +1,7 @@
 import type { ActorSystem, Random } from '@troupe/core'
-import {
-  type Attempt,
-  type Crashes,
-  internalsOf,
-  lostClassIn,
-  poisonError,
-  RESUMED,
-  toError,
-  type WorkSpan,
-  warnLimited,
-} from '@troupe/core/internal'
+import { type Attempt, internalsOf, lostClassIn, toError, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
+import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
 import { retryDelayMs } from '../options.ts'
 import { errorOf } from '../thrown.ts'
 import { type RunError, thrownError } from './errors.ts'

@@ -1,5 +1,6 @@
-import { Attempt, RESUMED } from '@troupe/core/internal'
+import { Attempt } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
+import { RESUMED } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
 import type { Calls } from './calls.ts'
 import type { Entry } from './history.ts'

@@ -3,30 +3,30 @@ import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
 import { type Dispatcher, EARLY_VISIT, type Runnable, TURN_MESSAGES } from '../../runtime/dispatcher.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
-import { BY_A_REQUEST, type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../supervision/judge.ts'
-import { DEFAULT_ACTOR_OPTIONS } from '../actor.ts'
-import { failFor, interruptionOf } from '../ask/ask-failure.ts'
+import { type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../supervision/judge.ts'
+import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { isTold } from '../ask/caller.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
 import { OfferLine, type PendingOffer } from '../ask/offer.ts'
 import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import type { AnyActor } from '../context.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
-import { CHILD_FAILED } from '../protocol.ts'
-import { ActorRef, type AnyRef } from '../ref.ts'
 import type { AnySpawnOptions } from '../spawn-options.ts'
 import type { Watcher } from '../watcher.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
+import { Children } from './children.ts'
+import { callHandler, type HandlerTable, NO_HANDLERS, NO_NAME, noHandler } from './handler-table.ts'
 import { Incarnation } from './incarnation.ts'
-import { type ActorInfo, type ActorStatus, inspect } from './inspect.ts'
+import { type ActorInfo, infoOf } from './inspect.ts'
 import * as interleaving from './interleaving.ts'
-import { Children, type Ending, Life, RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from './life.ts'
+import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
-import { Stash, stashedHead } from './stash.ts'
+import { emptyStash } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
-import { type Handler, HIGH_WATER, PendingTurn, takeOldest, Waiting, waitingIn } from './waiting.ts'
+import { awaitTurn, type PendingTurn, turnFailed } from './turns.ts'
+import { type Handler, HIGH_WATER, takeOldest, Waiting, waitingIn } from './waiting.ts'
 
 // The bits of `mode` say where an actor's messages are queued.
 
@@ -47,30 +47,9 @@ const START: unknown = Object.freeze({ entry: 'start' })
 /** A visit handles the messages in the actor's own queues. */
 const VISIT: unknown = Object.freeze({ entry: 'visit' })
 
-type HandlerTable = Record<string, ((...args: readonly unknown[]) => unknown) | undefined>
-
-const NO_HANDLERS: HandlerTable = {}
-
-/** A lone surrogate, which is not the name of any message. */
-const NO_NAME = '\ud800'
-
-/** The placeholder for an empty entry of the handler cache. */
-function noHandler(): undefined {}
-
-/** The length of `otherHandlers`, which has a name and a handler for each entry. A longer search is slower than a property lookup. */
-const MAX_CACHED = 10
-
-/** `toString` and the like are messages only where a behaviour defines them itself. */
-const INHERITED = Object.prototype as object as HandlerTable
-/** Members of a behaviour that only the runtime calls. */
-const RESERVED: ReadonlySet<string> = new Set(['constructor', 'unhandled', CHILD_FAILED])
-
-/** The latest name that is not inherited from `Object`. Actors of one kind often start together, and get the same first message. */
-let lastPlainName = NO_NAME
-
 /**
- * One running actor: its messages and its turns. Its start, restart and stop are in `lifecycle.ts`, and messages
- * that need not wait for a pending handler in `interleaving.ts`.
+ * One running actor. This class queues its messages, and calls their handlers. The other files of this folder work on a cell:
+ * `turns.ts` has failed and pending handlers, `lifecycle.ts` restarts and stops, and `interleaving.ts` the option `interleave`.
  *
  * A message passes through `enqueue`, the dispatcher's ring, `receive`, `handleTell` or `handleFrom`, the handler. As long as
  * the actor has fewer messages than one turn allows, the ring is its mailbox: no message is queued twice, and an idle actor has no
@@ -91,8 +70,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   declare life: Life | null
   declare handlers: HandlerTable
   /** The most frequently used entry of the handler cache. */
-  declare private firstName: string
-  declare private firstHandler: Handler
+  declare firstName: string
+  declare firstHandler: Handler
   /** The origin of the current message. Null for a plain tell, and after its reply was deferred or forwarded. */
   declare origin: Origin | null
   declare incarnation: Incarnation | null
@@ -375,7 +354,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
     if (waiting.visitPosted) return
     const queued = waitingIn(waiting)
-    // A queue that has shrunk to a quarter of the length last reported is reported anew when it grows again.
+    // A queue that has shrunk to a quarter of the length last reported is reported again when it grows again.
     while (waiting.highWater > HIGH_WATER && queued < waiting.highWater / 8) waiting.highWater /= 2
     if (queued > 0) {
       waiting.visitPosted = true
@@ -425,15 +404,15 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     let result: unknown
     try {
       result =
-        name === this.firstName ? this.firstHandler.call(this.handlers, payload) : this.callHandler(name, payload)
+        name === this.firstName ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
     } catch (thrown) {
-      this.turnFailed(null, null, toError(thrown), dispatcher.head)
+      turnFailed(this, null, null, toError(thrown), dispatcher.head)
       return
     }
     // Most handlers of tells return undefined. This check takes one comparison, and the check for a promise ten.
     if (result === undefined) return
     const promise = typeof result === 'object' || typeof result === 'function' ? promiseOf(result) : null
-    if (promise !== null) this.awaitTurn(promise)
+    if (promise !== null) awaitTurn(this, promise)
   }
 
   /** Calls the handler of a message with an origin: an ask, a tick or a notification. */
@@ -450,13 +429,13 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     let result: unknown
     try {
       result =
-        name === this.firstName ? this.firstHandler.call(this.handlers, payload) : this.callHandler(name, payload)
+        name === this.firstName ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
     } catch (thrown) {
-      this.turnFailed(origin, this.takeOrigin(), toError(thrown), dispatcher.head)
+      turnFailed(this, origin, this.takeOrigin(), toError(thrown), dispatcher.head)
       return
     }
     const promise = typeof result === 'object' || typeof result === 'function' ? promiseOf(result) : null
-    if (promise !== null) this.awaitTurn(promise)
+    if (promise !== null) awaitTurn(this, promise)
     else this.answer(result)
   }
 
@@ -471,102 +450,27 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.origin = origin
     let result: unknown
     try {
-      result = traced.call(() => this.callHandler(nameOf(head), payload))
+      result = traced.call(() => callHandler(this, nameOf(head), payload))
     } catch (thrown) {
-      this.turnFailed(head, this.takeOrigin(), toError(thrown))
+      turnFailed(this, head, this.takeOrigin(), toError(thrown))
       return
     }
     const promise = promiseOf(result)
-    if (promise !== null) this.awaitTurn(promise)
+    if (promise !== null) awaitTurn(this, promise)
     else this.answer(result)
   }
 
-  private answer(result: unknown): void {
+  /** Replies to the current message, unless the reply was deferred or forwarded. */
+  answer(result: unknown): void {
     const { origin } = this
     this.origin = null
     if (origin !== null) origin.settle(result)
   }
 
-  /**
-   * Handles the error of a handler. The actor does not fail if the asker's timeout or the actor's stop has interrupted the handler.
-   *
-   * @param handled the message, unless it was stashed
-   */
-  turnFailed(head: Head | null, origin: Origin | null, error: Error, handled: unknown = head): void {
-    const interruption = interruptionOf(error, origin, this.incarnation?.ownSignal ?? null)
-    if (origin !== null) {
-      if (interruption === null) failFor(origin, error)
-      else origin.abandoned(interruption, error)
-    }
-    if (head !== null) this.host.hooks?.handled(head, error)
-    if (interruption !== null) return
-    const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
-    const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
-    const failed = head ?? (handled as Head | null | undefined)
-    lifecycle.failed(this, error, failed == null ? circumstances : { ...circumstances, message: nameOf(failed) })
-  }
-
-  private awaitTurn(promise: Promise<unknown>): void {
-    const waiting = this.ownWaiting
-    const { head, payload } = this.dispatcher
-    waiting.busy = true
-    this.useQueues()
-    waiting.turn ??= new PendingTurn(this)
-    const { turn } = waiting
-    turn.head = (head as Head | undefined) ?? null
-    turn.payload = payload
-    turn.sinceMs = this.dispatcher.lastLookMs
-    turn.overMs = null
-    if (!turn.watched) this.host.pendingHandlers.add(turn)
-    turn.number = this.dispatcher.turn
-    promise.then(turn.onValue, turn.onReason)
-  }
-
-  turnResolved(turn: PendingTurn, value: unknown): void {
-    const { head } = turn
-    if (this.endsPending(turn)) {
-      this.answer(value)
-      if (head !== null) this.host.hooks?.handled(head, null)
-    }
-    this.schedule()
-  }
-
-  turnRejected(turn: PendingTurn, error: Error): void {
-    const { head } = turn
-    if (this.endsPending(turn)) this.turnFailed(head, this.takeOrigin(), error)
-    this.schedule()
-  }
-
-  /** A pending handler has settled. @returns false if its incarnation has ended */
-  private endsPending(turn: PendingTurn): boolean {
-    if (!this.isPending(turn)) {
-      this.host.report({ type: 'stale-result', path: this.path })
-      return false
-    }
-    this.ownWaiting.busy = false
-    turn.head = null
-    turn.payload = undefined
-    if (this.state !== RUNNING) lifecycle.turnEnded(this)
-    return true
-  }
-
-  /** Whether a handler of the current incarnation is pending, as `turn`. */
-  isPending(turn: PendingTurn): boolean {
-    const { waiting } = this
-    return waiting?.busy === true && waiting.turn === turn
-  }
-
   /** The pending handler, unless an interleaved one is being called. */
-  private get pendingOwn(): PendingTurn | null {
+  get pendingOwn(): PendingTurn | null {
     const { waiting } = this
     return waiting?.busy && !waiting.interleaving ? waiting.turn : null
-  }
-
-  /** Name of the message whose handler is pending; null when none is. */
-  get handling(): string | null {
-    const { waiting } = this
-    if (waiting === null || !waiting.busy || waiting.turn === null || waiting.turn.head === null) return null
-    return nameOf(waiting.turn.head)
   }
 
   /** Whether any handler is pending. */
@@ -589,47 +493,6 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   /** False until the set-up has returned handlers, and once the incarnation has ended. */
   get hasHandlers(): boolean {
     return this.handlers !== NO_HANDLERS
-  }
-
-  /** Calls the handler of that name, which is not the first cached one. The latest few are cached. */
-  callHandler(name: string, payload: unknown): unknown {
-    const { handlers, waiting } = this
-    if (waiting !== null) {
-      const { otherHandlers } = waiting
-      for (let i = 0; i < otherHandlers.length; i += 2) {
-        if (otherHandlers[i] !== name) continue
-        const handler = otherHandlers[i + 1] as Handler
-        // An occasional move to the front keeps the most frequent message there most of the time.
-        if (this.dispatcher.nowAndThen) {
-          otherHandlers[i] = this.firstName
-          otherHandlers[i + 1] = this.firstHandler
-          this.firstName = name
-          this.firstHandler = handler
-        }
-        return handler.call(handlers, payload)
-      }
-    }
-    // Not cached: only the runtime may send it.
-    if (name === CHILD_FAILED && this.origin?.own === true) return handlers[name]?.(payload)
-    const handler = handlers[name]
-    if (typeof handler === 'function' && (name === lastPlainName || isMessage(name, handler))) {
-      this.cache(name, handler)
-      return handler.call(handlers, payload)
-    }
-    if (handlers.unhandled !== undefined) return handlers.unhandled(name, payload)
-    const origin = this.takeOrigin()
-    this.undelivered('unhandled', origin ?? name, payload)
-    return undefined
-  }
-
-  private cache(name: string, handler: Handler): void {
-    if (this.firstHandler === noHandler) {
-      this.firstName = name
-      this.firstHandler = handler
-      return
-    }
-    const { otherHandlers } = this.ownWaiting
-    if (otherHandlers.length < MAX_CACHED) otherHandlers.push(name, handler)
   }
 
   /** Names of messages that need not wait for a pending handler. */
@@ -664,60 +527,6 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   get stashed(): number {
     return this.waiting?.stash?.messages.size ?? 0
-  }
-
-  get stashCapacity(): number {
-    return (this.actor.options ?? DEFAULT_ACTOR_OPTIONS).stashCapacity
-  }
-
-  /** Whether another message can be stashed. Expired and aborted asks do not count. */
-  get hasStashRoom(): boolean {
-    return this.waiting?.stash?.hasRoom(this.stashCapacity, this.host.runtime.clock) ?? true
-  }
-
-  /** Stashes the current message, which must exist, together with its origin. */
-  stash(scope: { readonly live: boolean }): void {
-    const stashed = stashedHead(this.current!, this.origin, scope)
-    const head = this.host.tracing?.queued(stashed, this) ?? stashed
-    const payload = this.currentPayload
-    this.origin = null
-    // It must not be stashed twice.
-    const place = this.pendingOwn ?? this.dispatcher
-    place.head = null
-    place.payload = undefined
-    const { ownWaiting } = this
-    ownWaiting.stash ??= new Stash()
-    const { stash } = ownWaiting
-    stash.messages.push(head, payload)
-  }
-
-  /** Returns all stashed messages to the front of the mailbox, in order. */
-  unstash(): void {
-    this.emptyStash()
-    this.schedule()
-  }
-
-  /** Returns messages that the actor has received, but not handled, to the front of the mailbox. */
-  requeue(messages: readonly (readonly [head: Head, payload: unknown])[]): void {
-    if (messages.length === 0) return
-    const { ownWaiting } = this
-    ownWaiting.stash ??= new Stash()
-    for (const [head, payload] of messages) ownWaiting.stash.messages.push(head, payload)
-    this.unstash()
-  }
-
-  private emptyStash(): void {
-    const { waiting } = this
-    if (waiting === null || waiting.stash === null) return
-    this.useQueues()
-    const { unstashed } = waiting
-    const { messages } = waiting.stash
-    while (unstashed?.take()) messages.push(unstashed.head, unstashed.payload)
-    waiting.unstashed = messages
-    waiting.stash = null
-    // Messages that are still in the ring are handled after these.
-    waiting.deferred ??= new Fifo()
-    waiting.unsorted = true
   }
 
   // Asks that this actor makes
@@ -833,7 +642,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       waiting.interleavedTurns = null
     }
     this.takeOrigin()?.abandoned('stopped')
-    this.emptyStash()
+    emptyStash(this)
     endAsksOf(this)
     this.become(NO_HANDLERS)
   }
@@ -915,44 +724,6 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.state < RESTARTING || (this.state === RESTARTING && this.options.keepChildren === true)
   }
 
-  child(name: string): Cell | null {
-    const children = this.life?.children ?? null
-    if (children === null) return null
-    if (!name.startsWith('$')) return children.named(name)
-    for (const child of children) if (child.name === name) return child
-    return null
-  }
-
-  /** The actor at a path relative to this one. */
-  descendant(path: string): Cell | null {
-    let cell: Cell | null = this
-    for (const name of path.split('/')) if (name !== '') cell = cell?.child(name) ?? null
-    return cell
-  }
-
-  /** @returns false if the actor is not a child of this one */
-  stopChild(ref: AnyRef, drain: boolean): boolean {
-    if (!(ref instanceof ActorRef) || ref.nodeUid !== this.ref.nodeUid) return false
-    const child = this.childOf(ref)
-    if (child === null) {
-      // The child may have stopped itself, and its parent does not know yet.
-      const place = ref instanceof LocalRef && ref.target instanceof Cell ? ref.target.place : ref.path
-      return place.slice(0, place.lastIndexOf('/')) === this.place
-    }
-    if (drain) lifecycle.drainAndStop(child)
-    else lifecycle.stop(child)
-    return true
-  }
-
-  private childOf(ref: AnyRef): Cell | null {
-    if (ref instanceof LocalRef && ref.target instanceof Cell) {
-      return ref.target.parent === this && !ref.target.stopped ? ref.target : null
-    }
-    // The ref has returned from another node.
-    const child = this.child(ref.path.slice(ref.path.lastIndexOf('/') + 1))
-    return child?.ref.id === ref.id ? child : null
-  }
-
   addWatcher(watcher: Watcher): void {
     if (this.state === STOPPED) {
       watcher.terminated('not-found')
@@ -972,33 +743,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.ownLife.known = true
   }
 
-  // Read-only views for inspectors
-
   get info(): ActorInfo {
-    const { path, handling, queued, restarts } = this
-    const children = this.life?.children?.size ?? 0
-    return { path: path || '/', kind: this.actor.id, status: this.status, handling, queued, restarts, children }
+    return infoOf(this)
   }
-
-  private get status(): ActorStatus {
-    if (this.state === STARTING) return 'starting'
-    if (this.state === RESTARTING) return 'restarting'
-    if (this.state >= STOPPING) return 'stopping'
-    if (this.waiting?.suspended === true) return 'suspended'
-    return this.busy ? 'waiting' : 'running'
-  }
-
-  /** The state that the behaviour shows to inspectors. @throws what its `[inspect]` throws */
-  showState(): unknown {
-    const { handlers } = this
-    const show: unknown = Reflect.get(handlers, inspect)
-    return typeof show === 'function' ? show.call(handlers) : handlers
-  }
-}
-
-/** Whether a message may call this member of a behaviour. */
-function isMessage(name: string, handler: unknown): boolean {
-  if (RESERVED.has(name) || handler === INHERITED[name]) return false
-  if (!(name in INHERITED)) lastPlainName = name
-  return true
 }

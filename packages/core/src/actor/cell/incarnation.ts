@@ -1,5 +1,5 @@
 import { bindOnAccess } from '../../bind-on-access.ts'
-import { InvalidOptionError, NoMessageError, StaleContextError, StashFullError, toError } from '../../errors.ts'
+import { InvalidOptionError, NoMessageError, StaleContextError, toError } from '../../errors.ts'
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../../options.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
@@ -14,12 +14,14 @@ import { checkName, type Deferred, Forwarded, idOf, type Protocol } from '../pro
 import { ActorRef, type AnyRef, type Ref } from '../ref.ts'
 import { checkActor, checkSpawnOptions } from '../spawn-options.ts'
 import { type KeyedTimer, TimerKey } from '../timer.ts'
-import { Belongings, type CleanUp, OwedReply } from './belongings.ts'
 import type { Cell } from './cell.ts'
 import type { SubscribeOptions } from './cell-host.ts'
+import { childNamed, stopChild } from './children.ts'
 import { drains, type StopOptions } from './life.ts'
 import { drainAndStopItself, stopItself } from './lifecycle.ts'
 import { GoneTarget, LocalRef } from './local-ref.ts'
+import { type CleanUp, OwedReply, Resources } from './resources.ts'
+import { stashCurrent, unstash } from './stash.ts'
 
 /** Any protocol at all: the user's types were checked at the door of `actor()`. */
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -38,7 +40,7 @@ export class Incarnation implements Context<AnyProtocol> {
   readonly #cell: Cell
   #live = true
   /** Made when first needed: most actors of a million have none of it. */
-  #belongings: Belongings | null = null
+  #resources: Resources | null = null
 
   constructor(cell: Cell) {
     this.#cell = cell
@@ -75,7 +77,7 @@ export class Incarnation implements Context<AnyProtocol> {
     this.check('caller')
     const cell = this.#cell
     // After an await only a pending handler is known, and other code must not be given its caller.
-    const hasOtherCode = cell.interleavedNames !== null || (this.#belongings?.tasks ?? 0) > 0
+    const hasOtherCode = cell.interleavedNames !== null || (this.#resources?.tasks ?? 0) > 0
     if (hasOtherCode && cell.dispatcher.running !== cell)
       throw new NoMessageError(cell.path, 'ctx.caller', READ_EARLIER)
     return callerOf(cell.current)
@@ -93,7 +95,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   child<Q>(protocol: Protocol<Q>, name: string): Ref<Q> | null {
     this.check('child')
-    const child = this.#cell.child(name)
+    const child = childNamed(this.#cell, name)
     return child?.actor.id === protocol.id ? (child.ref as ActorRef<Q>) : null
   }
 
@@ -103,7 +105,7 @@ export class Incarnation implements Context<AnyProtocol> {
     if (ref === undefined || ref.id === this.#cell.ref.id) {
       if (drain) drainAndStopItself(this.#cell)
       else stopItself(this.#cell)
-    } else if (!this.#cell.stopChild(ref, drain))
+    } else if (!stopChild(this.#cell, ref, drain))
       throw new InvalidOptionError('ctx.stop', 'ref', 'this actor or one of its children', ref)
   }
 
@@ -122,7 +124,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   unwatch(ref: AnyRef): void {
     this.check('unwatch')
-    this.#belongings?.unwatch(ref.id)
+    this.#resources?.unwatch(ref.id)
   }
 
   link(ref: AnyRef): void {
@@ -133,7 +135,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   unlink(ref: AnyRef): void {
     this.check('unlink')
-    this.#belongings?.unlink(ref.id)
+    this.#resources?.unlink(ref.id)
   }
 
   after(delayMs: number, name: string, payload?: unknown): Cancellable {
@@ -179,14 +181,13 @@ export class Incarnation implements Context<AnyProtocol> {
     this.check('stash')
     const cell = this.#cell
     if (cell.current === null) throw new NoMessageError(cell.path, 'stash')
-    if (!cell.hasStashRoom) throw new StashFullError(cell.path, cell.stashCapacity)
-    cell.stash(this)
+    stashCurrent(cell, this)
     return Forwarded.instance
   }
 
   unstash(): void {
     this.check('unstash')
-    this.#cell.unstash()
+    unstash(this.#cell)
   }
 
   task(work: (signal: AbortSignal) => unknown): void {
@@ -280,11 +281,11 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   get senders(): readonly object[] {
-    return this.#belongings?.senders ?? []
+    return this.#resources?.senders ?? []
   }
 
   get ownSignal(): AbortSignal | null {
-    return this.#belongings?.ownSignal ?? null
+    return this.#resources?.ownSignal ?? null
   }
 
   /** Calls `task` when this incarnation ends. Unlike a clean-up, it also runs after a kill. */
@@ -292,24 +293,24 @@ export class Incarnation implements Context<AnyProtocol> {
     this.own.subscriptions.push(task)
   }
 
-  /** See `Belongings.notify`. */
+  /** See `Resources.notify`. */
   notify(origin: Origin, payload: unknown): void {
-    if (this.#belongings === null) this.#cell.enqueueOwn(origin, payload)
-    else this.#belongings.notify(origin, payload)
+    if (this.#resources === null) this.#cell.enqueueOwn(origin, payload)
+    else this.#resources.notify(origin, payload)
   }
 
   /** Says to whoever listens that this incarnation is to end. */
   abort(): void {
-    this.#belongings?.abort()
+    this.#resources?.abort()
   }
 
   get hasCleanUps(): boolean {
-    return this.#belongings?.hasCleanUps === true
+    return this.#resources?.hasCleanUps === true
   }
 
   /** Runs the clean-ups, the last one first. @returns a promise only when one of them is asynchronous */
   cleanUp(): Promise<void> | null {
-    return this.#belongings?.cleanUp() ?? null
+    return this.#resources?.cleanUp() ?? null
   }
 
   /**
@@ -319,15 +320,15 @@ export class Incarnation implements Context<AnyProtocol> {
    */
   end(actorEnds: boolean): void {
     this.#live = false
-    const own = this.#belongings
+    const own = this.#resources
     if (own === null) return
-    this.#belongings = null
+    this.#resources = null
     own.end(actorEnds)
   }
 
-  protected get own(): Belongings {
-    this.#belongings ??= new Belongings(this.#cell)
-    return this.#belongings
+  protected get own(): Resources {
+    this.#resources ??= new Resources(this.#cell)
+    return this.#resources
   }
 
   protected check(action: string): void {
@@ -343,7 +344,7 @@ const READ_EARLIER = 'in an actor with interleave or a running task, read it bef
 const SUBSCRIBE_CHECKS = { reachable: is.boolean } as const
 
 /** An error of the work is a rejection, be it thrown at once or later. */
-async function run(work: (signal: AbortSignal) => unknown, signal: AbortSignal, own: Belongings): Promise<void> {
+async function run(work: (signal: AbortSignal) => unknown, signal: AbortSignal, own: Resources): Promise<void> {
   own.tasks++
   try {
     await work(signal)

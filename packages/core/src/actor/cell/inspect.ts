@@ -1,3 +1,7 @@
+import { RESTARTING, STARTING, STOPPING } from '../../supervision/states.ts'
+import { nameOf } from '../ask/origin.ts'
+import type { Cell } from './cell.ts'
+
 /**
  * Names the method by which a behaviour says what inspectors are to see of its state, in place of its public
  * fields. A symbol, so that it can be no message.
@@ -36,4 +40,26 @@ export interface ActorInfo {
   readonly restarts: number
   /** Children that live. */
   readonly children: number
+}
+
+export function infoOf(cell: Cell): ActorInfo {
+  const { path, queued, restarts, waiting } = cell
+  const head = waiting?.busy === true ? (waiting.turn?.head ?? null) : null
+  const handling = head === null ? null : nameOf(head)
+  const children = cell.life?.children?.size ?? 0
+  return { path: path || '/', kind: cell.actor.id, status: statusOf(cell), handling, queued, restarts, children }
+}
+
+function statusOf(cell: Cell): ActorStatus {
+  if (cell.state === STARTING) return 'starting'
+  if (cell.state === RESTARTING) return 'restarting'
+  if (cell.state >= STOPPING) return 'stopping'
+  if (cell.waiting?.suspended === true) return 'suspended'
+  return cell.busy ? 'waiting' : 'running'
+}
+
+/** The state that the behaviour shows to inspectors. @throws what its `[inspect]` throws */
+export function shownState({ handlers }: Cell): unknown {
+  const show: unknown = Reflect.get(handlers, inspect)
+  return typeof show === 'function' ? show.call(handlers) : handlers
 }

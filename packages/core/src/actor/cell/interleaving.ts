@@ -2,13 +2,15 @@ import { toError } from '../../errors.ts'
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
 import { TURN_MESSAGES } from '../../runtime/dispatcher.ts'
+import { RUNNING } from '../../supervision/states.ts'
 import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
-import { RUNNING } from './life.ts'
+import { callHandler } from './handler-table.ts'
 import { turnEnded } from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
 import { TracedHead, untraced } from './tracing.ts'
+import { turnFailed } from './turns.ts'
 import type { Waiting } from './waiting.ts'
 
 /**
@@ -105,7 +107,7 @@ export function handle(cell: Cell, queued: Head, payload: unknown): void {
   let result: unknown
   let failure: Error | null = null
   try {
-    const call = (): unknown => cell.callHandler(nameOf(head), payload)
+    const call = (): unknown => callHandler(cell, nameOf(head), payload)
     result = queued instanceof TracedHead ? queued.call(call) : call()
   } catch (thrown) {
     failure = toError(thrown)
@@ -115,7 +117,7 @@ export function handle(cell: Cell, queued: Head, payload: unknown): void {
   cell.origin = pending
   const promise = promiseOf(result)
   if (promise !== null) return void awaitTurn(cell, promise, head, answerTo)
-  if (failure !== null) return void cell.turnFailed(head, answerTo, failure)
+  if (failure !== null) return void turnFailed(cell, head, answerTo, failure)
   answerTo?.settle(result)
   cell.host.hooks?.handled(head, null)
 }
@@ -133,7 +135,7 @@ function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Or
       cell.host.hooks?.handled(head, null)
     },
     (reason) => {
-      if (ends(cell, turn)) cell.turnFailed(head, origin, toError(reason))
+      if (ends(cell, turn)) turnFailed(cell, head, origin, toError(reason))
     },
   )
 }

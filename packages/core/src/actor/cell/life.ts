@@ -1,17 +1,12 @@
+import type { TerminationReason } from '../../errors.ts'
 import { checkOptions, is } from '../../options.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { Cohort } from '../../supervision/cohort.ts'
+import { type EndingDetails, type FinalFailure, RESTARTING } from '../../supervision/states.ts'
 import type { Supervision, Supervisor } from '../../supervision/supervision.ts'
-import type { TerminationReason, Watcher } from '../watcher.ts'
+import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
-
-/** Where an actor stands in its life. Small integers: compared once per message. */
-export const STARTING = 0
-export const RUNNING = 1
-/** Winding down one incarnation, or waiting before the next. */
-export const RESTARTING = 2
-export const STOPPING = 3
-export const STOPPED = 4
+import type { Children } from './children.ts'
 
 let restarting = 0
 
@@ -43,53 +38,6 @@ export class Life {
   known = false
 }
 
-/**
- * The children of one actor in the order they were spawned: a linked list through the children themselves, because a map entry
- * each would cost more than all else that a million of them need. Only names given on purpose are in a map.
- */
-export class Children {
-  oldest: Cell | null = null
-  youngest: Cell | null = null
-  size = 0
-  #named: Map<string, Cell> | null = null
-
-  add(child: Cell): void {
-    child.older = this.youngest
-    if (this.youngest === null) this.oldest = child
-    else this.youngest.younger = child
-    this.youngest = child
-    this.size++
-    if (child.givenName === null) return
-    this.#named ??= new Map()
-    this.#named.set(child.givenName, child)
-  }
-
-  remove(child: Cell): void {
-    if (child.older === null) this.oldest = child.younger
-    else child.older.younger = child.younger
-    if (child.younger === null) this.youngest = child.older
-    else child.younger.older = child.older
-    child.older = null
-    child.younger = null
-    this.size--
-    if (child.givenName !== null) this.#named?.delete(child.givenName)
-  }
-
-  /** The child that was given that name. */
-  named(name: string): Cell | null {
-    return this.#named?.get(name) ?? null
-  }
-
-  *[Symbol.iterator](): Iterator<Cell> {
-    for (let child = this.oldest; child !== null; ) {
-      // The loop's body may remove the child.
-      const next: Cell | null = child.younger
-      yield child
-      child = next
-    }
-  }
-}
-
 // How far the end of an incarnation has come.
 
 /** The actor handles no more messages, but others are to end first: younger ones of its cohort, or of its parent. */
@@ -102,23 +50,6 @@ export const CLEANING = 2
 export const OVER = 3
 /** Nothing is left, and the actor waits to be started again. */
 export const PARKED = 4
-
-/** A failure of an actor, and the decision about it. */
-export interface FinalFailure {
-  readonly error: Error
-  readonly directive: 'stop' | 'escalate'
-}
-
-/** Details in which ends differ. */
-export interface EndingDetails {
-  readonly failure?: FinalFailure | null
-  readonly byItself?: boolean
-  readonly restartDelayMs?: number
-  /** A message ends the delay. */
-  readonly untilMessage?: boolean
-  /** The end does not begin before it is released, or stopped. */
-  readonly held?: boolean
-}
 
 /** The end of one incarnation, as far as it has come. */
 export class Ending {

@@ -1,3 +1,4 @@
+import type { TerminationReason } from '../../errors.ts'
 import { MailboxFullError, toError, UnexpectedStopError } from '../../errors.ts'
 import { Cohort, type CohortHome } from '../../supervision/cohort.ts'
 import {
@@ -8,28 +9,15 @@ import {
   MIN_SETUP_BACKOFF_MS,
   reportFailure,
 } from '../../supervision/judge.ts'
+import { type EndingDetails, RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { stopOnFailure } from '../../supervision/strategies.ts'
 import type { Supervision } from '../../supervision/supervision.ts'
 import { isTold } from '../ask/caller.ts'
 import { type Head, nameOf, OwnMessage } from '../ask/origin.ts'
 import { CHILD_FAILED, type ChildFailed } from '../protocol.ts'
-import type { TerminationReason, Watcher } from '../watcher.ts'
+import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
-import {
-  CLEANING,
-  countRestarting,
-  Ending,
-  type EndingDetails,
-  HELD,
-  OVER,
-  PARKED,
-  RESTARTING,
-  RUNNING,
-  STARTING,
-  STOPPED,
-  STOPPING,
-  WINDING,
-} from './life.ts'
+import { CLEANING, countRestarting, Ending, HELD, OVER, PARKED, WINDING } from './life.ts'
 import { untraced } from './tracing.ts'
 import { takeOldest } from './waiting.ts'
 

@@ -1,11 +1,61 @@
+import { StashFullError } from '../../errors.ts'
 import { Fifo } from '../../mailbox/fifo.ts'
 import type { Clock } from '../../runtime/runtime.ts'
+import { DEFAULT_ACTOR_OPTIONS } from '../actor.ts'
 import { callerOf, tellBy } from '../ask/caller.ts'
 import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
+import type { Cell } from './cell.ts'
 
-/** The messages that an actor has set aside. */
+/** Stashes the current message, which must exist, together with its origin. @throws {StashFullError} */
+export function stashCurrent(cell: Cell, scope: { readonly live: boolean }): void {
+  const { stashCapacity } = cell.actor.options ?? DEFAULT_ACTOR_OPTIONS
+  if (cell.waiting?.stash?.hasRoom(stashCapacity, cell.host.runtime.clock) === false)
+    throw new StashFullError(cell.path, stashCapacity)
+  const stashed = stashedHead(cell.current!, cell.takeOrigin(), scope)
+  const head = cell.host.tracing?.queued(stashed, cell) ?? stashed
+  const payload = cell.currentPayload
+  // The message must not be stashed twice.
+  const place = cell.pendingOwn ?? cell.dispatcher
+  place.head = null
+  place.payload = undefined
+  const { ownWaiting } = cell
+  ownWaiting.stash ??= new Stash()
+  ownWaiting.stash.messages.push(head, payload)
+}
+
+/** Returns all stashed messages to the front of the mailbox, in order. */
+export function unstash(cell: Cell): void {
+  emptyStash(cell)
+  cell.schedule()
+}
+
+/** Returns messages that the actor has received, but not handled, to the front of the mailbox. */
+export function requeue(cell: Cell, messages: readonly (readonly [head: Head, payload: unknown])[]): void {
+  if (messages.length === 0) return
+  const { ownWaiting } = cell
+  ownWaiting.stash ??= new Stash()
+  for (const [head, payload] of messages) ownWaiting.stash.messages.push(head, payload)
+  unstash(cell)
+}
+
+/** Like `unstash`, but does not schedule the actor. */
+export function emptyStash(cell: Cell): void {
+  const { waiting } = cell
+  if (waiting === null || waiting.stash === null) return
+  cell.useQueues()
+  const { unstashed } = waiting
+  const { messages } = waiting.stash
+  while (unstashed?.take()) messages.push(unstashed.head, unstashed.payload)
+  waiting.unstashed = messages
+  waiting.stash = null
+  // Messages that are still in the ring are handled after these.
+  waiting.deferred ??= new Fifo()
+  waiting.unsorted = true
+}
+
+/** The messages that an actor has stashed. */
 export class Stash {
   readonly messages: Fifo = new Fifo()
   /** No ask in a full stash times out before that, in ms of the clock. */
@@ -50,7 +100,7 @@ export class Stash {
  *
  * @param scope the incarnation that stashes it
  */
-export function stashedHead(head: Head, origin: Origin | null, scope: { readonly live: boolean }): Head {
+function stashedHead(head: Head, origin: Origin | null, scope: { readonly live: boolean }): Head {
   // Its answer has been given or taken over: from here on it is a plain tell.
   if (origin === null) return tellBy(callerOf(head), nameOf(head)) ?? nameOf(head)
   if (origin instanceof StashedOwn) return origin

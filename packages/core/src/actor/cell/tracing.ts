@@ -1,4 +1,3 @@
-import type { Encoded } from '../../codec/encoded.ts'
 import { toError } from '../../errors.ts'
 import { isTold } from '../ask/caller.ts'
 import { type AbandonReason, type Head, headOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
@@ -90,19 +89,19 @@ export class Tracing {
   }
 
   /** The contexts that go with a message to another node, each as key, length in two bytes, and bytes. Null without any. */
-  leaving(name: string, kind: 'tell' | 'ask', to: { readonly path: string }): Encoded | null {
+  leaving(name: string, kind: 'tell' | 'ask', to: { readonly path: string }): Uint8Array | null {
     const contexts = this.#contextsOf({ name, kind, to, isRemote: true })
     if (contexts === null) return null
-    const bytes = Uint8Array.from(
+    return Uint8Array.from(
       contexts.flatMap(({ tracer, bytes }) => [tracer.key, bytes.length >> 8, bytes.length & 0xff, ...bytes]),
     )
-    return { bytes, start: 0, end: bytes.length }
   }
 
   /** How a message of another node is queued. Contexts without a tracer here, and cut ones, are left out. */
-  arrived(head: Head, to: { readonly path: string }, { bytes, start, end }: Encoded): Head {
+  arrived(head: Head, to: { readonly path: string }, bytes: Uint8Array): Head {
+    const end = bytes.length
     const contexts: Context[] = []
-    for (let at = start, next = at; at + 3 <= end; at = next) {
+    for (let at = 0, next = at; at + 3 <= end; at = next) {
       next = at + 3 + bytes[at + 1]! * 256 + bytes[at + 2]!
       const tracer = this.#tracers.find(({ key }) => key === bytes[at])
       // A copy: the message may wait for long, and its frame is much larger.

@@ -4,7 +4,7 @@ import type { Remoting } from '../../remoting/remoting.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Deadline, TimerQueue } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
-import type { Settings } from '../../system/system-options.ts'
+import type { MembershipSettings } from '../membership/options.ts'
 import type { MembershipService } from '../membership/service.ts'
 import type { Discovery } from './discovery.ts'
 
@@ -30,7 +30,7 @@ export class SeedSearch {
   /** @param members null without the option `membership`: then no node begins a cluster */
   constructor(
     discovery: Discovery,
-    settings: Settings,
+    settings: { readonly lookupPeriodMs: number; readonly membership: MembershipSettings | null },
     system: LocalSystem,
     remoting: Remoting,
     members: MembershipService | null,

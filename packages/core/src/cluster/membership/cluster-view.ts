@@ -1,4 +1,5 @@
 import type { Random } from '../../runtime/random.ts'
+import type { MemberInfo } from '../../system/members.ts'
 import { bitLength, Effects } from './dissemination.ts'
 import { FailureDetector, SMALL_CLUSTER } from './failure-detector.ts'
 import {
@@ -9,7 +10,6 @@ import {
   isSameRecord,
   JOINING,
   LEAVING,
-  type MemberInfo,
   type MemberRecord,
   merge,
   REMOVED,

@@ -1,7 +1,8 @@
 import type { Random } from '../../runtime/random.ts'
+import type { MemberEvent, MemberEventType } from '../../system/members.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { type Gossip, type GossipKind, PAGE_RECORDS, toWire, type WireRecord } from './gossip.ts'
-import { ALIVE, CONDEMNED, type MemberEvent, type MemberEventType, type MemberRecord, memberOf } from './member.ts'
+import { ALIVE, CONDEMNED, type MemberRecord, memberOf } from './member.ts'
 import type { MemberList } from './member-list.ts'
 
 // How records reach all members: each message carries some along, and members compare their lists from time to time.

@@ -1,4 +1,5 @@
 import { hash32 } from '../../runtime/random.ts'
+import type { Member } from '../../system/members.ts'
 import {
   CONDEMNED,
   DOWN,
@@ -7,7 +8,6 @@ import {
   isOlder,
   isVacant,
   JOINING,
-  type Member,
   type MemberRecord,
   memberOf,
   REMOVED,

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '../../system/actor-system.ts'
-import type { MemberInfo } from './member.ts'
+import type { MemberInfo } from '../../system/members.ts'
 
 /** A table outside of the cluster that lists its members and their registrations, in place of seeds and gossip. An engine provides one. */
 export interface MemberTable {

@@ -3,20 +3,11 @@ import fc from 'fast-check'
 import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cbor } from '../../codec/cbor.ts'
 import { createSystem } from '../../create-system.ts'
+import type { MemberEventType } from '../../system/members.ts'
 import { type GossipLoop, type LoopNode, settled } from '../../testing/gossip-loop.ts'
 import { keepLeaseHolder, keepMajority, keepOldest } from '../split-brain/split-brain.ts'
 import { fromWire, type Gossip, isGossip, PAGE_RECORDS, toWire, type WireRecord } from './gossip.ts'
-import {
-  ALIVE,
-  DOWN,
-  isSameRecord,
-  type MemberEventType,
-  type MemberRecord,
-  memberOf,
-  merge,
-  UNREACHABLE,
-  UP,
-} from './member.ts'
+import { ALIVE, DOWN, isSameRecord, type MemberRecord, memberOf, merge, UNREACHABLE, UP } from './member.ts'
 import { PartDigests } from './member-list.ts'
 import type { Membership } from './membership.ts'
 import { checkMembershipOptions, type MembershipOptions } from './options.ts'

@@ -1,21 +1,11 @@
 import type { Random } from '../../runtime/random.ts'
+import type { Member, MemberInfo } from '../../system/members.ts'
 import { Agreement } from './agreement.ts'
 import { ClusterView, type SelfDownReason } from './cluster-view.ts'
 import { bitLength, type MembershipEffect, Syncing } from './dissemination.ts'
 import { Downing } from './downing.ts'
 import { fromWire, type Gossip, PAGE_RECORDS, SIDE_STOPS, toWire, type WireRecord } from './gossip.ts'
-import {
-  ALIVE,
-  DOWN,
-  isNominated,
-  JOINING,
-  LEAVING,
-  type Member,
-  type MemberInfo,
-  type MemberRecord,
-  UNREACHABLE,
-  UP,
-} from './member.ts'
+import { ALIVE, DOWN, isNominated, JOINING, LEAVING, type MemberRecord, UNREACHABLE, UP } from './member.ts'
 import type { MembershipSettings } from './options.ts'
 import { majorityOf, mayHoldData, OwnStake, type Quorum, type Stake } from './stake.ts'
 import { Votes } from './votes.ts'

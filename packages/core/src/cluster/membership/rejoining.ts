@@ -2,7 +2,6 @@ import type { Logger } from '../../actor/logger.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
-import { PLAIN } from './stake.ts'
 
 /** The last messages of the old member leave within this time. They tell the other members that it is down. */
 const PARTING_MS = 100
@@ -44,7 +43,7 @@ export class Rejoining {
   down(why: string, mayExit = true): void {
     const system = this.#system
     const what = `this node is marked as down in its cluster${why}`
-    if (system.stake === PLAIN || system.isStopping) {
+    if (!system.hasStore || system.isStopping) {
       this.#log.error(`${what}. It is stopping; restart it to rejoin`)
       return void system.stopAsDown()
     }

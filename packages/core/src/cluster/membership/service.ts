@@ -7,17 +7,17 @@ import { Quarantine } from '../../remoting/peers/runs.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
+import type { Member, MemberEvent } from '../../system/members.ts'
 import { LeaseKeeper } from '../split-brain/lease-keeper.ts'
 import { isDefaultStrategy } from '../split-brain/split-brain.ts'
 import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
-import type { Member, MemberEvent } from './member.ts'
 import { Membership } from './membership.ts'
 import type { MembershipSettings } from './options.ts'
 import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
 import { Rejoining } from './rejoining.ts'
-import type { Quorum } from './stake.ts'
+import { type Quorum, stakeFor } from './stake.ts'
 
 /** The protocol between the memberships of all nodes. Each is reached by its path. */
 interface MembershipGossip extends Pledging {
@@ -137,7 +137,7 @@ export class MembershipService {
   }
 
   stakeChanged(): void {
-    this.#apply(this.#machine.declare(this.#system.stake, this.#nowMs))
+    this.#apply(this.#machine.declare(stakeFor(this.#system), this.#nowMs))
   }
 
   /** The connections are about to close: later messages and timeouts are ignored. */

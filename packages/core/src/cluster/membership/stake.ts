@@ -21,6 +21,12 @@ export const HOLDER = 4
 
 export type Stake = typeof UNDECLARED | typeof PLAIN | typeof WORKER | typeof RISING | typeof HOLDER
 
+/** The stake that a node declares. */
+export function stakeFor({ hasStore, holdsData }: { readonly hasStore: boolean; readonly holdsData: boolean }): Stake {
+  if (holdsData) return HOLDER
+  return hasStore ? WORKER : PLAIN
+}
+
 const INCARNATIONS_PER_STAKE = 2 ** 28
 
 function stakeOf({ incarnation }: MemberRecord): number {

@@ -1,6 +1,6 @@
 import type { Remoting } from '../../remoting/remoting.ts'
+import type { Member } from '../../system/members.ts'
 import type { Listing, Receptionist, RegistryTable } from '../../system/receptionist.ts'
-import type { Member } from './member.ts'
 import type { MemberChanges, RegistryRequest } from './member-table.ts'
 
 /** In a cluster of up to this size a node follows all protocols, so that a first `findAll` is complete, as it is with gossip. */

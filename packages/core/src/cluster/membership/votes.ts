@@ -1,3 +1,4 @@
+import type { Member } from '../../system/members.ts'
 import type { SplitDecision } from '../split-brain/split-brain.ts'
 import { Agreement } from './agreement.ts'
 import type { ClusterView } from './cluster-view.ts'
@@ -8,7 +9,6 @@ import {
   CONDEMNED,
   isNominated,
   JOINING,
-  type Member,
   type MemberRecord,
   memberOf,
   SUSPECT,

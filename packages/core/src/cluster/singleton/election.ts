@@ -1,6 +1,6 @@
 import type { Context } from '../../actor/context.ts'
 import type { Clock } from '../../runtime/runtime.ts'
-import type { Member } from '../membership/member.ts'
+import type { Member } from '../../system/members.ts'
 import type { Peers, SingletonManager } from './messages.ts'
 
 /** After so many rounds without all votes, the log has a warning. */

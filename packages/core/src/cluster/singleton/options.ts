@@ -67,24 +67,6 @@ function isName(value: unknown): string | null {
   return isOne ? null : '1 to 64 characters of A-Z, a-z, 0-9 and ._~-'
 }
 
-/** A start or stop of a singleton on this node, as a system event. */
-export type SingletonEvent =
-  /** It runs here from now on. */
-  | { readonly type: 'singleton-started'; readonly singleton: string; readonly fence: number }
-  /**
-   * It does not run here any more.
-   *
-   * - `handed-over`: another node may start it
-   * - `gave-up`: its supervision gave up, or it stopped by itself. This run of the node never hosts it again
-   */
-  | {
-      readonly type: 'singleton-stopped'
-      readonly singleton: string
-      /** Its last fencing token. */
-      readonly fence: number
-      readonly reason: 'handed-over' | 'gave-up'
-    }
-
 /** No node hosts the singleton, and the buffer of this node is full. The message was not sent. */
 export class SingletonBufferFullError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.SingletonBufferFullError')

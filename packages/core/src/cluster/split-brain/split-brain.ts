@@ -1,5 +1,6 @@
 import { checkOptions, is, requireOptions } from '../../options.ts'
-import { isOlder, type Member } from '../membership/member.ts'
+import type { Member } from '../../system/members.ts'
+import { isOlder } from '../membership/member.ts'
 import type { ClusterLease } from './lease.ts'
 
 /**

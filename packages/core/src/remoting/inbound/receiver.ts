@@ -186,7 +186,11 @@ export class Receiver {
     const head =
       trusted === undefined || node.tracing === null
         ? sent
-        : node.tracing.arrived(sent, target ?? { path: this.#scope.nameOf(to) }, trusted)
+        : node.tracing.arrived(
+            sent,
+            target ?? { path: this.#scope.nameOf(to) },
+            trusted.bytes.subarray(trusted.start, trusted.end),
+          )
     if (target === null) {
       node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, originOf(head))
       if (account !== null) this.#credit.queued(account, sizeBytes, objects, null, false)

@@ -187,7 +187,8 @@ export class RemoteRef<P> extends ActorRef<P> {
   /** Contexts of traces for a message. */
   #contexts(name: string, kind: 'tell' | 'ask'): Encoded | undefined {
     const { tracing } = this.#remoting.node
-    return tracing === null ? undefined : (tracing.leaving(name, kind, this) ?? undefined)
+    const bytes = tracing === null ? null : tracing.leaving(name, kind, this)
+    return bytes === null ? undefined : { bytes, start: 0, end: bytes.length }
   }
 
   get #to(): To {

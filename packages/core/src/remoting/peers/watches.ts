@@ -1,5 +1,6 @@
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
-import type { TerminationReason, Watcher } from '../../actor/watcher.ts'
+import type { Watcher } from '../../actor/watcher.ts'
+import type { TerminationReason } from '../../errors.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import type { Sender } from '../outbound/sender.ts'
 import { chosenKey, Kind, type To } from '../wire/envelopes.ts'

@@ -1,13 +1,7 @@
 import type { Cancellable } from '@troupe/core'
-import {
-  type Crashes,
-  crashed,
-  holdMs,
-  isSuspect,
-  type Restart,
-  restartScheduler,
-  type SuspectView,
-} from '@troupe/core/internal'
+import type { SuspectView } from '../../shards/views.ts'
+import { type Crashes, crashed, holdMs, isSuspect } from '../crashes/poison.ts'
+import { type Restart, restartScheduler } from '../crashes/restart-scheduler.ts'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
 import type { Acquittal, Survivor } from '../format/region-protocol.ts'
 import type { Receipt } from '../turn/turn.ts'

@@ -1,5 +1,5 @@
 import type { Caller } from '@troupe/core'
-import { poisonError } from '@troupe/core/internal'
+import { poisonError } from '../crashes/poison.ts'
 import type { CrashRecord } from '../format/alarm.ts'
 import { plainName } from '../format/callers.ts'
 import { decodePayload, type EncodedMessage, hasCaller, type Source } from '../format/durable-message.ts'

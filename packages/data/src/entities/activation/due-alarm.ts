@@ -1,5 +1,6 @@
-import { backoffMs, poisonError, textsOf, toError } from '@troupe/core/internal'
+import { backoffMs, textsOf, toError } from '@troupe/core/internal'
 import type { GivenUp } from '../api/entity.ts'
+import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
 import { addsData } from '../turn/limits.ts'

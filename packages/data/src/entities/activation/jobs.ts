@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, internalsOf, onAbort, RESUMED, runDetached, toError } from '@troupe/core/internal'
+import { Attempt, internalsOf, onAbort, runDetached, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
+import { RESUMED } from '../crashes/poison.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'

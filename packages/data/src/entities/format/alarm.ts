@@ -1,4 +1,4 @@
-import type { Crashes } from '@troupe/core/internal'
+import type { Crashes } from '../crashes/poison.ts'
 import { digestOf } from './values.ts'
 
 /** A message scheduled for an entity, or a job. An entity has at most one alarm per name and id. */

@@ -1,4 +1,5 @@
-import { asGrace, internalsOf, type KeyedActor, type SuspectView } from '@troupe/core/internal'
+import { asGrace, internalsOf, type KeyedActor } from '@troupe/core/internal'
+import type { SuspectView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'

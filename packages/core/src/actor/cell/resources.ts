@@ -1,4 +1,5 @@
 import { bindOnAccess } from '../../bind-on-access.ts'
+import type { TerminationReason } from '../../errors.ts'
 import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
@@ -9,13 +10,13 @@ import type { Logger } from '../logger.ts'
 import type { Deferred } from '../protocol.ts'
 import type { ActorRef } from '../ref.ts'
 import { ActorTimer } from '../timer.ts'
-import type { Terminated, TerminationReason, Watcher } from '../watcher.ts'
+import type { Terminated, Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
 import { LocalRef } from './local-ref.ts'
 
 /** The resources of one incarnation, such as timers and watches. Makes them, and ends them with the incarnation. */
-export class Belongings {
+export class Resources {
   readonly #cell: Cell
   #abort: AbortController | null = null
   #random: Random | null = null
@@ -248,7 +249,7 @@ bindOnAccess(OwedReply.prototype)
 /** One actor watching another: turns the end of the target into one message of the watcher's own. */
 export class Watch implements Watcher {
   readonly uid: number
-  readonly #owner: Belongings
+  readonly #owner: Resources
   readonly #target: ActorRef<never>
   readonly #name: string
   /** The payload to send, as a list: empty stands for the notice itself. */
@@ -260,7 +261,7 @@ export class Watch implements Watcher {
 
   constructor(
     uid: number,
-    owner: Belongings,
+    owner: Resources,
     target: ActorRef<never>,
     name: string,
     payload: readonly unknown[],

@@ -1,0 +1,137 @@
+// The turns that do not end with a returned value: the handler throws, or it returns a promise.
+import { HandlerOverdueError, toError } from '../../errors.ts'
+import { BY_A_REQUEST, IN_A_TURN } from '../../supervision/judge.ts'
+import { RUNNING } from '../../supervision/states.ts'
+import { failFor, interruptionOf } from '../ask/ask-failure.ts'
+import { NO_TURN } from '../ask/nested-ask.ts'
+import { type Head, nameOf, type Origin } from '../ask/origin.ts'
+import { PendingAsk } from '../ask/pending-ask.ts'
+import type { Cell } from './cell.ts'
+import type { PendingHandler } from './cell-host.ts'
+import * as lifecycle from './lifecycle.ts'
+
+/**
+ * Handles the error of a handler. The actor does not fail if the asker's timeout or the actor's stop has interrupted the handler.
+ *
+ * @param handled the message, unless it was stashed
+ */
+export function turnFailed(
+  cell: Cell,
+  head: Head | null,
+  origin: Origin | null,
+  error: Error,
+  handled: unknown = head,
+): void {
+  const interruption = interruptionOf(error, origin, cell.incarnation?.ownSignal ?? null)
+  if (origin !== null) {
+    if (interruption === null) failFor(origin, error)
+    else origin.abandoned(interruption, error)
+  }
+  if (head !== null) cell.host.hooks?.handled(head, error)
+  if (interruption !== null) return
+  const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
+  const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
+  const failed = head ?? (handled as Head | null | undefined)
+  lifecycle.failed(cell, error, failed == null ? circumstances : { ...circumstances, message: nameOf(failed) })
+}
+
+/** Blocks the mailbox until the promise of the current handler settles. */
+export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
+  const { dispatcher, ownWaiting: waiting } = cell
+  waiting.busy = true
+  cell.useQueues()
+  waiting.turn ??= new PendingTurn(cell)
+  const { turn } = waiting
+  turn.head = (dispatcher.head as Head | undefined) ?? null
+  turn.payload = dispatcher.payload
+  turn.sinceMs = dispatcher.lastLookMs
+  turn.overMs = null
+  if (!turn.watched) cell.host.pendingHandlers.add(turn)
+  turn.number = dispatcher.turn
+  promise.then(turn.onValue, turn.onReason)
+}
+
+/** The pending handler that the mailbox waits for. An incarnation creates at most one of these objects, and reuses it. */
+export class PendingTurn implements PendingHandler {
+  readonly #cell: Cell
+  readonly onValue: (value: unknown) => void
+  readonly onReason: (reason: unknown) => void
+  /** The message; null once it was stashed. */
+  head: Head | null = null
+  payload: unknown = undefined
+  sinceMs = 0
+  watched = false
+  /** The dispatcher's number for the turn. */
+  number: number = NO_TURN
+  /** When its ask was first seen to have expired; null before that. Infinity once this has failed the actor. */
+  overMs: number | null = null
+
+  constructor(cell: Cell) {
+    this.#cell = cell
+    this.onValue = (value) => this.#resolved(value)
+    this.onReason = (reason) => this.#rejected(toError(reason))
+  }
+
+  get path(): string {
+    return this.#cell.path
+  }
+
+  get pending(): string | null {
+    return this.#isCurrent && this.head !== null ? nameOf(this.head) : null
+  }
+
+  get queued(): number {
+    return this.#cell.queued
+  }
+
+  endIfOverdue(nowMs: number): void {
+    const { head } = this
+    const limitMs = this.#cell.actor.options?.overdueHandlerMs ?? Number.POSITIVE_INFINITY
+    if (limitMs === Number.POSITIVE_INFINITY || head === null || typeof head === 'string') return
+    const ask = head.inner ?? head
+    if (ask.remainingMs() !== 0 || (ask instanceof PendingAsk && ask.isForTell)) return
+    this.overMs ??= nowMs
+    const overdueMs = nowMs - this.overMs
+    if (overdueMs < limitMs || this.queued === 0) return
+    // Fail only once: the supervisor may resume the actor.
+    this.overMs = Number.POSITIVE_INFINITY
+    this.#cell.fail(new HandlerOverdueError(this.path, head.message, overdueMs))
+  }
+
+  /** Whether this handler is pending, and belongs to the current incarnation. */
+  get #isCurrent(): boolean {
+    const { waiting } = this.#cell
+    return waiting?.busy === true && waiting.turn === this
+  }
+
+  #resolved(value: unknown): void {
+    const cell = this.#cell
+    const { head } = this
+    if (this.#end()) {
+      cell.answer(value)
+      if (head !== null) cell.host.hooks?.handled(head, null)
+    }
+    cell.schedule()
+  }
+
+  #rejected(error: Error): void {
+    const cell = this.#cell
+    const { head } = this
+    if (this.#end()) turnFailed(cell, head, cell.takeOrigin(), error)
+    cell.schedule()
+  }
+
+  /** The handler has settled. @returns false if its incarnation has ended */
+  #end(): boolean {
+    const cell = this.#cell
+    if (!this.#isCurrent) {
+      cell.host.report({ type: 'stale-result', path: cell.path })
+      return false
+    }
+    cell.ownWaiting.busy = false
+    this.head = null
+    this.payload = undefined
+    if (cell.state !== RUNNING) lifecycle.turnEnded(cell)
+    return true
+  }
+}
