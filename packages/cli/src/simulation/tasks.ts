@@ -26,8 +26,8 @@ export type Report =
   | { readonly report: 'ready'; readonly traits: Traits }
   | { readonly report: 'seed'; readonly outcome: Outcome }
   | { readonly report: 'progress'; readonly progress: ShrinkProgress }
-  /** The worker has used more CPU time, and its event loop runs. */
-  | { readonly report: 'working' }
+  /** The worker's event loop runs, and it has used this CPU time since its last check. */
+  | { readonly report: 'working'; readonly cpuMs: number }
   | { readonly report: 'details'; readonly details: RunDetails }
   /** The task, or the start, has failed. */
   | { readonly report: 'failed'; readonly message: string }

@@ -4,8 +4,9 @@ import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { Worker, WorkerLostError } from './worker-process.ts'
 
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url))
+const SEED = { task: 'seed', index: 1, seed: 1, mode: 'fifo' }
 
-slowTest('a run may exceed the time limit of its worker while it makes progress', async (t) => {
+async function perform(t, task, limitMs) {
   const worker = new Worker({
     file: pathOf('run-scenario.ts'),
     args: [pathOf('../testing/slow-run.ts')],
@@ -14,13 +15,14 @@ slowTest('a run may exceed the time limit of its worker while it makes progress'
   })
   t.teardown(() => worker.close())
   await worker.ready()
-  const task = { task: 'seed', index: 1, seed: 1, mode: 'fifo' }
+  return worker.perform(task, () => {}, limitMs)
+}
 
-  t.like(await worker.perform(task, () => {}, 3_000), { report: 'seed', outcome: { violations: [] } })
+slowTest('a run on a busy machine may take longer than its limit, which counts CPU time', async (t) => {
+  t.like(await perform(t, SEED, 4_000), { report: 'seed', outcome: { violations: [] } })
+})
+
+slowTest('a worker that neither works nor answers is killed', async (t) => {
   // A worker never answers `stop`, so it is idle, like one that waits for a promise that never settles.
-  const error = await t.throwsAsync(
-    worker.perform({ task: 'stop' }, () => {}, 1_000),
-    { instanceOf: WorkerLostError },
-  )
-  t.regex(error.message, /made no progress for 1 s/)
+  await t.throwsAsync(perform(t, { task: 'stop' }, 2_000), { instanceOf: WorkerLostError, message: /made no progress/ })
 })

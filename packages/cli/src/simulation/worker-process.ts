@@ -5,7 +5,7 @@ import type { Program } from './scenario-file.ts'
 import type { Report, Task } from './tasks.ts'
 import { WorkerErrors } from './worker-errors.ts'
 
-/** A worker that reports no work for this long hangs. A run may take any time while it makes progress. */
+/** A task hangs if it uses this much CPU time, or does no work for this long. A slow machine therefore fails no task. */
 const HANG_MS = 300_000
 /** Loading a scenario takes less, unless its file hangs. */
 const START_MS = 60_000
@@ -27,8 +27,7 @@ export class Worker {
   /** The reason why it accepts no more tasks. */
   #lost: WorkerLostError | null = null
   #settle: ((report: Report | Error) => void) | null = null
-  /** Kills the process when it expires; null between tasks. */
-  #limit: NodeJS.Timeout | null = null
+  #onWork: (cpuMs: number) => void = () => {}
   #onProgress: (report: Extract<Report, { report: 'progress' }>) => void = () => {}
 
   constructor({ file, args = [], nodeOptions = [] }: Program) {
@@ -42,7 +41,7 @@ export class Worker {
     const errors = new WorkerErrors(this.#process.stderr!)
     open.add(this)
     this.#process.on('message', (report: Report) => {
-      if (report.report === 'working') this.#limit?.refresh()
+      if (report.report === 'working') this.#onWork(report.cpuMs)
       else if (report.report === 'progress') this.#onProgress(report)
       else this.#done(report)
     })
@@ -100,15 +99,22 @@ export class Worker {
   }
 
   async #within<T>(limitMs: number, work: Promise<T>): Promise<T> {
-    this.#limit = setTimeout(() => {
-      this.#lose(`the worker process made no progress for ${limitMs / 1_000} s and was killed`)
+    const kill = (why: string): void => {
+      this.#lose(`the worker process ${why} and was killed`)
       this.close()
-    }, limitMs)
+    }
+    const timer = setTimeout(() => kill(`made no progress for ${limitMs / 1_000} s`), limitMs)
+    let usedMs = 0
+    this.#onWork = (cpuMs) => {
+      usedMs += cpuMs
+      if (usedMs > limitMs) kill(`did not finish within ${limitMs / 1_000} s of CPU time`)
+      else timer.refresh()
+    }
     try {
       return await work
     } finally {
-      clearTimeout(this.#limit)
-      this.#limit = null
+      clearTimeout(timer)
+      this.#onWork = () => {}
     }
   }
 

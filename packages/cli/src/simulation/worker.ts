@@ -18,8 +18,8 @@ import {
 } from '@troupe/testkit'
 import { isNondeterminism, type Report, type RunDetails, type Task } from './tasks.ts'
 
-/** A worker reports that it is working after this much CPU time, in ms. It checks once in each period. */
-const WORK_MS = 100
+/** A worker is working if it has used this much CPU time in a period, in ms. */
+const WORK_MS = 5
 const WORK_PERIOD_MS = 500
 
 /**
@@ -67,12 +67,12 @@ export async function work(
 
 /** Lets the parent tell a slow machine from a worker that hangs. */
 function reportWork(): void {
-  let reported = process.cpuUsage()
+  let last = process.cpuUsage()
   const check = (): void => {
-    const { user, system } = process.cpuUsage(reported)
-    if (user + system < WORK_MS * 1_000 || !process.connected) return
-    reported = process.cpuUsage()
-    send({ report: 'working' })
+    const { user, system } = process.cpuUsage(last)
+    last = process.cpuUsage()
+    const cpuMs = (user + system) / 1_000
+    if (cpuMs >= WORK_MS && process.connected) send({ report: 'working', cpuMs })
   }
   setInterval(check, WORK_PERIOD_MS).unref()
 }
