@@ -1,6 +1,6 @@
 /*
- * The code that runs in a process of `startProcesses`. The parent and the child share one pipe. The child writes to it when it has
- * started, and ends when the pipe closes.
+ * The code that runs in a process of `startProcesses`. The parent and the child share one pipe. The child reports the steps of its
+ * start there, and ends when the pipe closes.
  */
 
 import type { ActorSystem } from '@troupe/core'
@@ -11,8 +11,6 @@ export interface ChildSettings {
   readonly module: string
   /** The number of members that its node waits for. */
   readonly members: number
-  /** The folder to delete if the parent ends first; null if the user owns it. */
-  readonly temporary: string | null
 }
 
 /** The global that `PRELOAD` defines. */
@@ -20,19 +18,14 @@ interface Child extends ChildSettings {
   readonly joins: Promise<void>[]
 }
 
-/** It runs in a process of its own, after the children have ended and write no more. */
-const CLEANER = `setTimeout(() => require('node:fs').rmSync(process.argv[1], { recursive: true, force: true, maxRetries: 10 }), 500)`
+/** The characters that a child writes when its module has reached its end, and when its nodes have joined. */
+export const LOADED = 'l'
+export const JOINED = 'j'
 
 /** It runs in a thread, so that it also ends a process whose event loop is blocked. */
 const WATCHDOG = `
-const { workerData: temporary } = require('node:worker_threads')
 new (require('node:net').Socket)({ fd: 3 }).on('error', () => {}).resume().on('close', () => {
-  try {
-    const args = ['-e', ${JSON.stringify(CLEANER)}, temporary]
-    if (temporary !== null) require('node:child_process').spawn(process.execPath, args, { detached: true, stdio: 'ignore' })
-  } finally {
-    process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL')
-  }
+  process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL')
 })
 `
 
@@ -45,15 +38,16 @@ delete process.env.TROUPE_CHILD
 if (settings !== undefined) {
   const child = { ...JSON.parse(settings), joins: [] }
   globalThis[Symbol.for('troupe.child')] = child
-  new Worker(${JSON.stringify(WATCHDOG)}, { eval: true, execArgv: [], env: {}, workerData: child.temporary }).unref()
+  new Worker(${JSON.stringify(WATCHDOG)}, { eval: true, execArgv: [], env: {} }).unref()
   // Node imports the module first, and reports its error. This import only waits for the same instance.
   const report = async () => {
     const hasLoaded = await import(child.module).then(() => true, () => false)
     if (!hasLoaded) return
     // The module may have called \`startNode\` without awaiting it.
     await new Promise(setImmediate)
+    writeSync(3, '${LOADED}')
     await Promise.all(child.joins)
-    writeSync(3, '.')
+    writeSync(3, '${JOINED}')
   }
   setImmediate(report)
 }

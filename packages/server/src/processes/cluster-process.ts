@@ -1,11 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { EventEmitter } from 'node:events'
-import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
+import { types } from 'node:util'
+import { InvalidOptionError } from '@troupe/core'
 import type { Environment } from '../settings.ts'
-import { type ChildSettings, preload } from './child.ts'
+import { type ChildSettings, JOINED, LOADED, preload } from './child.ts'
 import { ProcessError } from './errors.ts'
+import { Output } from './output.ts'
 
 /** One process of a {@link ProcessCluster}. It keeps its name, ports and folder when it restarts. */
 export interface ClusterProcess {
@@ -18,7 +20,7 @@ export interface ClusterProcess {
   readonly folder: string
   /** Null while it is not running. */
   readonly pid: number | null
-  /** The lines of its standard output and error since its last start. At least the last million characters are kept. */
+  /** Its standard output and error since its last start. At least the last million characters are kept. */
   readonly output: string
   /**
    * Waits until its output matches.
@@ -37,7 +39,7 @@ export interface ClusterProcess {
    * Kills the process if it is running, and starts it again.
    *
    * @param env variables to change, for this start and all later ones
-   * @returns resolves when it has joined; rejects with {@link ProcessError} if it ends first, or after `timeoutMs`
+   * @returns resolves when it has joined a majority; rejects with {@link ProcessError} if it ends first, or after `timeoutMs`
    */
   restart(env?: Environment): Promise<void>
   /** Freezes the process with `SIGSTOP`, as a stalled machine would. Windows does not support it. */
@@ -51,6 +53,8 @@ export interface Program extends Omit<ChildSettings, 'members'> {
   readonly execArgv: readonly string[]
   readonly timeoutMs: number
   readonly log: (name: string, line: string) => void
+  /** The names of the processes that are not running. */
+  readonly ended: () => readonly string[]
 }
 
 /** The values that a process keeps when it restarts. */
@@ -64,14 +68,14 @@ export interface Identity {
 /** One run of a process, from its start to its end. */
 interface Run {
   readonly child: ChildProcess
-  output: string
-  hasStarted: boolean
+  readonly output: Output
+  /** A process is `joining` once its module has reached its end. */
+  phase: 'loading' | 'joining' | 'started'
   isKilled: boolean
   /** Describes how it has ended; null while it runs. */
   ending: string | null
 }
 
-const MAX_OUTPUT_LENGTH = 1_000_000
 /** How long the output of an ended process may take to arrive, in ms. A process that it has detached may keep the pipes open. */
 const DRAIN_MS = 1_000
 const HAS_PROCESS_GROUPS = process.platform !== 'win32'
@@ -108,7 +112,7 @@ export class ManagedProcess implements ClusterProcess {
   }
 
   get output(): string {
-    return this.#run?.output ?? ''
+    return this.#run?.output.text ?? ''
   }
 
   /** @param members see `ChildSettings` */
@@ -119,24 +123,36 @@ export class ManagedProcess implements ClusterProcess {
       throw new ProcessError(this.name, 'refused', 'is being restarted already', this.output)
     const run = this.#spawn(members)
     this.#run = run
-    const late = `has not started: its module must reach its end, and its node must join ${members > 1 ? 'all' : 'a majority of the'} processes`
     try {
-      await this.#until(run, () => run.hasStarted, 'during its start', late)
+      await this.#until(
+        run,
+        () => run.phase === 'started',
+        'during its start',
+        () => this.#whyLate(run, members),
+      )
     } catch (error) {
       this.#killNow(run)
       throw error
     }
   }
 
+  #whyLate({ phase }: Run, members: number): string {
+    const peers = members > 1 ? 'all processes' : 'a majority of the processes'
+    const why = phase === 'loading' ? 'its module has not reached its end' : `its node has not joined ${peers}`
+    const ended = this.#program.ended()
+    return `has not started: ${why}${ended.length === 0 ? '' : ` (not running: ${ended.join(', ')})`}`
+  }
+
   async waitFor(pattern: RegExp): Promise<RegExpMatchArray> {
+    if (!types.isRegExp(pattern)) throw new InvalidOptionError('waitFor', 'pattern', 'a regular expression', pattern)
     const run = this.#run!
-    await this.#until(
-      run,
-      () => run.output.search(pattern) !== -1,
-      `without printing ${pattern}`,
-      `has not printed ${pattern}`,
-    )
-    return run.output.match(pattern)!
+    let match: RegExpMatchArray | null = null
+    const matches = (): boolean => {
+      match = run.output.text.match(new RegExp(pattern))
+      return match !== null
+    }
+    await this.#until(run, matches, `without printing ${pattern}`, () => `has not printed ${pattern}`)
+    return match!
   }
 
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
@@ -145,7 +161,12 @@ export class ManagedProcess implements ClusterProcess {
     if (run.child.kill(signal)) run.isKilled = true
     // A paused process handles no signal.
     if (HAS_PROCESS_GROUPS) this.resume()
-    await this.#until(run, () => run.ending !== null, '', `has not ended after ${signal}`)
+    await this.#until(
+      run,
+      () => run.ending !== null,
+      '',
+      () => `has not ended after ${signal}`,
+    )
     return run.child.exitCode
   }
 
@@ -180,24 +201,29 @@ export class ManagedProcess implements ClusterProcess {
   }
 
   #spawn(members: number): Run {
-    const { module, temporary, args, execArgv } = this.#program
-    const settings: ChildSettings = { module, members, temporary }
+    const { module, args, execArgv } = this.#program
+    const settings: ChildSettings = { module, members }
     const child = spawn(process.execPath, [...execArgv, '--import', preload(), fileURLToPath(module), ...args], {
       env: { ...this.#env, TROUPE_CHILD: JSON.stringify(settings) },
       stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
       // Ctrl-C then reaches only the parent, and one signal ends the processes that the child has started.
       detached: HAS_PROCESS_GROUPS,
     })
-    const run: Run = { child, output: '', hasStarted: false, isKilled: false, ending: null }
+    const output = new Output(
+      (line) => this.#program.log(this.name, line),
+      () => this.#events.emit('change'),
+    )
+    const run: Run = { child, output, phase: 'loading', isKilled: false, ending: null }
     child.on('error', (error) => this.#end(run, `could not be run (${error.message})`))
     if (child.pid === undefined) return run
-    for (const input of [child.stdout!, child.stderr!])
-      createInterface({ input }).on('line', (line) => this.#print(run, line))
+    output.read(child.stdout!)
+    output.read(child.stderr!)
     const pipe = child.stdio[3] as Readable
     // The pipe fails only if the child has ended, which `exit` reports.
     pipe.on('error', () => {})
-    pipe.on('data', () => {
-      run.hasStarted = true
+    pipe.on('data', (steps: Buffer) => {
+      if (steps.includes(LOADED)) run.phase = 'joining'
+      if (steps.includes(JOINED)) run.phase = 'started'
       this.#events.emit('change')
     })
     child.once('exit', (code, signal) => {
@@ -213,19 +239,11 @@ export class ManagedProcess implements ClusterProcess {
     return run
   }
 
-  #print(run: Run, line: string): void {
-    run.output += `${line}\n`
-    // Cut at twice the limit, so that a line costs no copy of the whole output.
-    if (run.output.length > 2 * MAX_OUTPUT_LENGTH) run.output = run.output.slice(-MAX_OUTPUT_LENGTH)
-    this.#program.log(this.name, line)
-    this.#events.emit('change')
-  }
-
   #end(run: Run, ending: string): void {
     run.ending ??= ending
-    if (run.hasStarted && !run.isKilled && run.child.exitCode !== 0) {
+    if (run.phase === 'started' && !run.isKilled && run.child.exitCode !== 0) {
       this.#program.log(this.name, `the process ${ending}`)
-      this.crashes.push(new ProcessError(this.name, 'ended', ending, run.output))
+      this.crashes.push(new ProcessError(this.name, 'ended', ending, run.output.text))
     }
     this.#events.emit('change')
   }
@@ -234,7 +252,7 @@ export class ManagedProcess implements ClusterProcess {
    * @param whenEnded completes the error if the run ends first
    * @param whenLate the error after the timeout
    */
-  #until(run: Run, holds: () => boolean, whenEnded: string, whenLate: string): Promise<void> {
+  #until(run: Run, holds: () => boolean, whenEnded: string, whenLate: () => string): Promise<void> {
     const { timeoutMs } = this.#program
     return new Promise((resolve, reject) => {
       const settle = (failure: ProcessError | null): void => {
@@ -246,10 +264,11 @@ export class ManagedProcess implements ClusterProcess {
       const check = (): void => {
         if (holds()) settle(null)
         else if (run.ending !== null)
-          settle(new ProcessError(this.name, 'ended', `${run.ending} ${whenEnded}`, run.output))
+          settle(new ProcessError(this.name, 'ended', `${run.ending} ${whenEnded}`, run.output.text))
       }
-      const late = `${whenLate} (timeoutMs is ${timeoutMs})`
-      const timer = setTimeout(() => settle(new ProcessError(this.name, 'timeout', late, run.output)), timeoutMs)
+      const timer = setTimeout(() => {
+        settle(new ProcessError(this.name, 'timeout', `${whenLate()}; timeoutMs is ${timeoutMs}`, run.output.text))
+      }, timeoutMs)
       this.#events.on('change', check)
       check()
     })

@@ -12,8 +12,7 @@ import test from 'ava'
 import { nodeOptions } from '../../../../scripts/run-typescript.mjs'
 import { bundlePrograms } from '../../../../scripts/testing/bundle-programs.ts'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { nodeOptionsFor } from './node-options.ts'
-import { startProcesses } from './start-processes.ts'
+import { nodeOptionsFor, startProcesses } from './start-processes.ts'
 
 const STAYS = 'setInterval(() => {}, 1_000)'
 
@@ -121,7 +120,9 @@ test('a process that fails at its start is reported with its output, and the oth
 
 test('a wait ends with an error at the timeout, or when the process ends', async (t) => {
   const endless = moduleOf(t, `${STAYS}; await new Promise(() => {})`)
-  await t.throwsAsync(started(t, endless, 1, { timeoutMs: 300 }), { message: /has not started.*timeoutMs is 300/ })
+  await t.throwsAsync(started(t, endless, 1, { timeoutMs: 300 }), {
+    message: /has not started: its module has not reached its end.*timeoutMs is 300/,
+  })
 
   const cluster = await started(t, moduleOf(t, STAYS), 1)
   const waiting = t.throwsAsync(cluster.get('n1').waitFor(/never/), { message: /SIGKILL without printing \/never\// })
@@ -183,6 +184,42 @@ test('a process that fails by itself is among the crashes, and a killed one is n
     cluster.crashes.map(({ message }) => message),
     ['process n1 has exited with code 3; it has printed nothing'],
   )
+})
+
+test('a wait finds a prompt without a line end, and the end of megabytes of output', async (t) => {
+  const code = `process.stdout.write('line of a chatty process, as a debug log has them\\n'.repeat(100_000) + 'ready> '); ${STAYS}`
+  const one = (await started(t, moduleOf(t, code), 1, { timeoutMs: 20_000 })).get('n1')
+
+  t.is((await one.waitFor(/ready> $/))[0], 'ready> ')
+  await t.throwsAsync(one.waitFor('ready ('), { message: /pattern.*a regular expression/ })
+})
+
+test('a name that is taken is refused with the way to start its process again', async (t) => {
+  const cluster = await started(t, moduleOf(t, `if (process.env.NAME === 'bad') process.exit(1); ${STAYS}`), 1)
+
+  await t.throwsAsync(cluster.add('bad'), { message: /exited with code 1/ })
+  await t.throwsAsync(cluster.add('bad'), { message: /get\(name\)\.restart\(\)/ })
+})
+
+slowTest('a node that cannot join names the processes that are not running', async (t) => {
+  const code = `globalThis[Symbol.for('troupe.child')].joins.push(process.env.NAME === 'n1' ? new Promise(() => ${STAYS}) : null)`
+
+  await t.throwsAsync(started(t, moduleOf(t, code), 2, { timeoutMs: 5_000 }), {
+    message: /n1 has not started: its node has not joined all processes \(not running: n2\)/,
+  })
+})
+
+slowTest('the temporary folder goes when the parent is killed after its processes', async (t) => {
+  const code = `import { startProcesses } from '${new URL('start-processes.ts', import.meta.url)}'
+    const { processes, folder } = await startProcesses(${JSON.stringify(moduleOf(t, STAYS))}, 1, { execArgv: [] })
+    await processes[0].kill()
+    process.stdout.write(folder + '\\n', () => process.kill(process.pid, 'SIGKILL'))`
+  const parent = spawn(process.execPath, [...nodeOptions, moduleOf(t, code)], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const [folder] = await once(createInterface({ input: parent.stdout }), 'line')
+
+  for (let tries = 0; tries < 300 && existsSync(folder); tries++) await sleep(100)
+
+  t.false(existsSync(folder))
 })
 
 test('a folder that the caller names is kept', async (t) => {

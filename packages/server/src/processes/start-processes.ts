@@ -1,5 +1,5 @@
-import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, realpathSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import {
@@ -15,7 +15,7 @@ import { type Environment, membershipOf, secretOf } from '../settings.ts'
 import { addressOf, type ClusterProcess, type Identity, ManagedProcess, type Program } from './cluster-process.ts'
 import { ProcessError } from './errors.ts'
 import { freePort } from './free-port.ts'
-import { nodeOptionsFor } from './node-options.ts'
+import { TemporaryFolder } from './temporary-folder.ts'
 
 /** Options of {@link startProcesses}. */
 export interface ProcessOptions {
@@ -27,7 +27,7 @@ export interface ProcessOptions {
   readonly execArgv?: readonly string[]
   /** The parent of the data folders, which is kept. Default: a temporary folder, which is deleted. */
   readonly folder?: string | undefined
-  /** Whether to print the output of the processes to the standard error, each line after its name. Default true. */
+  /** Whether to print the output of the processes, and the log of `connect`, to the standard error. Default true. */
   readonly log?: boolean
   /** How long a process may take to start, to end, or to print what `waitFor` expects, in ms. Default 90,000. */
   readonly timeoutMs?: number
@@ -46,8 +46,8 @@ export interface ProcessCluster {
   /** Starts one more process. @returns resolves when it has joined */
   add(name: string): Promise<ClusterProcess>
   /**
-   * Starts a system in this process, which connects to all processes and stops with the cluster. It finds their services, but is not a
-   * member unless you pass `membership`. With `true` it gets the membership options of `startNode`.
+   * Starts a system in this process, which connects to all processes and stops with the cluster. Pass `membership: true` to join the
+   * nodes of `startNode` and `startServer`, or `role: 'client'` to reach only what they expose.
    */
   connect(options?: Partial<CreateSystemOptions>): Promise<ActorSystem>
   /** Stops the systems of `connect`, kills all processes, and deletes the temporary folder. */
@@ -61,6 +61,10 @@ const NAME = /^\w[\w.-]{0,63}$/
 /** The settings of a deployment. Inherited by accident, they could make a test restore or overwrite real backups. */
 const NOT_INHERITED =
   /^(SEEDS|HOST|ADVERTISE|ZONE|ORIGIN|CONSOLE_PORT|CONSOLE_TOKEN|BACKUP_\w+|TROUPE_TLS_\w+|TROUPE_SECRET)$/
+/** Options with which a child would run the parent's program, take its debugger's port, or read the settings of a deployment. */
+const PARENT_ONLY =
+  /^(-e|-p|-pe|--eval|--env-file[\w-]*|--print|--input-type|--inspect[\w-]*|--test[\w-]*|--watch[\w-]*)(=|$)/
+const LOADER = /(^|\s)--(import|loader|experimental-loader)\b/
 const strings = (value: unknown): string | null =>
   Array.isArray(value) && value.every((one) => typeof one === 'string') ? null : 'an array of strings'
 
@@ -105,6 +109,9 @@ export async function startProcesses(
 
 class Cluster implements ProcessCluster {
   readonly folder: string
+  /** Null if the user owns the folder. */
+  readonly #temporary: TemporaryFolder | null
+  readonly #isLogging: boolean
   readonly #program: Program
   readonly #env: Environment
   readonly #processes: ManagedProcess[] = []
@@ -117,11 +124,13 @@ class Cluster implements ProcessCluster {
 
   constructor(module: string, options: ProcessOptions) {
     const { args = [], env, execArgv = nodeOptionsFor(module), folder, log = true, timeoutMs = 90_000 } = options
-    this.folder = folder === undefined ? mkdtempSync(join(tmpdir(), 'troupe-processes-')) : resolve(folder)
+    this.#temporary = folder === undefined ? new TemporaryFolder() : null
+    this.folder = this.#temporary?.path ?? resolve(folder!)
     mkdirSync(this.folder, { recursive: true })
-    const temporary = folder === undefined ? this.folder : null
+    this.#isLogging = log
     const print = (name: string, line: string): void => console.error('%s', `[${name}] ${line}`)
-    this.#program = { module, temporary, args, execArgv, timeoutMs, log: log ? print : () => {} }
+    const ended = (): readonly string[] => this.#processes.filter(({ pid }) => pid === null).map(({ name }) => name)
+    this.#program = { module, args, execArgv, timeoutMs, log: log ? print : () => {}, ended }
     const inherited = Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name))
     this.#env = { ...Object.fromEntries(inherited), ...env }
     process.once('exit', this.#abandon)
@@ -173,6 +182,7 @@ class Cluster implements ProcessCluster {
     const secret = secretOf(this.#env.TROUPE_SECRET)
     const starting = createSystem({
       name: 'parent',
+      log: this.#isLogging,
       transport: options.transport ?? webSocketTransport(options.role === 'client' ? {} : { port: 0 }),
       seeds: { name: WHERE, lookup: async () => this.#processes.map(({ address }) => address) },
       ...(secret !== undefined && { secret }),
@@ -193,18 +203,13 @@ class Cluster implements ProcessCluster {
     await Promise.allSettled(this.#systems.map(async (system) => (await system).stop()))
     await Promise.all(this.#processes.map((one) => one.close()))
     process.off('exit', this.#abandon)
-    this.#deleteFolder()
+    this.#temporary?.close()
   }
 
   /** A child notices by itself that this process has ended, unless it is paused. */
   readonly #abandon = (): void => {
     for (const one of this.#processes) void one.close()
-    this.#deleteFolder()
-  }
-
-  #deleteFolder(): void {
-    const { temporary } = this.#program
-    if (temporary !== null) rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
+    this.#temporary?.delete()
   }
 
   async #port(): Promise<number> {
@@ -227,13 +232,10 @@ function namesOf(names: number | readonly string[]): readonly string[] {
 }
 
 function checkName(where: string, name: string, taken: ReadonlySet<unknown>): void {
-  if (typeof name !== 'string' || !NAME.test(name) || taken.has(name))
-    throw new InvalidOptionError(
-      where,
-      'name',
-      'unique, and at most 64 letters, digits, dots, dashes or underscores',
-      name,
-    )
+  if (taken.has(name))
+    throw new InvalidOptionError(where, 'name', 'unique; to start a process again, call get(name).restart()', name)
+  if (typeof name !== 'string' || !NAME.test(name))
+    throw new InvalidOptionError(where, 'name', 'at most 64 letters, digits, dots, dashes or underscores', name)
 }
 
 /** Node runs a main module under its real path, and the child must import that same URL. */
@@ -241,4 +243,26 @@ function urlOf(module: URL | string): string {
   const path = String(module).startsWith('file:') ? fileURLToPath(module) : String(module)
   if (existsSync(path)) return pathToFileURL(realpathSync(path)).href
   throw new InvalidOptionError(WHERE, 'module', "an existing file, such as new URL('node.ts', import.meta.url)", path)
+}
+
+/** The Node options of this process that a child needs, and tsx if nothing else can load its module. */
+export function nodeOptionsFor(module: string, own: readonly string[] = process.execArgv): readonly string[] {
+  // A word without a dash is the value of the option before it.
+  const isKept = (word: string, i: number): boolean =>
+    !PARENT_ONLY.test(word.startsWith('-') ? word : (own[i - 1] ?? ''))
+  const options = own.filter(isKept)
+  const canLoad =
+    !/\.[cm]?tsx?$/.test(module) ||
+    Boolean(Reflect.get(process.features, 'typescript')) ||
+    [...options, process.env.NODE_OPTIONS ?? ''].some((option) => LOADER.test(option))
+  return canLoad ? options : [...options, ...tsxFor(module)]
+}
+
+function tsxFor(module: string): readonly string[] {
+  try {
+    return ['--import', pathToFileURL(createRequire(module).resolve('tsx')).href]
+  } catch {
+    // The child then fails with Node's error about the file extension.
+    return []
+  }
 }
