@@ -217,6 +217,7 @@ test('in packages/core an import from a higher floor is reported, also of a type
   t.regex(upward('errors.ts', "import type { B } from './actor/b.ts'"), /not on a lower floor/)
   t.regex(upward('cluster/a.ts', "import { b } from '../create-system.ts'"), /not on a lower floor/)
   t.regex(upward('actor/a.ts', "import { b } from '../index.ts'"), /not on a lower floor/)
+  t.regex(upward('actor/a.ts', "import { b } from '../testing/b.ts'"), /not on a lower floor/)
 })
 
 test('in packages/data a folder without a floor is reported', (t) => {

@@ -189,7 +189,8 @@ function upwardImports(sources: readonly Source[], root: string, floors: Floors)
     for (const { specifier, line } of source.imports) {
       if (!specifier.startsWith('.')) continue
       const other = partOf(resolve(source, specifier))
-      if (other !== own && floorOf(other) >= floorOf(own))
+      const isLower = floorOf(other) !== -1 && floorOf(other) < floorOf(own)
+      if (other !== own && !isLower)
         report(line, `${own} imports ${specifier}, which is not on a lower floor; move what both need to a lower one`)
     }
   })

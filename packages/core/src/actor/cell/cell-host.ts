@@ -43,14 +43,14 @@ export interface CellHost {
   logger(path: string): Logger
   /** Logs how to keep an actor that its first failure has ended. */
   unsupervised(path: string): void
-  /** Reports what will not be handled: a dead letter, unless somebody waits and is told instead. */
+  /** Reports an undeliverable message as a dead letter, or rejects its ask. */
   undelivered(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void
   report(event: CellEvent): void
   /** Reports an answer to an ask that has been over since `endedMs` of the clock. */
   answeredLate(target: string, message: string, endedMs: number): void
   /** Hears of asks that have failed. */
   readonly unawaited: UnawaitedAsks
-  /** A ref to `target` leaves the node: messages for its uid may come from abroad from now on. */
+  /** A ref to `target` is sent to another node, so remote messages may now address its uid. */
   exported(target: LocalTarget): void
   /** The actor of that uid has ended: whatever other layers keep about it can go. */
   released(uid: number): void
@@ -75,7 +75,7 @@ export interface MessageHooks {
 
 /** An actor's handler as long as its promise is pending. The object serves one handler after the other. */
 export interface PendingHandler {
-  /** Whether it is among those watched: they leave by themselves when nothing is pending any more. */
+  /** Whether `StuckHandlers` tracks it. The next check removes it if no handler is pending. */
   watched: boolean
   /** When the handler began, give or take a slice of 5 ms, in ms of the clock. */
   readonly sinceMs: number
@@ -107,17 +107,17 @@ export interface LocalTarget {
   readonly ref: ActorRef<never>
   readonly path: string
   readonly uid: number
-  /** @returns false when its mailbox has turned the message down */
+  /** @returns false if the mailbox rejected the message */
   enqueue(head: Head, payload: unknown): boolean
-  /** Queues a message if there is room for it and nobody waits for that. @returns what is in the way, or null */
+  /** Queues a message if the mailbox has room and no offer is waiting. @returns null, or the reason for the rejection */
   offer(head: Head, payload: unknown): OfferFailureReason | 'full' | null
   /** Queues the message of `offer` as soon as there is room for it and all who came before have had theirs. */
   waitForRoom(offer: PendingOffer, payload: unknown, head?: Head): void
   addWatcher(watcher: Watcher): void
   removeWatcher(watcher: Watcher): void
-  /** Fails it from outside: it is linked to an actor that has ended so. */
+  /** Fails the actor, because a linked actor terminated abnormally. */
   fail(error: Error): void
-  /** Others keep something about it now, and are to be told of its end. */
+  /** Marks the actor as registered or exported, so that its termination releases those entries. */
   markKnown(): void
 }
 

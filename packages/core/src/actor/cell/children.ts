@@ -3,10 +3,7 @@ import type { Cell } from './cell.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
 
-/**
- * The children of one actor in the order they were spawned: a linked list through the children themselves, because a map entry
- * each would cost more than all else that a million of them need. Only names given on purpose are in a map.
- */
+/** The children of one actor, in spawn order. An intrusive linked list saves a map entry per child. Only named children are in a map. */
 export class Children {
   oldest: Cell | null = null
   youngest: Cell | null = null
@@ -89,5 +86,5 @@ function childOf(parent: Cell, ref: AnyRef): Cell | null {
 
 /** The cell that a ref points to directly. `cell.ts` imports this file, so `instanceof Cell` would be a circular import. */
 function cellOf(ref: AnyRef): Cell | null {
-  return ref instanceof LocalRef && 'incarnation' in ref.target ? (ref.target as Cell) : null
+  return ref instanceof LocalRef && ('incarnation' satisfies keyof Cell) in ref.target ? (ref.target as Cell) : null
 }

@@ -23,7 +23,7 @@ import { GoneTarget, LocalRef } from './local-ref.ts'
 import { type CleanUp, OwedReply, Resources } from './resources.ts'
 import { stashCurrent, unstash } from './stash.ts'
 
-/** Any protocol at all: the user's types were checked at the door of `actor()`. */
+/** An untyped protocol: `actor()` has already checked the user's types. */
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
 
 /** A ref of whatever protocol, also one that picks among others. */
@@ -49,7 +49,7 @@ export class Incarnation implements Context<AnyProtocol> {
   get self(): Ref<AnyProtocol> {
     const cell = this.#cell
     if (this.#live) return cell.ref as ActorRef<AnyProtocol>
-    // A continuation left over must not give its successor work to do.
+    // A stale continuation must not send messages to the next incarnation.
     return new LocalRef<AnyProtocol>(new GoneTarget(cell.host, cell.ref.uid, cell.path))
   }
 
@@ -214,7 +214,7 @@ export class Incarnation implements Context<AnyProtocol> {
     )
   }
 
-  /** Work beside the handlers was rejected: that is this actor's failure, unless nobody waits for the work any more. */
+  /** Fails the actor for rejected background work, unless the incarnation has ended or its stop interrupted the work. */
   protected workFailed(reason: unknown): void {
     if (this.#live && interruptionOf(reason, null, this.ownSignal) === null) this.#cell.fail(toError(reason))
   }
@@ -299,7 +299,7 @@ export class Incarnation implements Context<AnyProtocol> {
     else this.#resources.notify(origin, payload)
   }
 
-  /** Says to whoever listens that this incarnation is to end. */
+  /** Aborts `ctx.signal`. */
   abort(): void {
     this.#resources?.abort()
   }

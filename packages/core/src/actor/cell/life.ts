@@ -65,14 +65,14 @@ export class Ending {
   untilMessage = false
   /** The children handle what they have before they stop. */
   draining = false
-  /** Ends the wait: the time to end in order, then the delay before the next start. */
+  /** The active timer: first the stop timeout, then the restart delay. */
   limit: Deadline | null = null
 
   constructor(unstarted: boolean) {
     this.unstarted = unstarted
   }
 
-  /** Ends another way from here on, with all its time again. */
+  /** Replaces the reason and the details, and cancels the running timeout or restart delay. */
   redirect(reason: TerminationReason, more: EndingDetails): void {
     this.reason = reason
     this.failure = more.failure ?? null

@@ -34,7 +34,7 @@ export type Signal = 'start' | 'overflowed' | 'end-at-once' | 'wind-down' | 'chi
 /** For an actor that stops itself in order. */
 const STOPPED_ITSELF: EndingDetails = { byItself: true }
 
-/** The end of every actor that leaves nothing behind. */
+/** The shared `Ending` of actors that stop themselves, and have no children, watchers or cleanups. */
 const AT_ONCE = new Ending(false)
 AT_ONCE.redirect('stopped', STOPPED_ITSELF)
 
@@ -58,11 +58,11 @@ function post(cell: Cell, signal: Signal): void {
 
 // Stop
 
-/** Stops in order: the present handler ends, then the children, then clean-ups; within the time limit. */
+/** Stops gracefully within `stopTimeoutMs`: waits for the current handler, stops the children, and runs the cleanups. */
 export function stop(cell: Cell): void {
   const { ending } = cell
   if (ending?.draining === true) {
-    // Its children do not take their time any more either.
+    // The remaining children stop without draining too.
     ending.draining = false
     post(cell, 'wind-down')
   }
@@ -116,7 +116,7 @@ class DrainMarker extends OwnMessage {
   }
 }
 
-/** Ends now: the pending handler counts no more, clean-ups are left out, children are killed first. */
+/** Terminates immediately: kills the children, abandons the pending handler, and skips the cleanups. */
 function kill(cell: Cell, why: string): void {
   if (cell.state === STOPPED || cell.ending?.reason === 'killed') return
   cell.host.report({ type: 'actor-killed', path: cell.path, why })
@@ -150,7 +150,7 @@ function windDown(
   details: EndingDetails = {},
 ): void {
   if (cell.state >= towards) return void release(cell)
-  // Most actors that are started and stopped in great number leave nothing behind: they need no record of their end.
+  // Fast path for short-lived actors: without a `Life`, no `Ending` is allocated.
   if (details === STOPPED_ITSELF && cell.state === RUNNING && cell.life === null) {
     cell.endAfterTurn()
     cell.state = STOPPING
@@ -169,12 +169,12 @@ function windDown(
   ending.redirect(reason, details)
   cell.incarnation?.abort()
   if (details.held === true) ending.phase = HELD
-  // A set-up that has not run has left nothing to end before it runs.
+  // The setup has not run, so there is nothing to stop before the restart.
   else if (!started && towards === RESTARTING) ending.phase = PARKED
   else windOn(cell, ending)
 }
 
-/** Ends an actor that leaves nothing behind, unless it has got children, watchers or the like since it began to end. */
+/** Completes the fast stop. Uses the full sequence if the actor has a `Life`, messages in the ring, a pending handler or cleanups. */
 export function endAtOnce(cell: Cell): void {
   if (cell.state !== STOPPING || cell.ending !== null) return
   if (cell.life === null && cell.inRing === 0 && !cell.busy && cell.incarnation?.hasCleanUps !== true) {
@@ -222,7 +222,7 @@ function step(cell: Cell): void {
   const cleaning = incarnation?.cleanUp() ?? null
   if (cleaning === null) return void cleanedUp(cell)
   limitEnding(cell, ending)
-  // Clean-ups that outlived their time say nothing about the present incarnation.
+  // Ignore cleanups that finish after their timeout: their incarnation has ended.
   void cleaning.then(() => incarnation === cell.incarnation && post(cell, 'cleaned-up'))
 }
 
@@ -233,7 +233,7 @@ function cleanedUp(cell: Cell): void {
   else endForRestart(cell, ending)
 }
 
-/** From here on the end takes time: as long as it may. */
+/** Starts the stop timeout, unless it is already running. */
 function limitEnding(cell: Cell, ending: Ending): void {
   ending.limit ??= cell.host.timers.after(timeToStopMs(cell), () => overdue(cell))
 }
@@ -271,20 +271,20 @@ function terminate(cell: Cell, ending: Ending): void {
   ringEmptied(cell)
 }
 
-/** No message of this actor is left in the ring: a stop waits for that, as they are to become dead letters too. */
+/** Completes a stop once the ring has no messages of this actor. They must become dead letters first. */
 export function ringEmptied(cell: Cell): void {
   if (cell.state !== STOPPING) return
   const { ending } = cell
   if (ending?.phase === OVER && cell.inRing === 0 && nextToEnd(cell) === null) gone(cell, ending)
 }
 
-/** Nothing is left of the actor but messages that wait. Tells all who are to know. */
+/** Marks the actor as stopped, discards its queued messages, and notifies its watchers and its parent. */
 function gone(cell: Cell, ending: Ending): void {
   const { parent, ref, host } = cell
   cell.state = STOPPED
   discard(cell)
   host.ended()
-  // Names and registrations are free before anybody hears of the end, so that a successor can have them.
+  // Release the name and the registrations before notifying watchers, so that a successor can reuse them.
   if (parent !== null) {
     childGone(parent, cell)
     memberGone(parent, cell)
@@ -388,7 +388,7 @@ export function fail(cell: Cell, error: Error, circumstances: Circumstances): vo
     return
   }
   if (cell.state !== RUNNING) return
-  // The guardians at the top have nobody above them to decide.
+  // Guardians have no supervisor, so they resume.
   if (isGuardian(cell)) reportFailure(failureOf(cell), error, 'resume', 0, circumstances)
   else failed(cell, error, circumstances)
 }
@@ -400,7 +400,7 @@ export function fail(cell: Cell, error: Error, circumstances: Circumstances): vo
 export function failed(cell: Cell, error: Error, circumstances: Circumstances): void {
   const failure = failureOf(cell)
   if (cell.state !== RUNNING) {
-    // It makes no difference any more.
+    // The actor is already restarting or stopping, so only report the failure.
     reportFailure(failure, error, cell.state === RESTARTING ? 'restart' : 'stop', 0, circumstances)
     return
   }
@@ -458,7 +458,7 @@ function childFailed(parent: Cell, failure: ChildFailed, supervision: Supervisio
     if (parent.incarnation === null) parent.enqueueOwn(notice, failure)
     else parent.incarnation.notify(notice, failure)
   }
-  // By then those that stop with it are gone as well, and all their names are free.
+  // Wait until the siblings that stop with the child have terminated, so that their names are free.
   const cohort = cohortBelow(parent, supervision)
   if (cohort === null) tell()
   else cohort.afterwards(tell)
@@ -476,9 +476,9 @@ function significantEnded(parent: Cell, child: Cell): void {
   stopItself(parent)
 }
 
-// Cohorts: siblings that stand and fall together
+// Cohorts: siblings that restart and stop together (one-for-all, rest-for-one)
 
-/** Null where the actor stands for itself. */
+/** Null if the actor is supervised individually. */
 function cohortOf({ parent, options }: Cell): Cohort<Cell> | null {
   return parent === null ? null : cohortBelow(parent, options.supervise)
 }
@@ -508,7 +508,7 @@ function memberGone(parent: Cell, { options: { supervise } }: Cell): void {
   const cohort = cohortBelow(parent, supervise)
   if (cohort === null) return
   cohort.down()
-  // The last one takes the count of restarts with it.
+  // Removing the last member deletes the cohort, and its restart count.
   if (--cohort.size === 0) parent.life?.cohorts?.delete(supervise!)
 }
 

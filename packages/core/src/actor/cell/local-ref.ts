@@ -54,7 +54,7 @@ export class LocalRef<P> extends ActorRef<P> {
 
   ask(name: string, ...rest: readonly unknown[]): Promise<never> {
     if (typeof name !== 'string') return this.refuse(name, wrongName('ask', name))
-    // Not destructured: taken by their places, they never become an array.
+    // Read by index: without destructuring, V8 need not allocate the rest array.
     const payload = rest[0]
     const options = rest[1] as AskOptions | undefined
     if (options !== undefined) {
@@ -163,7 +163,7 @@ function applyMarks(pending: PendingAsk, options: AskOptions): void {
   pending.actFor(callerIn(options))
 }
 
-/** Stands where an actor stood that a ref from abroad still names. */
+/** The target of a ref whose actor or incarnation has ended. */
 export class GoneTarget implements LocalTarget {
   readonly host: CellHost
   readonly uid: number

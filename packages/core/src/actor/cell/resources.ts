@@ -51,7 +51,7 @@ export class Resources {
     return this.#log
   }
 
-  /** @param isOver whether the end has been told already */
+  /** @param isOver whether the incarnation is ending or has ended, so that a new signal starts aborted */
   signal(isOver: boolean): AbortSignal {
     // Made when first asked for: a controller costs 4 us, a hundred messages' worth.
     if (this.#abort === null) {
@@ -317,8 +317,7 @@ class Notice extends OwnMessage {
 }
 
 /**
- * Two actors that fail together. One on another node is only watched: it does not fail with this one, because
- * nobody there has agreed to.
+ * Links two actors, so that they fail together. A remote link is one-way: the remote actor does not fail with this one.
  */
 export class Link implements Watcher {
   readonly #cell: Cell

@@ -96,7 +96,7 @@ export class Stash {
 }
 
 /**
- * How a message is queued in the stash: with its asker, or with what it is of the actor's own.
+ * The head of a stashed message. An ask keeps its origin; a tick, notification or piped result is bound to its incarnation.
  *
  * @param scope the incarnation that stashes it
  */

@@ -6,7 +6,7 @@ import type { InterleavedTurn } from './interleaving.ts'
 import type { Stash } from './stash.ts'
 import type { PendingTurn } from './turns.ts'
 
-/** Queue length at which the first `high-water` event is reported; it is repeated at each doubling. */
+/** Queue length at which the first `high-water` event is reported; the threshold then doubles, and halves as the queue shrinks. */
 export const HIGH_WATER = 1000
 
 export type Handler = (payload: unknown) => unknown

@@ -67,8 +67,10 @@ export function isSlotPolicy(policy: KeyPolicy | EvictionPolicy): policy is Evic
 
 /** @throws {InvalidOptionError} */
 export function checkKeyPolicy(policy: KeyPolicy): KeyPolicy {
-  const expected = is.objectWith('a function that creates a policy', 'added', 'removed', 'victim')(policy)
-  if (expected !== null) throw new InvalidOptionError('MemoryStore', 'policy', expected, policy)
+  for (const method of ['added', 'removed', 'victim']) {
+    const expected = is.objectWith(`a function that returns a policy with the method ${method}()`, method)(policy)
+    if (expected !== null) throw new InvalidOptionError('MemoryStore', 'policy', expected, policy)
+  }
   return policy
 }
 

@@ -71,7 +71,7 @@ const MAX_TRANSFER_MS = 10_000
 /** How long a configuration change waits for new members to become reachable, in ms. */
 const NEW_MEMBER_WAIT_MS = 1_000
 
-/** Stashes the current message until the log is loaded, or a leader is known. */
+/** Stashes the current message until the log is loaded, a leader is known, or backpressure ends. A full stash refuses it. */
 export function stashOrRefuse(ctx: Context<Inner>, id: string): Forwarded {
   try {
     return ctx.stash()
@@ -247,7 +247,7 @@ export class Member {
     reply.reject(new RaftRefusedError(id, proposal.dropped === 'no-leader' ? 'no-member' : proposal.dropped))
   }
 
-  /** Whether a majority of the new voters can be reached. Without one the group could not even undo the change. */
+  /** Whether a quorum of the new configuration is reachable. Without one, the group could not even revert the change. */
   #keepsMajority(change: ConfigurationChange): boolean {
     const { configuration, id, leadership } = this.#core
     const next = changedBy(configuration, change)
@@ -310,7 +310,7 @@ export class Member {
     return membersOf(configuration).includes(id) ? stashOrRefuse(this.#ctx, id) : this.refuse('no-member')
   }
 
-  /** Ends quiescence. A request to the leader needs the election timeout, and a new peer may need entries. */
+  /** Ends quiescence, so that a follower detects a leader that does not answer, and a leader replicates to a new peer. */
   unquiesce(): void {
     if (!this.#core.isQuiescent) return
     this.#core.unquiesce(this.#clock.now())

@@ -26,7 +26,7 @@ export class Progress {
   wasActive = false
   /** The last round of heartbeats that it has answered. */
   round = 0
-  /** The round in which the member has quiesced; 0 while it is active. */
+  /** The latest round in which the member reported quiescence; 0 while it is active. */
   quiesceRound = 0
   /** Whether the host does not know where it is, as when its node is down. */
   isAbsent = false
