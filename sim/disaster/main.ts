@@ -1,6 +1,4 @@
 /** `npm run disaster`: three real processes with small heaps take much data, lose all their folders, and restore it at their start. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { S3mini } from 's3mini'
+import { type ClusterProcess, type ProcessCluster, startProcesses } from '../../packages/server/src/index.ts'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
-import { freePort } from '../../scripts/testing/free-port.ts'
 import { hasS3Server, startS3Server } from '../../scripts/testing/s3-server.ts'
 
 const USAGE = `usage: npm run disaster -- [--mib 2048] [--folder] [--verbose]
@@ -23,8 +21,8 @@ const BATCH = 12
 const CLIENTS = 3
 /** A request is repeated for this long. */
 const PATIENT_MS = 10 * 60_000
-/** The lines of the log that are shown after a failure. */
-const LOG_LINES = 30
+/** The lines of each process's log that are shown after a failure. */
+const LOG_LINES = 10
 
 type Settings = Readonly<Record<string, string>>
 
@@ -46,77 +44,25 @@ interface Archive {
   stop(): Promise<void>
 }
 
-/** A machine, whose process has the same settings at each start. */
-class Server {
-  readonly name: string
-  readonly #program: string
-  readonly #settings: Settings
-  readonly #log: (text: string) => void
-  #process: ChildProcess | null = null
-  #isServing = false
-
-  constructor(program: string, settings: Settings, log: (text: string) => void) {
-    this.name = settings.NAME!
-    this.#program = program
-    this.#settings = settings
-    this.#log = log
-  }
-
-  get isServing(): boolean {
-    return this.#isServing
-  }
-
-  start(): void {
-    const env = { PATH: process.env.PATH, ...this.#settings }
-    const args = ['--max-old-space-size=256', this.#program]
-    this.#process = spawn(process.execPath, args, { env, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
-    this.#process.stderr!.on('data', (bytes: Buffer) => this.#log(bytes.toString()))
-    this.#process.once('message', () => (this.#isServing = true))
-  }
-
-  async kill(): Promise<void> {
-    const child = this.#process
-    this.#process = null
-    this.#isServing = false
-    if (child?.kill('SIGKILL')) await once(child, 'exit')
-  }
-
-  deleteFolder(): void {
-    rmSync(this.#settings.DATA_FOLDER!, { recursive: true })
-  }
-
-  /** @throws if the process has ended by itself */
-  checkAlive(): void {
-    const end = this.#process?.exitCode ?? this.#process?.signalCode ?? null
-    if (end !== null) throw new Error(`${this.name} has ended by itself (${end})`)
-  }
-
-  async get<T>(path: string): Promise<T> {
-    const response = await fetch(`http://127.0.0.1:${this.#settings.PORT}${path}`)
-    const text = await response.text()
-    if (!response.ok) throw new Error(text)
-    return JSON.parse(text)
-  }
-}
-
 class Disaster {
-  readonly #servers: readonly Server[]
+  readonly #cluster: ProcessCluster
+  readonly #servers: readonly ClusterProcess[]
   readonly #archive: Archive
   readonly #count: number
   readonly #startedMs = performance.now()
   #requests = 0
 
-  constructor(servers: readonly Server[], archive: Archive, count: number) {
-    this.#servers = servers
+  constructor(cluster: ProcessCluster, archive: Archive, count: number) {
+    this.#cluster = cluster
+    this.#servers = cluster.processes
     this.#archive = archive
     this.#count = count
   }
 
   /** @returns the numbers of the values that are missing */
   async run(): Promise<readonly number[]> {
-    const [first, second, third] = this.#servers as [Server, Server, Server]
+    const [first, second, third] = this.#servers as [ClusterProcess, ClusterProcess, ClusterProcess]
     const part = Math.floor(this.#count / 3)
-    for (const server of this.#servers) server.start()
     await this.#untilWhole('three processes run')
     await this.#write(0, part)
     await Promise.all([this.#write(part, 2 * part), this.#restart(second, false)])
@@ -128,8 +74,8 @@ class Disaster {
     await this.#untilWhole('a scheduled backup has all values')
 
     await Promise.all(this.#servers.map((server) => server.kill()))
-    for (const server of this.#servers) server.deleteFolder()
-    for (const server of this.#servers) server.start()
+    for (const { folder } of this.#servers) rmSync(folder, { recursive: true })
+    await Promise.all(this.#servers.map((server) => server.restart()))
     await this.#untilWhole('all folders were deleted, and the program has started again')
     await this.#until(async () => (await this.#ask<number>('/work', first)) === 0)
     const missing: number[] = []
@@ -140,12 +86,12 @@ class Disaster {
     return missing
   }
 
-  async #restart(server: Server, isReplaced: boolean): Promise<void> {
+  async #restart(server: ClusterProcess, isReplaced: boolean): Promise<void> {
     await sleep(300)
     await server.kill()
-    if (isReplaced) server.deleteFolder()
+    if (isReplaced) rmSync(server.folder, { recursive: true })
     await sleep(2_000)
-    server.start()
+    await server.restart()
   }
 
   #write(from: number, to: number): Promise<void> {
@@ -165,12 +111,15 @@ class Disaster {
   }
 
   /** Repeats a request until it is answered. @param server default: each in turn */
-  async #ask<T>(path: string, server?: Server): Promise<T> {
+  async #ask<T>(path: string, server?: ClusterProcess): Promise<T> {
     for (const untilMs = performance.now() + PATIENT_MS; ; await sleep(200)) {
-      for (const one of this.#servers) one.checkAlive()
-      const serving = this.#servers.filter(({ isServing }) => isServing)
+      this.#checkAlive()
+      const { url } = server ?? this.#servers[this.#requests++ % this.#servers.length]!
       try {
-        return await (server ?? serving[this.#requests++ % serving.length]!).get<T>(path)
+        const response = await fetch(url + path)
+        const text = await response.text()
+        if (!response.ok) throw new Error(text)
+        return JSON.parse(text)
       } catch (error) {
         if (performance.now() > untilMs) throw new Error(`${path} was not answered in time: ${error}`)
       }
@@ -179,16 +128,21 @@ class Disaster {
 
   async #until(isDone: () => Promise<boolean>): Promise<void> {
     for (const untilMs = performance.now() + 6 * PATIENT_MS; !(await isDone()); await sleep(500)) {
-      for (const server of this.#servers) server.checkAlive()
+      this.#checkAlive()
       if (performance.now() > untilMs) throw new Error('the next step was not reached in time')
     }
+  }
+
+  /** @throws if a process has ended by itself */
+  #checkAlive(): void {
+    const [crash] = this.#cluster.crashes
+    if (crash !== undefined) throw crash
   }
 
   /** Waits until each server serves and no replica is missing, and then reports a step. */
   async #untilWhole(step: string): Promise<void> {
     let all: readonly Health[] = []
     await this.#until(async () => {
-      if (!this.#servers.every(({ isServing }) => isServing)) return false
       all = await Promise.all(this.#servers.map((server) => this.#ask<Health>('/health', server)))
       return all.every(({ isWhole }) => isWhole)
     })
@@ -227,32 +181,27 @@ async function main({ mib, hasBucket, isVerbose }: Options): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-disaster-'))
   const programs = await bundlePrograms([fileURLToPath(new URL('node.ts', import.meta.url))])
   const archive = hasBucket ? await startBucket() : archiveIn(join(folder, 'backups'))
-  const lines: string[] = []
-  const log = (text: string): void => void (isVerbose ? process.stderr.write(text) : lines.push(text))
-  const nodePorts = [await freePort(), await freePort(), await freePort()]
-  const common = {
-    ...archive.settings,
-    SEEDS: nodePorts.map((port) => `ws://127.0.0.1:${port}`).join(),
-    BACKUP_CRON: cronFor(mib),
-    BACKUP_KEEP: '1',
-    VALUE_BYTES: `${VALUE_BYTES}`,
-  }
-  const servers: Server[] = []
-  for (const [i, nodePort] of nodePorts.entries()) {
-    const name = `server-${i + 1}`
-    const own = { NAME: name, PORT: `${await freePort()}`, NODE_PORT: `${nodePort}`, DATA_FOLDER: join(folder, name) }
-    servers.push(new Server(programs.path('node.ts'), { ...common, ...own }, log))
-  }
+  const env = { ...archive.settings, BACKUP_CRON: cronFor(mib), BACKUP_KEEP: '1', VALUE_BYTES: `${VALUE_BYTES}` }
+  let cluster: ProcessCluster | null = null
   try {
-    const missing = await new Disaster(servers, archive, Math.ceil((mib * MIB) / VALUE_BYTES)).run()
+    cluster = await startProcesses(programs.path('node.ts'), ['server-1', 'server-2', 'server-3'], {
+      env,
+      execArgv: ['--max-old-space-size=256'],
+      folder,
+      log: isVerbose,
+      // A start includes the restore.
+      timeoutMs: 6 * PATIENT_MS,
+    })
+    const missing = await new Disaster(cluster, archive, Math.ceil((mib * MIB) / VALUE_BYTES)).run()
     if (missing.length > 0) throw new Error(`${missing.length} values are missing, such as ${missing.slice(0, 10)}`)
     console.log(`all ${mib} MiB are restored from a ${hasBucket ? 'bucket' : 'folder'}`)
     return 0
   } catch (error) {
-    console.error(`${lines.slice(-LOG_LINES).join('')}${error}`)
+    for (const { output } of cluster?.processes ?? []) console.error(output.split('\n').slice(-LOG_LINES).join('\n'))
+    console.error(String(error))
     return 1
   } finally {
-    await Promise.all(servers.map((server) => server.kill()))
+    await cluster?.stop()
     await archive.stop()
     programs.remove()
     rmSync(folder, { recursive: true })

@@ -109,4 +109,3 @@ server.on('request', (request, response) =>
     (error) => response.writeHead(503).end(String(error)),
   ),
 )
-process.send!('serving')

@@ -1,7 +1,5 @@
 /** `npm run bad-day`: three servers in real processes, with blocked handlers, bursts, pauses and vanishing workers. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { type Random, SeededRandom } from '@troupe/core'
+import { type ClusterProcess, type ProcessCluster, startProcesses } from '../../../packages/server/src/index.ts'
 import { bundlePrograms } from '../../../scripts/testing/bundle-programs.ts'
-import { freePort } from '../../../scripts/testing/free-port.ts'
 import { noPostgres, PostgresServer } from '../../../scripts/testing/postgres-server.ts'
 
 const USAGE = `usage: npm run bad-day -- [--postgres] [--seconds 300] [--seed N] [--verbose]
@@ -29,56 +27,31 @@ interface Options {
   readonly isVerbose: boolean
 }
 
-interface Server {
-  readonly process: ChildProcess
-  readonly port: number
-}
-
 class BadDay {
-  readonly servers: Server[] = []
+  readonly servers: readonly ClusterProcess[]
   readonly troubles: Map<string, number> = new Map()
   /** The cents that were sent to each account. Each request is repeated until it is acknowledged. */
   readonly sums: Map<string, number> = new Map(KEYS.map((key) => [key, 0]))
   requests = 0
   /** Requests give up at this time. */
   deadlineMs: number = Number.POSITIVE_INFINITY
-  readonly #children = new Set<ChildProcess>()
   readonly #random: Random
-  readonly #spawn: (env: Record<string, string>) => ChildProcess
-  #seeds = ''
+  readonly #cluster: ProcessCluster
   #workers = 0
 
-  constructor(random: Random, spawn: (env: Record<string, string>) => ChildProcess) {
+  constructor(random: Random, cluster: ProcessCluster) {
     this.#random = random
-    this.#spawn = spawn
-  }
-
-  async start(hasSeeds: boolean): Promise<void> {
-    const nodePorts = [await freePort(), await freePort(), await freePort()]
-    if (hasSeeds) this.#seeds = nodePorts.map((port) => `ws://127.0.0.1:${port}`).join()
-    for (const [i, nodePort] of nodePorts.entries()) this.servers.push(await this.#launch(`server-${i + 1}`, nodePort))
-  }
-
-  async #launch(name: string, nodePort: number): Promise<Server> {
-    const port = await freePort()
-    const process = this.#spawn({ NAME: name, PORT: `${port}`, NODE_PORT: `${nodePort}`, SEEDS: this.#seeds })
-    this.#children.add(process)
-    process.once('exit', () => this.#children.delete(process))
-    return { process, port }
-  }
-
-  async stop(): Promise<void> {
-    this.deadlineMs = 0
-    await Promise.all([...this.#children].map((child) => child.kill('SIGKILL') && once(child, 'exit')))
+    this.#cluster = cluster
+    this.servers = cluster.processes
   }
 
   /** Repeats a request until it is answered. @param server default: any */
-  async ask<T>(path: string, server?: Server): Promise<T> {
+  async ask<T>(path: string, server?: ClusterProcess): Promise<T> {
     for (let failure = ''; ; await sleep(200)) {
       if (performance.now() > this.deadlineMs) throw new Error(`${path} was not answered in time: ${failure}`)
       try {
-        const { port } = server ?? this.#oneOf(this.servers)
-        const response = await fetch(`http://127.0.0.1:${port}${path}`, { signal: AbortSignal.timeout(20_000) })
+        const { url } = server ?? this.#oneOf(this.servers)
+        const response = await fetch(url + path, { signal: AbortSignal.timeout(20_000) })
         failure = await response.text()
         if (response.ok) return JSON.parse(failure)
       } catch (error) {
@@ -114,17 +87,17 @@ class BadDay {
       },
       bursts: () => Promise.all(this.servers.map((server) => this.ask('/burst', server))),
       pauses: async () => {
-        const { process } = this.#oneOf(this.servers)
-        process.kill('SIGSTOP')
+        const server = this.#oneOf(this.servers)
+        server.pause()
         await sleep(long())
-        process.kill('SIGCONT')
+        server.resume()
       },
       'losses of four workers': async () => {
-        const workers: Server[] = []
-        for (let i = 0; i < 4; i++) workers.push(await this.#launch(`worker-${++this.#workers}`, await freePort()))
+        const names = Array.from({ length: 4 }, () => `worker-${++this.#workers}`)
+        const workers = await Promise.all(names.map((name) => this.#cluster.add(name)))
         await Promise.all(workers.map((worker) => this.ask('/jobs', worker)))
         await sleep(2_000)
-        for (const { process } of workers) process.kill('SIGKILL')
+        await Promise.all(workers.map((worker) => worker.kill()))
       },
       'blocked handlers': () => this.ask(`/block?ms=${long()}`),
     })
@@ -165,16 +138,12 @@ async function main({ hasPostgres, seconds, seed, isVerbose }: Options): Promise
   writeFileSync(runsFile, '')
   const programs = await bundlePrograms([fileURLToPath(new URL('node.ts', import.meta.url))])
   const database = hasPostgres ? await PostgresServer.start() : null
-  const day = new BadDay(new SeededRandom(seed), (settings) => {
-    const own = { DATA_FOLDER: join(folder, settings.NAME!), RUNS_FILE: runsFile, DATABASE_URL: database?.url ?? '' }
-    const output = isVerbose ? 'inherit' : 'ignore'
-    return spawn(process.execPath, [programs.path('node.ts')], {
-      env: { PATH: process.env.PATH, ...settings, ...own },
-      stdio: ['ignore', 'ignore', output],
-    })
-  })
+  const env = { RUNS_FILE: runsFile, DATABASE_URL: database?.url ?? '', ...(hasPostgres && { SEEDS: '' }) }
+  let cluster: ProcessCluster | null = null
   try {
-    await day.start(!hasPostgres)
+    const names = ['server-1', 'server-2', 'server-3']
+    cluster = await startProcesses(programs.path('node.ts'), names, { env, execArgv: [], folder, log: isVerbose })
+    const day = new BadDay(new SeededRandom(seed), cluster)
     day.deadlineMs = performance.now() + RECOVERY_MS
     for (const server of day.servers) await day.ask('/jobs', server)
     const endMs = performance.now() + seconds * 1_000
@@ -190,12 +159,12 @@ async function main({ hasPostgres, seconds, seed, isVerbose }: Options): Promise
     const troubles = Array.from(day.troubles, ([name, count]) => `${count} ${name}`).join(', ')
     console.log(`${hasPostgres ? 'PostgreSQL' : 'disks'}, ${seconds} s, seed ${seed}: ${troubles}`)
     // Nothing restarts a server, so those that have answered are the first processes.
-    const pids = day.servers.map(({ process }) => process.pid).join(', ')
+    const pids = day.servers.map(({ pid }) => pid).join(', ')
     console.log(`the processes ${pids} of the start still answer, after ${rejoins} rejoins`)
     console.log(broken.length > 0 ? broken.join('\n') : `the sums of ${day.requests} deposits are exact`)
     return broken.length > 0 ? 1 : 0
   } finally {
-    await day.stop()
+    await cluster?.stop()
     await database?.stop()
     programs.remove()
     rmSync(folder, { recursive: true })
