@@ -78,6 +78,8 @@ interface Run {
 
 /** How long the output of an ended process may take to arrive, in ms. A process that it has detached may keep the pipes open. */
 const DRAIN_MS = 1_000
+/** The shortest wait for a killed process, in ms. Only the machine can delay its end, so a short `timeoutMs` does not apply. */
+const KILL_MS = 60_000
 const HAS_PROCESS_GROUPS = process.platform !== 'win32'
 
 export function addressOf({ nodePort }: Identity): string {
@@ -161,11 +163,13 @@ export class ManagedProcess implements ClusterProcess {
     if (run.child.kill(signal)) run.isKilled = true
     // A paused process handles no signal.
     if (HAS_PROCESS_GROUPS) this.resume()
+    const limitMs = Math.max(this.#program.timeoutMs, signal === 'SIGKILL' ? KILL_MS : 0)
     await this.#until(
       run,
       () => run.ending !== null,
       '',
       () => `has not ended after ${signal}`,
+      limitMs,
     )
     return run.child.exitCode
   }
@@ -252,8 +256,13 @@ export class ManagedProcess implements ClusterProcess {
    * @param whenEnded completes the error if the run ends first
    * @param whenLate the error after the timeout
    */
-  #until(run: Run, holds: () => boolean, whenEnded: string, whenLate: () => string): Promise<void> {
-    const { timeoutMs } = this.#program
+  #until(
+    run: Run,
+    holds: () => boolean,
+    whenEnded: string,
+    whenLate: () => string,
+    timeoutMs: number = this.#program.timeoutMs,
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (failure: ProcessError | null): void => {
         clearTimeout(timer)
