@@ -305,8 +305,11 @@ slowTest(
       })
       return node
     }
+    // After a timeout of the test, an endless wait would keep this file from ending.
+    const ended = new AbortController()
+    t.teardown(() => ended.abort())
     const until = async (holds: () => boolean): Promise<void> => {
-      while (!holds()) await sleep(20)
+      while (!holds()) await sleep(20, undefined, { signal: ended.signal })
     }
 
     let nodes = ports.map(run)
