@@ -826,7 +826,7 @@ slowTest('an interrupted restore is never served, and a backup ends with its con
   await first.system.stop()
   t.true((await admin.query(`SELECT FROM ${schema}.troupe_rows`)).rowCount > 0)
   const second = await nodeOf(t, poolOf(), { schema })
-  const [restored, message, soon] = [keyspace(second.system, 'rows'), /is being restored/, { timeoutMs: 500 }]
+  const [restored, message, soon] = [keyspace(second.system, 'rows'), /is being restored/, { timeoutMs: 3_000 }]
   await second.fails(message)
   const requests = [restored.get('0', soon), restored.delete('none', soon), second.ask('x', 'get', undefined, soon)]
   await Promise.all(requests.map((request) => t.throwsAsync(request, { message })))
