@@ -19,8 +19,8 @@ export interface MemberInfo {
  *
  * - `joining`: known, and not counted yet
  * - `up`: counted
- * - `leaving`: about to stop in order
- * - `down`: over for good
+ * - `leaving`: about to stop gracefully
+ * - `down`: permanently out of the cluster
  * - `removed`: down, and forgotten except for its uid
  */
 export type MemberState = 'joining' | 'up' | 'leaving' | 'down' | 'removed'
@@ -49,11 +49,11 @@ export type MemberEvent = {
 /**
  * - `member-joined`: heard of for the first time
  * - `member-up`: counted from now on
- * - `member-leaving`: about to stop in order
+ * - `member-leaving`: about to stop gracefully
  * - `member-suspected`: a probe of it has failed
  * - `member-unreachable`: it was suspected for too long, and may still come back
  * - `member-reachable`: it has answered, after it was suspected or unreachable
- * - `member-down`: over for good; its watchers have been told, and this run of it is refused from now on
+ * - `member-down`: permanently out of the cluster; its watchers have been notified, and this run of it is refused from now on
  * - `member-removed`: forgotten
  */
 export type MemberEventType =

@@ -197,7 +197,7 @@ test('a leader that was started again is replaced at its first vote request, tho
   t.is(cluster.core('2').leader, '1')
 })
 
-test('a group with a member of a version that does not quiesce goes on with heartbeats', (t) => {
+test('a group with a member of a version that does not quiesce keeps sending heartbeats', (t) => {
   const { cluster, leader } = quiet()
   const { snapshot } = beginning(TRIO)
   const entries = leader.log.from(leader.log.firstIndex, Infinity)!
