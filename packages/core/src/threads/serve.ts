@@ -1,5 +1,5 @@
 /** The side of a threaded actor that runs in its thread. */
-import type { MessagePort } from 'node:worker_threads'
+import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
 import type { Actor } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
@@ -7,7 +7,9 @@ import type { LogSink } from '../actor/logger.ts'
 import type { ActorRef } from '../actor/ref.ts'
 import { createSystem } from '../create-system.ts'
 import { isRetryable, textsOf } from '../errors.ts'
+import type { Scheduler } from '../runtime/runtime.ts'
 import type { Supervision } from '../supervision/supervision.ts'
+import { internalsOf } from '../system/internals.ts'
 import { type ErrorFields, type FromThread, Progress, type Request, sharedNowMs, type ToThread } from './messages.ts'
 import { buffersOf } from './payloads.ts'
 import type { ThreadData } from './start-worker.ts'
@@ -38,12 +40,35 @@ export async function serve(definition: Actor<unknown>, supervise: Supervision, 
     }
     if (tells.length > 0) ref.deliver(PROBE, undefined, new Probe(port, progress, tells))
   }
-  port.on('message', (message: ToThread) => {
+  listen(port, internalsOf(system).runtime.scheduler, (message) => {
     if (message[0] === 'requests') deliver(message[1])
     else if (message[0] === 'probe') ref.deliver(PROBE, undefined, new Probe(port, progress, [message[1]]))
     else void system.stop(ref, { drain: true })
   })
   progress.markReady()
+}
+
+/**
+ * After a message, a thread polls this long for the next one before it sleeps. Waking a thread takes most of the time of a tiny task:
+ * see `tiny1PerSecond` of `npm run bench -- threads`.
+ */
+const POLL_MS = 0.05
+
+function listen(port: MessagePort, scheduler: Scheduler, handle: (message: ToThread) => void): void {
+  let isPollDue = false
+  const poll = (): void => {
+    isPollDue = false
+    for (const untilMs = sharedNowMs() + POLL_MS; sharedNowMs() < untilMs; ) {
+      const next = receiveMessageOnPort(port)
+      if (next !== undefined) return void receive(next.message)
+    }
+  }
+  const receive = (message: ToThread): void => {
+    handle(message)
+    if (!isPollDue) scheduler.yield(poll)
+    isPollDue = true
+  }
+  port.on('message', receive)
 }
 
 function post(port: MessagePort, message: FromThread, buffers?: readonly ArrayBuffer[]): void {
