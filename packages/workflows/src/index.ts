@@ -19,6 +19,7 @@ export {
 } from './queue/queue.ts'
 export type { WorkContext, Worker, WorkOptions } from './queue/worker.ts'
 export type { Schedule, ScheduleTimes } from './schedule.ts'
+export { FinalError } from './thrown.ts'
 export { type RunError, WorkflowError } from './workflow/errors.ts'
 export type { HistoryEntry } from './workflow/history.ts'
 export type { RunInfo, RunStatus } from './workflow/messages.ts'
