@@ -1,14 +1,8 @@
 export type { EachOptions, Progress } from './bulk.ts'
 export { type QueueRules, queueOf } from './clients/queue-of.ts'
 export { type WorkflowRules, workflowsOf } from './clients/workflows-of.ts'
-export {
-  type DeadJob,
-  type JobFilter,
-  type JobInfo,
-  type JobName,
-  JobQueueFullError,
-  type JobStatus,
-} from './queue/messages.ts'
+export { JobError, JobQueueFullError } from './queue/errors.ts'
+export type { DeadJob, JobDetails, JobFilter, JobInfo, JobName, JobStatus } from './queue/messages.ts'
 export {
   type AddOptions,
   Queue,
@@ -17,7 +11,8 @@ export {
   queue,
   type ScheduleOptions,
 } from './queue/queue.ts'
-export type { WorkContext, Worker, WorkOptions } from './queue/worker.ts'
+export type { FullWorkContext, WorkContext } from './queue/work-context.ts'
+export type { Worker, WorkOptions } from './queue/worker.ts'
 export type { Schedule, ScheduleTimes } from './schedule.ts'
 export { FinalError } from './thrown.ts'
 export { type RunError, WorkflowError } from './workflow/errors.ts'

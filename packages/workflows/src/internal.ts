@@ -1,5 +1,5 @@
 // For the console: these types may change with any version.
 
 export type { Progress } from './bulk.ts'
-export type { JobInfo } from './queue/messages.ts'
+export type { JobDetails, JobInfo } from './queue/messages.ts'
 export type * from './views.ts'

@@ -62,6 +62,8 @@ export interface QueueTotals {
   readonly counts: Readonly<Record<'waiting' | 'delayed' | 'active' | 'dead' | 'completed', number>>
   /** Present while the queue is paused. */
   readonly isPaused?: boolean
+  /** The end of a pause with `forMs`, in ms since 1970. Present until then. */
+  readonly pausedUntilMs?: number
   /** The job that has waited longest for a worker. */
   readonly oldest: { readonly id: string; readonly waitedMs: number } | null
   /** The last 10 failed or stalled attempts, the latest first. */

@@ -1,7 +1,7 @@
 import { type ActorSystem, AskError, type Caller, type Exposure, is, requireOptions } from '@troupe/core'
 import { Attempt, type FacadeRequest, markReplied, type Schema } from '@troupe/core/internal'
 import { entitiesOf } from '@troupe/data'
-import { JobQueueFullError } from '../queue/messages.ts'
+import { JobQueueFullError } from '../queue/errors.ts'
 import { joinedQueues } from '../queue/queue.ts'
 import { type QueueClientMessages, queueType } from './messages.ts'
 import { isSchemaOrTrue } from './workflows-of.ts'

@@ -1,8 +1,9 @@
-// The contract between a queue's clients and its entities.
-import { hash32, TroupeError } from '@troupe/core'
+// The contract between a queue's clients and its entities. A node of 0.1.0 ignores the fields that it does not know.
+import { hash32 } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
 import type { Backoff } from '../options.ts'
 import type { StoredSchedule } from '../schedule.ts'
+import type { SavedError } from '../thrown.ts'
 import type { QueueTotals } from '../views.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
@@ -22,6 +23,8 @@ export const MAX_PRIORITY = 100
 export const NO_JOB: number = MAX_PRIORITY + 1
 /** The rate limiter reserves no later start, because a worker that stops would waste it. */
 export const RESERVED_MS = 1_000
+/** A wait for a result asks again after this time. */
+export const POLL_MS = 10_000
 export const KEPT_FAILURES = 10
 export const LIMITER_KEY = 'rate-limit'
 export const SCHEDULE_PREFIX = 'schedule/'
@@ -38,6 +41,8 @@ export interface Settings {
   readonly maxPartitionBytes: number
   /** Absent for 1. */
   readonly groupConcurrency?: number
+  /** Absent for 0. */
+  readonly keepMs?: number
 }
 
 /** The options of a job that replace those of its queue. */
@@ -53,23 +58,7 @@ export interface StoredOptions {
   readonly settings: Settings
 }
 
-type Limits = Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>
-
-/** A partition of a queue has reached its limit. The job was not added. */
-export class JobQueueFullError extends TroupeError {
-  static override readonly brand: symbol = Symbol.for('troupe.JobQueueFullError')
-  override readonly name = 'JobQueueFullError'
-  readonly code = 'JOB_QUEUE_FULL'
-  override readonly retryable = true
-
-  /** @internal */
-  constructor(settings: Limits) {
-    super(
-      `queue "${settings.name}" is full: a partition holds at most ${settings.maxPartitionJobs} jobs (maxPartitionJobs) and ` +
-        `${settings.maxPartitionBytes} bytes (maxPartitionBytes); add workers, remove dead letters, or raise the limit`,
-    )
-  }
-}
+export type Limits = Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>
 
 /** An id is unique within its group. */
 export interface JobName {
@@ -88,21 +77,57 @@ export interface NewJob extends JobName {
   readonly atMs?: number
   readonly retries?: Retries
   readonly replaces?: true
+  /** Limits the delay of a job that replaces others, counted from the first of them. */
+  readonly maxWaitMs?: number
+  /** Only on the first job of a request. */
+  readonly claim?: Claim
 }
+
+/** Asks for leases on the jobs of an `add`, for an idle worker of the producer's process. That saves the commit of an exchange. */
+export type Claim = Pick<Exchange, 'worker' | 'leaseMs' | 'wanted'>
 
 export const JOB_STATUSES = ['waiting', 'delayed', 'active', 'dead', 'completed'] as const
 export type JobStatus = (typeof JOB_STATUSES)[number]
 
-/** A job without its payload. A completed job is known only while its `id` is kept. */
+/** A job without its payload. A completed job is known only while it or its `id` is kept. */
 export interface JobInfo extends JobName {
   readonly status: JobStatus
   readonly priority: number
-  /** The time at which it may start, or became a dead letter, in ms since 1970. Null if it waits for its group or is completed. */
+  /** The time at which it may start, or has ended, in ms since 1970. Null if it waits for its group, or only its `id` is kept. */
   readonly atMs: number | null
   readonly failures: number
   /** The message of the last error; null if there was none. */
   readonly error: string | null
 }
+
+/** A job with its values. */
+export interface JobDetails<T> extends JobInfo {
+  /** Undefined for a completed job, unless the queue has `keepMs` and the payload has at most 64 KiB. */
+  readonly payload: T | undefined
+  /** The error that the last failed attempt threw, with its stack and fields. */
+  readonly cause?: SavedError
+  /** The value that a handler has last passed to `publish`. */
+  readonly progress?: unknown
+  /** The value that the handler has returned, if the queue has `keepMs`. */
+  readonly result?: unknown
+}
+
+/** `JobDetails` with encoded values. */
+export interface FoundJob extends JobInfo {
+  readonly payload: Uint8Array | null
+  readonly cause?: SavedError
+  readonly progress?: Uint8Array
+  readonly result?: Uint8Array
+}
+
+/** The encoded result of a handler, or the reason why there is none. */
+export type Result = Uint8Array | string
+
+/** The end of a job, for those who wait for its result. */
+export type Ending =
+  | { readonly status: 'completed'; readonly result: Result }
+  | { readonly status: 'dead'; readonly error: string; readonly cause: SavedError | null }
+  | { readonly status: 'cancelled'; readonly reason: string }
 
 /** Selects the jobs that meet all conditions. */
 export interface JobFilter {
@@ -115,8 +140,15 @@ export interface JobFilter {
   readonly error?: string | undefined
 }
 
-/** The position of a listing in a partition: a key of its jobs, or a number of its dead letters. */
+/** The position of a listing in a partition: a key of its jobs, or of one of their indexes. */
 export type Cursor = string | number
+
+export interface Page {
+  readonly jobs: readonly JobInfo[]
+  /** For each job, the position at which it was added. Absent from a node of 0.1.0. */
+  readonly places?: readonly number[]
+  readonly next: Cursor | null
+}
 
 /** A full partition answers with its limits, because the caller's node may have other options. */
 export type Added = 'new' | 'duplicate' | Limits
@@ -128,6 +160,8 @@ export interface DeadJob<T> extends JobName {
   readonly failures: number
   /** The message of the last error, cut to 1,000 characters. */
   readonly error: string
+  /** The error that the last attempt threw, with its stack and fields. Absent after a stall. */
+  readonly cause?: SavedError
 }
 
 export interface LeasedJob extends JobName {
@@ -142,23 +176,29 @@ export interface LeasedJob extends JobName {
   readonly starts?: number
   /** Whether a failure makes it a dead letter. */
   readonly isLast?: boolean
+  /** Present if its outcome should have the result. */
+  readonly keepsResult?: true
 }
 
 /** The tokens of a worker's suspects: the one that runs alone, and those that have not started. */
 export type Trial = readonly [alone: number | null, waiting: readonly number[]]
 
 /** The end of an attempt. */
-export type Outcome =
-  | readonly [token: number, 'completed' | 'stalled']
-  | readonly [token: number, 'failed', error: string, isFinal?: true]
+export type OutcomeTuple =
+  | readonly [token: number, 'completed', result?: Result]
+  | readonly [token: number, 'stalled']
+  | readonly [token: number, 'failed', error: string, isFinal?: boolean, cause?: SavedError]
   | readonly [token: number, 'postponed', delayMs: number]
+
+/** The priority of a partition's next job. The count of changes reveals a priority that has changed back. */
+export type NextTuple = readonly [priority: number, changes: number, cancellations?: number]
 
 /** A worker's only request to a partition. It is idempotent, apart from the new leases, which the next request confirms or returns. */
 export interface Exchange {
   readonly worker: string
   /** The term of the leases. */
   readonly leaseMs: number
-  readonly outcomes: readonly Outcome[]
+  readonly outcomes: readonly OutcomeTuple[]
   /** The leases to renew. The partition takes back all other jobs of this worker. */
   readonly held: readonly number[]
   /** The maximum number of new jobs, and the highest priority number that they may have. */
@@ -169,12 +209,16 @@ export interface Exchange {
   /** The version of the options that the worker knows, and those options if the partition may lack them. */
   readonly version?: number
   readonly options?: StoredOptions
+  /** The encoded values that handlers have published. */
+  readonly progress?: readonly { readonly token: number; readonly value: Uint8Array }[]
 }
 
 export interface Exchanged {
   readonly jobs: readonly LeasedJob[]
-  /** The leases in `held` that have expired. */
+  /** The leases in `held` that have expired, or whose jobs are cancelled. */
   readonly lost: readonly number[]
+  /** The worker's jobs that are cancelled, including those whose outcome has come too late. */
+  readonly cancelled?: readonly { readonly token: number; readonly reason: string }[]
   /** The priority of the next job, or `NO_JOB`. */
   readonly priority: number
   /** Present if they are newer than the worker's. */
@@ -184,7 +228,8 @@ export interface Exchanged {
 }
 
 export interface PartitionMessages {
-  add: (jobs: readonly NewJob[]) => readonly Added[]
+  /** @returns an answer for each job, and then the leased jobs if the partition has granted a `claim` */
+  add: (jobs: readonly NewJob[]) => readonly (Added | readonly LeasedJob[])[]
   /** From a schedule or an outbox. It fails if the partition is full, and a durable message then becomes a dead letter. */
   addScheduled: (job: NewJob) => void
   /** For the first partition. @returns the options from now on, and the different ones that they replace; null if there are none */
@@ -194,22 +239,25 @@ export interface PartitionMessages {
   /** Stores options, unless the partition has newer ones. */
   adopt: (options: StoredOptions) => void
   exchange: (request: Exchange) => Exchanged
-  /** Workers follow it. The count of changes reveals a priority that has changed back. */
-  next: () => readonly [priority: number, changes: number]
-  /** A page of dead letters, the latest first. */
+  /** Workers follow it. */
+  next: () => NextTuple
+  /** For nodes of 0.1.0: a page of dead letters, the latest first. */
   dead: (before: number | undefined) => readonly (readonly [number: number, job: DeadJob<Uint8Array>])[]
   /** The last failures of the latest dead letters. */
   causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
+  cancel: (request: JobName & { readonly reason: string }) => boolean
+  /** A long poll. @returns null if the job has not ended after {@link POLL_MS} */
+  result: (request: JobName & { readonly hasKeepMs: boolean }) => Ending | 'not-found' | 'not-kept' | null
   pause: (isPaused: boolean) => void
+  pauseFor: (forMs: number) => void
   /** Removes those of the jobs that are waiting or delayed. @returns their number */
   purge: (jobs: readonly JobName[]) => number
-  get: (job: JobName) => (JobInfo & { readonly payload: Uint8Array | null }) | null
-  list: (request: readonly [filter: JobFilter, from: Cursor | null]) => {
-    readonly jobs: readonly JobInfo[]
-    readonly next: Cursor | null
-  }
+  /** With `inAnyGroup`, it returns the first job with that id. */
+  get: (job: JobName & { readonly inAnyGroup?: true }) => FoundJob | null
+  /** With `isSorted`, the jobs of a status come from its index. Such a listing may miss or repeat a job that changes meanwhile. */
+  list: (request: readonly [filter: JobFilter, from: Cursor | null, isSorted?: boolean]) => Page
   status: () => QueueTotals
   wake: () => void
 }
@@ -228,6 +276,21 @@ export interface QueueMessages extends PartitionMessages {
 }
 
 export type QueueContext = EntityContext<QueueMessages>
+
+/** The key of a job's rows. The jobs with one id are adjacent. */
+export function keyOf({ id, group }: JobName): string {
+  return prefixOf(id) + (group ?? '')
+}
+
+/** The length keeps one name from being the prefix of another. */
+export function prefixOf(name: string): string {
+  return `${name.length}:${name}`
+}
+
+/** Whether `purge` removes a job. */
+export function isBacklog({ status }: JobInfo): boolean {
+  return status === 'waiting' || status === 'delayed'
+}
 
 /** Names a job in reports. */
 export function titleOf({ id, group }: JobName, queue: string): string {

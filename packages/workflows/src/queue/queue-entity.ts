@@ -15,7 +15,7 @@ import {
   SCHEDULE_PREFIX,
   type Settings,
 } from './messages.ts'
-import { type PartitionHost, partition } from './partition.ts'
+import { Partition, type PartitionHost } from './partition/partition.ts'
 
 /** The limiter counts starts in this many steps per window, which costs at most 1 % of the rate. */
 const STEPS = 100
@@ -24,8 +24,9 @@ const STEPS = 100
 export function queueEntity(settings: Settings, host: PartitionHost): Entity<QueueMessages> {
   const Queue = protocol<QueueMessages>(`queue-${settings.name}`)
   const definition = entity(Queue, (ctx) => {
-    const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
-    return role(ctx, settings, host) as Handlers<QueueMessages>
+    if (ctx.key === LIMITER_KEY) return limiter(ctx, settings) as Handlers<QueueMessages>
+    if (ctx.key.startsWith(SCHEDULE_PREFIX)) return schedule(ctx, settings) as Handlers<QueueMessages>
+    return new Partition(ctx, settings, host).handlers() as Handlers<QueueMessages>
   })
   return { ...definition, wrapsValues: true, defaultShards: PARTITIONS, calls: CALLS }
 }

@@ -1,5 +1,6 @@
 import {
   type ActorSystem,
+  AskError,
   type AskOptions,
   checkOptions,
   type Extension,
@@ -23,33 +24,38 @@ import {
   timesOf,
 } from '../schedule.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
-import { isBacklog } from './job-listing.ts'
-import { keyOf } from './job-store.ts'
+import { JobError, JobQueueFullError } from './errors.ts'
+import { Lane } from './lane.ts'
 import {
   type Added,
-  BATCH_BYTES,
   BATCH_JOBS,
   type DeadJob,
-  JOB_STATUSES,
+  type Ending,
+  type FoundJob,
+  isBacklog,
+  type JobDetails,
   type JobFilter,
   type JobInfo,
   type JobName,
-  JobQueueFullError,
   KEPT_FAILURES,
+  keyOf,
   MAX_PRIORITY,
   type NewJob,
   PARTITION_KEYS,
   PARTITIONS,
+  POLL_MS,
   partitionOf,
   type QueueMessages,
   SCHEDULE_PREFIX,
   type Settings,
+  titleOf,
 } from './messages.ts'
-import { queuePart } from './operations.ts'
-import type { PartitionHost } from './partition.ts'
+import { JOB_FILTER, queuePart } from './operations.ts'
+import type { PartitionHost } from './partition/partition.ts'
 import { queueEntity } from './queue-entity.ts'
 import { SharedOptions } from './shared-options.ts'
-import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './worker.ts'
+import type { FullWorkContext } from './work-context.ts'
+import { type LocalQueue, Worker, type WorkOptions } from './worker.ts'
 
 /**
  * The queue stores its own options: those of the process that last passed any apply everywhere, and a difference is logged.
@@ -66,6 +72,8 @@ export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   readonly maxStalls?: number | undefined
   /** How long the `id` of a completed job still prevents a duplicate. Default 24 hours. */
   readonly keepIdsMs?: number | undefined
+  /** How long a completed job is kept with its result, for `result`, `get` and `list`. Default 0: only its `id` is kept. */
+  readonly keepMs?: number | undefined
   /** All workers together start at most `max` attempts within any `perMs`. Default: no limit. */
   readonly rateLimit?: { readonly max: number; readonly perMs: number } | undefined
   /** The maximum number of jobs in each of the 8 partitions, including dead letters. Default 250,000. */
@@ -90,6 +98,10 @@ export interface AddOptions extends Pick<QueueOptions, 'attempts' | 'backoff'> {
   readonly at?: Date | number | undefined
   /** Replaces the job with the same `id`, instead of counting as a duplicate. An active job first ends its attempt. Default false. */
   readonly replace?: boolean | undefined
+  /** The job starts when no other one with its `id` has been added for this long. It stands for `delayMs` with `replace`. */
+  readonly debounceMs?: number | undefined
+  /** With `debounceMs`: the job starts at the latest this long after the first of the jobs that it replaces. Default: no limit. */
+  readonly maxWaitMs?: number | undefined
 }
 
 export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority' | 'attempts' | 'backoff'> {
@@ -105,25 +117,6 @@ type JobAddress = { readonly id: string; readonly group?: string | null | undefi
 /** The counts, the oldest job and the latest failures of a queue. */
 export interface QueueStatus extends QueueTotals {}
 
-/** Jobs that are sent to a partition together. */
-interface Batch {
-  readonly jobs: NewJob[]
-  readonly added: Promise<readonly Added[]>
-}
-
-/** The requests of this node to one partition. */
-interface Lane {
-  readonly ref: EntityRef<QueueMessages>
-  /** The batch that accepts more jobs. */
-  open: Batch | null
-  /** Changes wait for it. A burst that was sent whole would time out, and each retry would send it again. */
-  gate: Promise<unknown>
-  /** The payloads that were added behind the gate. */
-  bytes: number
-}
-
-/** A larger payload has a request of its own, so that the request fits in a message, and its rejection affects no other job. */
-const SHARED_PAYLOAD_BYTES = 256 * 1024
 const PURGED_PER_SECOND = 5_000
 
 const ID = { id: isText(128) }
@@ -131,19 +124,19 @@ const PLACE = { group: isText(120), priority: is.integer(-MAX_PRIORITY, MAX_PRIO
 const RETRIES = { attempts: is.integer(1), backoff: is.object }
 const isTime = (value: unknown): string | null =>
   is.number(0, 8.64e15)(value instanceof Date ? value.getTime() : value) && 'a valid date, or ms since 1970'
-const ADD = { ...ID, ...PLACE, ...RETRIES, delayMs: is.number(0, MAX_DELAY_MS), at: isTime, replace: is.boolean }
-const FILTER = {
-  status: is.oneOf(...JOB_STATUSES),
-  group: PLACE.group,
-  sinceMs: is.number(0, Number.POSITIVE_INFINITY),
-  untilMs: is.number(0, Number.POSITIVE_INFINITY),
-  error: is.string,
-} as const
+const DELAY = is.number(0, MAX_DELAY_MS)
+const START = { delayMs: DELAY, at: isTime, replace: is.boolean, debounceMs: DELAY, maxWaitMs: DELAY }
+const ADD = { ...ID, ...PLACE, ...RETRIES, ...START }
+const WAIT = {
+  timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
+  signal: is.objectWith('an AbortSignal', 'addEventListener'),
+}
 const OWN_OPTIONS = {
   ...RETRIES,
   groupConcurrency: is.integer(1, 1_000),
   maxStalls: is.integer(0),
-  keepIdsMs: is.number(0, MAX_DELAY_MS),
+  keepIdsMs: DELAY,
+  keepMs: DELAY,
   rateLimit: is.object,
   maxPartitionJobs: is.integer(1),
   maxPartitionBytes: is.integer(1),
@@ -174,6 +167,7 @@ function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queu
     backoff = {},
     maxStalls = 3,
     keepIdsMs = 86_400_000,
+    keepMs = 0,
     rateLimit = null,
     maxPartitionJobs = 250_000,
     maxPartitionBytes = 256 * 1024 * 1024,
@@ -184,8 +178,9 @@ function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queu
   if (rateLimit !== null)
     requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_DELAY_MS) })
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
-  const settings: Settings = { name, attempts, backoff, ...limits, ...(groupConcurrency > 1 && { groupConcurrency }) }
-  const host: PartitionHost = { suspects: new Set(), onAdd: () => shared.use() }
+  const optional = { ...(groupConcurrency > 1 && { groupConcurrency }), ...(keepMs > 0 && { keepMs }) }
+  const settings: Settings = { name, attempts, backoff, ...limits, ...optional }
+  const host: PartitionHost = { system, suspects: new Set(), onAdd: () => shared.use() }
   const partitions = entities(system, queueEntity(settings, host), storage)
   const shared = new SharedOptions(system, settings, partitions)
   if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined)) shared.open()
@@ -226,8 +221,10 @@ export class Queue<T> {
     options.onChange = () => {
       for (const worker of workers) worker.shareOptions()
     }
-    const gate = Promise.resolve()
-    this.#lanes = PARTITION_KEYS.map((key) => ({ ref: entities.get(key), open: null, gate, bytes: 0 }))
+    const onBatch = (lane: Lane, isFull: boolean): void => {
+      if (isFull || lane === this.#lanes[this.#next]) this.#next = (this.#next + 1) % PARTITIONS
+    }
+    this.#lanes = PARTITION_KEYS.map((key) => new Lane({ system, workers, onBatch }, entities.get(key)))
     // Processes that add only a few jobs must not all fill the first partition.
     this.#next = hash32(system.uid) % PARTITIONS
     system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {
@@ -249,7 +246,7 @@ export class Queue<T> {
    */
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
-    let job = this.#jobOf('add', payload, options)
+    let job = this.#jobOf('add', payload, withoutDebounce(options))
     if (this.#isUnreachable) await this.#checkWorker('add')
     this.#local.options.use()
     let added = await this.#send(job)
@@ -267,18 +264,12 @@ export class Queue<T> {
   }
 
   #send(job: NewJob): Promise<Added> {
-    const lane = this.#lanes[partitionOf(job)]!
     for (const keys of this.#spared) keys.add(keyOf(job))
-    const isAlone = job.payload.length > SHARED_PAYLOAD_BYTES
-    if (isAlone) lane.open = null
-    const batch = this.#batchFor(lane)
-    if (isAlone) lane.open = null
-    const index = batch.jobs.push(job) - 1
-    lane.bytes += job.payload.length
-    if (lane.bytes >= BATCH_BYTES)
-      Object.assign(lane, { open: null, gate: Promise.allSettled([batch.added]), bytes: 0 })
-    if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % PARTITIONS
-    return batch.added.then((added) => added[index]!)
+    return this.#laneOf(job).add(job)
+  }
+
+  #laneOf(job: JobName): Lane {
+    return this.#lanes[partitionOf(job)]!
   }
 
   /**
@@ -304,7 +295,7 @@ export class Queue<T> {
   }
 
   #jobOf(call: string, value: T, options: AddOptions): NewJob {
-    const { attempts, backoff, at, replace = false } = options
+    const { attempts, backoff, at, replace = false, maxWaitMs } = options
     checkBackoff(call, backoff)
     if (at !== undefined && options.delayMs !== undefined)
       throw new InvalidOptionError(call, 'at', 'left out with "delayMs"', at)
@@ -329,6 +320,7 @@ export class Queue<T> {
     if (at !== undefined)
       job = { ...job, atMs: Number(at), delayMs: Math.max(0, Number(at) - this.#local.system.clock.wall()) }
     if (attempts !== undefined || backoff !== undefined) job = { ...job, retries: { attempts, backoff } }
+    if (maxWaitMs !== undefined) job = { ...job, maxWaitMs }
     return replace ? { ...job, replaces: true } : job
   }
 
@@ -340,27 +332,12 @@ export class Queue<T> {
     return `${this.#local.system.uid.slice(0, 12)}-${this.name}-${++this.#lastId}`
   }
 
-  /** The jobs of one synchronous run of code share a request. Requests to a partition take effect in order. */
-  #batchFor(lane: Lane): Batch {
-    if (lane.open !== null && lane.open.jobs.length < BATCH_JOBS) return lane.open
-    const { clock } = this.#local.system
-    const untilMs = clock.now() + this.#timeoutMs
-    const jobs: NewJob[] = []
-    const added = lane.gate.then(() => {
-      if (lane.open?.jobs === jobs) lane.open = null
-      if (lane === this.#lanes[this.#next]) this.#next = (this.#next + 1) % PARTITIONS
-      return lane.ref.ask('add', jobs, { timeoutMs: Math.max(1, Math.ceil(untilMs - clock.now())) })
-    })
-    lane.open = { jobs, added }
-    return lane.open
-  }
-
   /**
    * Starts a worker on this node. A job is completed when `handler` returns, and its attempt fails when `handler` throws.
    *
    * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
    */
-  work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions<T> = {}): Worker {
+  work(handler: (payload: T, context: FullWorkContext) => unknown, options: WorkOptions<T> = {}): Worker {
     this.#isUnreachable = false
     // The earlier workers of a shared system have the code from before a reload.
     const outdated = isShared(this.#local.system) ? [...this.#local.workers] : []
@@ -398,18 +375,58 @@ export class Queue<T> {
       yield scheduleOf(state.schedule.job.id, state.schedule)
   }
 
-  /** @returns null if there is no such job. A completed job has no payload */
-  async get(job: JobAddress): Promise<(JobInfo & { readonly payload: T | undefined }) | null> {
-    const found = await this.#inOrder('get', job, (partition, name) => partition.ask('get', name))
-    return found && { ...found, payload: found.payload === null ? undefined : (codec.decode(found.payload) as T) }
+  /**
+   * Finds a job. Without a `group`, it prefers a job that has none, and otherwise searches all groups.
+   *
+   * @returns null if there is no such job
+   */
+  async get(job: JobAddress | string): Promise<JobDetails<T> | null> {
+    const address = typeof job === 'string' ? { id: job } : job
+    const found = await this.#inOrder('get', address, (partition, name) => partition.ask('get', name))
+    if (found !== null || address.group !== undefined) return found && detailsOf(found)
+    const search = { id: address.id, group: null, inAnyGroup: true } as const
+    const all = await this.#onAll((partition) => partition.ask('get', search))
+    const first = all.find((one) => one !== null)
+    return first === undefined ? null : detailsOf(first)
   }
 
-  /** Yields the jobs that match, partition by partition. Unless `status` is `dead`, it reads all jobs. */
+  /**
+   * Waits until a job is completed, by default without a time limit. A timeout or an abort does not affect the job. The queue needs
+   * the option `keepMs`.
+   *
+   * @returns the value that its handler has returned. Rejects with a {@link JobError} if it is a dead letter, was cancelled or is unknown
+   */
+  async result<R = unknown>(job: JobAddress, options: AskOptions = {}): Promise<R> {
+    checkOptions('result', options, WAIT)
+    const name = nameOf('result', job)
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
+    const { clock } = this.#local.system
+    const title = titleOf(name, this.name)
+    const request = { ...name, hasKeepMs: this.#local.options.settings.keepMs !== undefined }
+    const untilMs = clock.now() + timeoutMs
+    for (let leftMs = Math.max(1, timeoutMs); leftMs > 0; leftMs = untilMs - clock.now()) {
+      const poll = { ...options, timeoutMs: Math.min(leftMs, 2 * POLL_MS) }
+      const asked = this.#laneOf(name).afterAdds((partition) => partition.ask('result', request, poll))
+      const ending = await asked.catch((error) => {
+        signal?.throwIfAborted()
+        // A move or an outage loses the poll, but not the job.
+        const isLost = error instanceof AskError && (error.outcome === 'unknown' || error.reason === 'timeout')
+        if (isLost && error.reason !== 'aborted' && !this.#local.system.stopped) return null
+        throw error
+      })
+      if (ending !== null) return resultOf(title, ending) as R
+    }
+    throw new JobError('timeout', `${title} has not ended within timeoutMs, and continues`)
+  }
+
+  /**
+   * Yields the jobs that match, partition by partition. The dead letters of a group come in the order in which they were added. Unless
+   * `status` is `dead` or `active`, it reads all jobs.
+   */
   async *list(filter: JobFilter = {}): AsyncGenerator<JobInfo> {
-    checkOptions('list', filter, FILTER)
+    checkOptions('list', filter, JOB_FILTER)
     const { group } = filter
-    for (const lane of group === undefined ? this.#lanes : [this.#lanes[partitionOf({ id: '', group })]!])
-      for await (const page of pagesOf(lane, filter)) yield* page
+    for (const lane of group === undefined ? this.#lanes : [this.#laneOf({ id: '', group })]) yield* lane.list(filter)
   }
 
   /**
@@ -439,37 +456,47 @@ export class Queue<T> {
   async *#removals(size: number, spared: ReadonlySet<string>): AsyncGenerator<BulkAction> {
     const timeoutMs = this.#timeoutMs
     for (const lane of this.#lanes)
-      for await (const page of pagesOf(lane, {})) {
-        const backlog = page.filter(isBacklog)
+      for await (const page of lane.pages({})) {
+        const backlog = page.jobs.filter(isBacklog)
         while (backlog.length > 0) {
           const some = backlog.splice(0, size).map(({ id, group }) => ({ id, group }))
           const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
-          yield { size: some.length, run: () => lane.ref.ask('purge', names(), { timeoutMs }) }
+          yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
         }
       }
   }
 
-  /** Lets no worker take a job, also after restarts. Running jobs continue, and new ones are accepted. */
-  pause(): Promise<void> {
-    return this.#setPaused(true)
+  /**
+   * Lets no worker take a job, also after restarts. Running jobs continue, and new ones are accepted.
+   *
+   * @param options `forMs` ends the pause after that time, unless a longer one applies. Default: until `resume`
+   */
+  async pause(options: { readonly forMs?: number | undefined } = {}): Promise<void> {
+    checkOptions('pause', options, { forMs: DELAY })
+    const { forMs } = options
+    const patient = { timeoutMs: this.#timeoutMs }
+    await this.#onAll((one) =>
+      forMs === undefined ? one.ask('pause', true, patient) : one.ask('pauseFor', forMs, patient),
+    )
   }
 
-  resume(): Promise<void> {
-    return this.#setPaused(false)
+  async resume(): Promise<void> {
+    const patient = { timeoutMs: this.#timeoutMs }
+    await this.#onAll((partition) => partition.ask('pause', false, patient))
   }
 
-  async #setPaused(isPaused: boolean): Promise<void> {
-    const timeoutMs = this.#timeoutMs
-    await Promise.all(this.#lanes.map((lane) => afterAdds(lane, () => lane.ref.ask('pause', isPaused, { timeoutMs }))))
+  #onAll<R>(ask: (partition: EntityRef<QueueMessages>) => Promise<R>): Promise<R[]> {
+    return Promise.all(this.#lanes.map((lane) => lane.afterAdds(ask)))
   }
 
-  /** Yields the jobs that have run out of attempts, partition by partition. */
+  /** Yields the jobs that have run out of attempts, in the order of `list`. */
   async *deadLetters(): AsyncGenerator<DeadJob<T>> {
-    for (const { ref: partition } of this.#lanes)
-      for (let page = await partition.ask('dead', undefined); page.length > 0; ) {
-        for (const [, job] of page) yield { ...job, payload: codec.decode(job.payload) as T }
-        page = await partition.ask('dead', page.at(-1)![0])
-      }
+    for await (const name of this.list({ status: 'dead' })) {
+      const job = await this.get(name)
+      if (job?.status !== 'dead') continue
+      const { id, group, payload, failures, error, cause } = job
+      yield { id, group, payload: payload as T, failures, error: error!, ...(cause && { cause }) }
+    }
   }
 
   /** Gives a dead letter all its attempts again, at the end of its group. @returns whether there was one */
@@ -482,43 +509,86 @@ export class Queue<T> {
     return this.#inOrder('remove', job, (partition, name) => partition.ask('remove', name))
   }
 
+  /**
+   * Deletes a waiting, delayed or active job. The `signal` of an active job aborts, and the outcome of its attempt is ignored.
+   *
+   * @param reason at most 1,000 characters, for that signal and for `result`
+   * @returns whether there was such a job
+   */
+  cancel(job: JobAddress, reason = 'no reason was given'): Promise<boolean> {
+    return this.#inOrder('cancel', job, (partition, name) => {
+      requireOptions('cancel', { reason }, { reason: isText(1_000) })
+      return partition.ask('cancel', { ...name, reason })
+    })
+  }
+
   async #inOrder<R>(
     call: string,
     job: JobAddress,
-    ask: (partition: Lane['ref'], name: JobName) => Promise<R>,
+    ask: (partition: EntityRef<QueueMessages>, name: JobName) => Promise<R>,
   ): Promise<R> {
-    if (is.object(job) !== null) throw new InvalidOptionError(call, 'job', 'an object with its id and group', job)
-    const { id, group = null } = job
-    requireOptions(call, { id, group: group ?? undefined }, ID, PLACE)
-    const lane = this.#lanes[partitionOf({ id, group })]!
-    return afterAdds(lane, () => ask(lane.ref, { id, group }))
+    const name = nameOf(call, job)
+    return this.#laneOf(name).afterAdds((partition) => ask(partition, name))
   }
 
   /** The counts, the oldest job and the latest failures of the whole queue. */
   async status(options?: AskOptions): Promise<QueueStatus> {
-    const all = await Promise.all(this.#lanes.map(({ ref }) => ref.ask('status', undefined, options)))
+    const { entities } = this.#local
+    const all = await Promise.all(PARTITION_KEYS.map((key) => entities.get(key).ask('status', undefined, options)))
     const counts = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
     for (const status of Object.keys(counts) as (keyof typeof counts)[])
       for (const one of all) counts[status] += one.counts[status]
     const [oldest = null] = all.flatMap(({ oldest }) => oldest ?? []).sort((a, b) => b.waitedMs - a.waitedMs)
     const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
     const isPaused = all.some((one) => one.isPaused)
-    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...(isPaused && { isPaused }) }
+    const pausedUntilMs = Math.max(...all.map((one) => one.pausedUntilMs ?? 0))
+    const pause = { ...(isPaused && { isPaused }), ...(pausedUntilMs > 0 && { pausedUntilMs }) }
+    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...pause }
   }
 }
 
-/** Lists the jobs of a partition, including those that this process has added before. */
-async function* pagesOf(lane: Lane, filter: JobFilter): AsyncGenerator<readonly JobInfo[]> {
-  let page = await afterAdds(lane, () => lane.ref.ask('list', [filter, null]))
-  yield page.jobs
-  while (page.next !== null) {
-    page = await lane.ref.ask('list', [filter, page.next])
-    yield page.jobs
+/** Expresses `debounceMs` by the options that it stands for. @throws {InvalidOptionError} */
+function withoutDebounce(options: AddOptions): AddOptions {
+  const { debounceMs, maxWaitMs } = options
+  if (debounceMs === undefined) {
+    if (maxWaitMs === undefined) return options
+    throw new InvalidOptionError('add', 'debounceMs', 'set, because "maxWaitMs" is', undefined)
+  }
+  for (const name of ['delayMs', 'at', 'replace'] as const)
+    if (options[name] !== undefined)
+      throw new InvalidOptionError('add', name, 'left out with "debounceMs"', options[name])
+  if (options.id === undefined) throw new InvalidOptionError('add', 'id', 'set, because "debounceMs" is', undefined)
+  return { ...options, delayMs: debounceMs, replace: true }
+}
+
+/** @throws {InvalidOptionError} */
+function nameOf(call: string, job: JobAddress): JobName {
+  if (is.object(job) !== null) throw new InvalidOptionError(call, 'job', 'an object with its id and group', job)
+  const { id, group = null } = job
+  requireOptions(call, { id, group: group ?? undefined }, ID, PLACE)
+  return { id, group }
+}
+
+function detailsOf<T>({ payload, progress, result, ...info }: FoundJob): JobDetails<T> {
+  return {
+    ...info,
+    payload: payload === null ? undefined : (codec.decode(payload) as T),
+    ...(progress !== undefined && { progress: codec.decode(progress) }),
+    ...(result !== undefined && { result: codec.decode(result) }),
   }
 }
 
-/** Sends a request after the jobs that were added before it, and ahead of those that are added later. */
-function afterAdds<R>(lane: Lane, ask: () => Promise<R>): Promise<R> {
-  lane.open = null
-  return lane.gate.then(ask)
+/** @throws {JobError} */
+function resultOf(title: string, ending: Ending | 'not-found' | 'not-kept'): unknown {
+  if (ending === 'not-kept')
+    throw new JobError('not-kept', `the result of ${title} is not kept; pass the option "keepMs" to queue()`)
+  if (ending === 'not-found')
+    throw new JobError(
+      'not-found',
+      `${title} does not exist, or has ended more than keepMs ago; pass its group if it has one`,
+    )
+  if (ending.status === 'cancelled') throw new JobError('cancelled', `${title} is cancelled: ${ending.reason}`)
+  if (ending.status === 'dead') throw new JobError('failed', `${title} is a dead letter: ${ending.error}`, ending.cause)
+  if (typeof ending.result !== 'string') return codec.decode(ending.result)
+  throw new JobError('not-kept', `${title} is completed without its result: ${ending.result}`)
 }

@@ -1,24 +1,27 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
-import { Attempt, internalsOf, logRetry, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
-import { type Entities, type EntityRef, store } from '@troupe/data'
-import { codec } from '../codec.ts'
+import { internalsOf, logRetry, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
+import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
+import { codec, encodeData } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
-import { errorOf, explanationOf } from '../thrown.ts'
+import { errorOf, explanationOf, FinalError, messageOf, savedError } from '../thrown.ts'
+import { nextOf } from './format.ts'
+import { type Ended, Link, type LinkHost, type Run, type Sent } from './link.ts'
 import {
   BATCH_JOBS,
+  type Claim,
   type Exchanged,
   type JobName,
   type LeasedJob,
   LIMITER_KEY,
   NO_JOB,
-  type Outcome,
   PARTITION_KEYS,
   type QueueMessages,
   RESERVED_MS,
+  type Result,
   titleOf,
 } from './messages.ts'
-import { Restarts } from './restarts.ts'
 import type { SharedOptions } from './shared-options.ts'
+import type { FullWorkContext } from './work-context.ts'
 
 export interface WorkOptions<T = unknown> {
   /** The maximum number of jobs that this worker runs concurrently. Default 1. */
@@ -29,24 +32,12 @@ export interface WorkOptions<T = unknown> {
   readonly leaseMs?: number | undefined
   /** `system.stop` waits this long for the running jobs. It then aborts them, and returns them to the queue. Default 25,000. */
   readonly stopTimeoutMs?: number | undefined
-  /** Whether an error may be retried. Otherwise the job becomes a dead letter immediately. Default: every error. */
+  /** Whether an error may be retried. Otherwise the job becomes a dead letter immediately. Default: all but a `FinalError`. */
   readonly retryIf?: ((error: Error) => boolean) | undefined
   /** Called when this worker has saved that a job is completed. A crash may prevent the call. */
   onCompleted?(job: JobName & { readonly payload: T }): unknown
   /** The same for a failed attempt. `isDead` says that the job has become a dead letter. */
   onFailed?(job: JobName & { readonly payload: T; readonly error: Error; readonly isDead: boolean }): unknown
-}
-
-/** The second argument of a worker's handler. Its `id` is the same in each attempt, so it can make calls to other systems idempotent. */
-export interface WorkContext extends JobName {
-  /** One more than the number of failed attempts. */
-  readonly attempt: number
-  /** The number of starts of the job, with this one. Unlike `attempt`, it also counts crashes, stalls and postponements. */
-  readonly starts: number
-  /** Lets the job run again after a delay, without a failure. It takes effect when the handler returns. */
-  postpone(delayMs: number): void
-  /** Aborts at the timeout, and when another worker may get the job. */
-  readonly signal: AbortSignal
 }
 
 /** The parts of a queue that its workers on this node share. */
@@ -61,59 +52,13 @@ export interface LocalQueue {
   readonly attempts: { completed: number; failed: number; sumMs: number }
 }
 
-type Handler = (payload: never, context: WorkContext) => unknown
+type Handler = (payload: never, context: FullWorkContext) => unknown
 
-/** A leased job. */
-interface Run {
-  readonly link: Link
-  readonly job: LeasedJob
-  readonly attempt: Attempt
-  /** The wait for the rate limit. */
-  timer: Cancellable | null
-}
-
-/** An attempt whose outcome is not saved yet. */
-interface Ended {
-  readonly outcome: Outcome
-  /** The priority of the job if it has a group, whose next job the outcome may unblock. Otherwise `NO_JOB`. */
-  readonly unblocks: number
-  readonly onSaved?: (() => unknown) | undefined
-}
-
-/** A worker's view of one partition. At most one exchange is in flight, so each one lists all jobs that the worker has. */
-class Link {
-  readonly ref: EntityRef<QueueMessages>
-  /** By token. */
-  runs: Map<number, Run> = new Map()
-  readonly ended: Ended[] = []
-  readonly restarts: Restarts
-  /** The version of the options that the partition is known to have. */
-  version = 0
-  /** The priority of the partition's next job. Until the first answer, it keeps the worker from taking less urgent jobs elsewhere. */
-  priority: number = Number.NEGATIVE_INFINITY
-  /** The most urgent priority that was announced during the current exchange, whose answer may be older. */
-  announced: number = NO_JOB
-  /** Whether the partition had more jobs than the last request for jobs took. */
-  hasBacklog = false
-  isBusy = false
-  /** Whether an exchange is needed even without outcomes or free slots. */
-  isDue = true
-  /** Whether the last exchange has failed. The worker then reserves no slots for this partition. */
-  isDown = false
-  /** Set while the partition may have leased jobs to this worker. */
-  expiry: Cancellable | null = null
-  /** The end of the leases, by this node's monotonic clock. */
-  untilMs = 0
-  renewal: Cancellable | null = null
-  following: { unsubscribe(): void } | null = null
-
-  constructor(system: ActorSystem, ref: EntityRef<QueueMessages>, dispatch: () => void) {
-    this.ref = ref
-    this.restarts = new Restarts(system, () => {
-      this.isDue = true
-      dispatch()
-    })
-  }
+/** Slots that a worker has reserved for the jobs of an `add`. */
+interface Claimed {
+  readonly claim: Claim
+  /** @param jobs null if the request has failed */
+  end(jobs: readonly LeasedJob[] | null): void
 }
 
 const RETRY_MS = 500
@@ -125,7 +70,11 @@ const RENEWAL = 0.1
 const TERM = 1.2
 /** A node that stops waits this long for the partitions to save its last outcomes, and then for its hooks. */
 const SAVE_MS = 4_000
+/** An `add` waits for a minute during an outage. Its claim frees the slots after this time. */
+const CLAIM_MS = 5_000
 const MAX_ERROR_LENGTH = 1_000
+const MAX_RESULT_BYTES = 1024 * 1024
+const MAX_PROGRESS_BYTES = 4 * 1024
 /** A worker takes jobs ahead of the rate limit for at most this much time, or one job. */
 const AHEAD_MS = 100
 
@@ -138,12 +87,12 @@ export class Worker {
   readonly #options: WorkOptions
   readonly #timeoutMs: number
   readonly #termMs: number
-  readonly #renewalMs: number
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
+  readonly #following = new Map<Link, { unsubscribe(): void }>()
   /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
   #unstarted = new Set<Run>()
-  /** The number of jobs that the exchanges in flight have asked for. */
+  /** The number of jobs that the requests in flight have asked for. */
   #wanted = 0
   /** Set while the rate limit has no start in sight. The worker then takes no job. */
   #pause: Cancellable | null = null
@@ -185,10 +134,16 @@ export class Worker {
     this.#concurrency = options.concurrency ?? 1
     this.#timeoutMs = options.timeoutMs ?? 600_000
     this.#termMs = Math.round(TERM * leaseMs)
-    this.#renewalMs = Math.round(RENEWAL * leaseMs)
-    this.#links = new Set(
-      PARTITION_KEYS.map((key) => new Link(queue.system, queue.entities.get(key), () => this.#dispatchSoon())),
-    )
+    const host: LinkHost = {
+      system: queue.system,
+      options: queue.options,
+      worker: id,
+      termMs: this.#termMs,
+      renewalMs: Math.round(RENEWAL * leaseMs),
+      onChange: () => this.#dispatchSoon(),
+      onExpiry: (link) => this.#expire(link, 'its worker could not renew the lease within leaseMs'),
+    }
+    this.#links = new Set(PARTITION_KEYS.map((key) => new Link(host, queue.entities.get(key))))
     queue.workers.add(this)
     if (store(queue.system).isRehearsal) void this.stop()
     for (const link of this.#links) this.#follow(link)
@@ -205,7 +160,7 @@ export class Worker {
       this.#onDrained = resolve
     })
     this.#pause?.cancel()
-    for (const link of this.#links) link.following?.unsubscribe()
+    for (const following of this.#following.values()) following.unsubscribe()
     for (const run of this.#unstarted) this.#putBack(run)
     this.#dispatchSoon()
     return this.#stopping
@@ -242,21 +197,46 @@ export class Worker {
 
   /** Sends changed options to the partitions that may lack them. @internal */
   shareOptions(): void {
-    const version = this.#queue.options.stored?.version ?? 0
-    for (const link of this.#links) link.isDue ||= link.version < version
+    for (const link of this.#links) link.shareOptions()
     this.#dispatchSoon()
+  }
+
+  /** Reserves slots for jobs that this process adds. @returns null if the worker has none, or knows of waiting jobs @internal */
+  claim(partition: string, count: number): Claimed | null {
+    let link: Link | undefined
+    for (const one of this.#links) {
+      if (one.priority !== NO_JOB || one.unblocks !== NO_JOB) return null
+      if (one.ref.key === partition) link = one
+    }
+    const wanted = Math.min(count, this.#freeSlots())
+    if (wanted === 0 || link === undefined || !link.canSend || link.needsExchange) return null
+    const untilMs = link.sendClaim(wanted)
+    this.#wanted += wanted
+    let isOpen = true
+    const end = (jobs: readonly LeasedJob[] | null): void => {
+      // An exchange returns the jobs of an answer that has come too late.
+      if (!isOpen) return void link.exchangeSoon()
+      isOpen = false
+      timer.cancel()
+      this.#wanted -= wanted
+      if (jobs === null) {
+        link.fail(null)
+        link.resume()
+      } else this.#admit(link.receiveClaimed(untilMs, jobs))
+      this.#dispatchSoon()
+    }
+    const timer = this.#queue.system.after(CLAIM_MS, () => end(null))
+    // The caller of `add` continues before the handler starts.
+    return { claim: { worker: this.#id, leaseMs: this.#termMs, wanted }, end: (jobs) => this.#later(() => end(jobs)) }
   }
 
   #follow(link: Link): void {
     if (this.#stopping !== null) return
-    link.following = link.ref.follow('next').subscribe({
-      next: ([priority]) => {
-        link.priority = priority
-        link.announced = Math.min(link.announced, priority)
-        this.#dispatchSoon()
-      },
+    const following = link.ref.follow('next').subscribe({
+      next: (next) => link.hear(nextOf(next)),
       error: (error) => this.#retry('follow a partition', error, () => this.#follow(link)),
     })
+    this.#following.set(link, following)
   }
 
   #retry(what: string, error: unknown, next: () => void): void {
@@ -270,18 +250,22 @@ export class Worker {
   #dispatchSoon(): void {
     if (this.#isDispatching || !this.#queue.workers.has(this)) return
     this.#isDispatching = true
-    const { system } = this.#queue
-    const dispatch = (): void => {
+    this.#later(() => {
       this.#isDispatching = false
       this.#dispatch()
-    }
-    void system.yield().then(() => runDetached(internalsOf(system).runtime.scheduler, dispatch))
+    })
+  }
+
+  /** Runs a task outside of the asynchronous context of its caller. */
+  #later(task: () => void): void {
+    const { system } = this.#queue
+    void system.yield().then(() => runDetached(internalsOf(system).runtime.scheduler, task))
   }
 
   /** Shares the free slots among the partitions with the most urgent jobs, and sends all outcomes. */
   #dispatch(): void {
     const links = [...this.#links]
-    if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
+    if (this.#stopping !== null && links.every(({ hasTerm }) => !hasTerm)) {
       const { system, name, workers } = this.#queue
       const unsaved = links.reduce((sum, { ended }) => sum + ended.length, 0)
       if (workers.delete(this) && unsaved > 0)
@@ -295,13 +279,13 @@ export class Worker {
     if (this.#onIdle !== null && links.every(({ runs }) => runs.size === 0)) this.#onIdle()
     const announced = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
     // The next job of an urgent group is not announced until the outcome before it is saved.
-    const priority = announced === NO_JOB ? NO_JOB : Math.min(announced, ...links.map(unblockedBy))
+    const priority = announced === NO_JOB ? NO_JOB : Math.min(announced, ...links.map(({ unblocks }) => unblocks))
     if (Number.isFinite(priority) && priority !== NO_JOB) this.#queue.options.use()
-    const idle = links.filter(({ isBusy }) => !isBusy)
+    const idle = links.filter(({ canSend }) => canSend)
     // With no job in sight, an outcome may still unblock the next job of its group.
     const canGive = (link: Link): boolean =>
       priority < announced
-        ? unblockedBy(link) === priority
+        ? link.unblocks === priority
         : !link.isDown && link.priority === priority && (priority !== NO_JOB || link.ended.length > 0)
     let givers = idle.filter(canGive).length
     let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots()
@@ -310,7 +294,7 @@ export class Worker {
       // Each exchange is a write, so partitions with a backlog take turns instead of sharing the slots.
       const wanted = share > 0 && link.hasBacklog ? Math.max(share, Math.min(free, BATCH_JOBS)) : share
       free -= wanted
-      if (wanted > 0 || link.isDue || link.ended.length > 0) void this.#exchange(link, wanted, priority)
+      if (wanted > 0 || link.needsExchange) this.#exchange(link, wanted, priority)
     }
   }
 
@@ -324,72 +308,44 @@ export class Worker {
     return Math.max(0, free - this.#wanted)
   }
 
-  async #exchange(link: Link, wanted: number, priority: number): Promise<void> {
-    const { system, options } = this.#queue
-    const leaseMs = this.#termMs
-    const { stored } = options
-    const version = stored?.version ?? 0
-    const { trial, saved } = link.restarts.report()
-    const outcomes = link.ended.slice(0, BATCH_JOBS).map(({ outcome }) => outcome)
-    const held = [...link.runs.keys(), ...link.ended.slice(BATCH_JOBS).map(({ outcome: [token] }) => token)]
-    // The partition counts from a later moment, so the worker gives a job up before another worker can get it.
-    const untilMs = system.clock.now() + leaseMs
-    Object.assign(link, { isBusy: true, isDue: false, announced: NO_JOB })
+  #exchange(link: Link, wanted: number, priority: number): void {
+    const sent = link.send(wanted, priority)
     if (wanted > 0) {
       this.#wanted += wanted
       this.#links.delete(link)
       this.#links.add(link)
-      link.expiry ??= system.after(leaseMs, () => this.#expire(link))
     }
-    const resume = (): void => {
-      link.isBusy = false
-      this.#dispatchSoon()
-    }
-    const request = { worker: this.#id, leaseMs, outcomes, held, wanted, priority, trial, version }
-    await link.ref.ask('exchange', link.version < version ? { ...request, options: stored! } : request).then(
+    link.ref.ask('exchange', sent.request).then(
       (answer) => {
-        link.version = answer.options?.version ?? answer.version ?? version
-        link.isDue ||= link.version < version
-        if (answer.options !== undefined) options.learn(answer.options)
-        for (const { onSaved } of link.ended.splice(0, outcomes.length))
-          if (onSaved !== undefined) this.#startHook(onSaved)
-        if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB
-        this.#receive(link, answer, held.length, untilMs)
-        saved()
-        resume()
+        this.#wanted -= wanted
+        this.#receive(link, sent, answer)
+        this.#dispatchSoon()
       },
       (error) => {
-        // The partition may have leased jobs in a lost answer. The next exchange returns them.
-        Object.assign(link, { isDown: true, isDue: true })
-        this.#retry('reach a partition', error, resume)
+        this.#wanted -= wanted
+        link.fail(sent)
+        this.#retry('reach a partition', error, () => link.resume())
+        this.#dispatchSoon()
       },
     )
-    this.#wanted -= wanted
-    this.#dispatchSoon()
   }
 
-  #receive(link: Link, { jobs, lost, priority }: Exchanged, held: number, untilMs: number): void {
-    const { system } = this.#queue
-    const leftMs = untilMs - system.clock.now()
-    link.expiry?.cancel()
-    link.renewal?.cancel()
-    Object.assign(link, { isDown: false, priority: Math.min(priority, link.announced), expiry: null, untilMs })
-    for (const token of lost) this.#abort(link.runs.get(token), 'its lease has expired')
-    if (held + jobs.length === 0) return
-    link.expiry = system.after(leftMs, () => this.#expire(link))
-    link.renewal = system.after(leftMs - this.#termMs + this.#renewalMs, () => {
-      link.isDue = true
-      this.#dispatchSoon()
-    })
-    link.runs = renewed(link.runs)
+  #receive(link: Link, sent: Sent, answer: Exchanged): void {
+    const { saved, runs } = link.receive(sent, answer)
+    if (answer.options !== undefined) this.#queue.options.learn(answer.options)
+    for (const { onSaved } of saved) if (onSaved !== undefined) this.#startHook(onSaved)
+    for (const { token, reason } of answer.cancelled ?? []) this.#cancel(link.runs.get(token), reason)
+    for (const token of answer.lost) this.#abort(link.runs.get(token), 'its lease has expired')
+    this.#admit(runs)
+    sent.saved()
+  }
+
+  /** Starts new runs. Those that have stalled before wait for their turn. */
+  #admit(runs: readonly Run[]): void {
     this.#unstarted = renewed(this.#unstarted)
-    const runs = jobs.map((job): Run => ({ link, job, attempt: new Attempt(), timer: null }))
-    for (const run of runs) {
-      link.runs.set(run.job.token, run)
-      this.#unstarted.add(run)
-    }
+    for (const run of runs) this.#unstarted.add(run)
     const isFresh = ({ job }: Run): boolean => job.stalls === undefined || this.#stopping !== null
-    for (const run of runs) if (!isFresh(run)) link.restarts.enter(run.job, () => this.#start([run]))
+    for (const run of runs) if (!isFresh(run)) run.link.restarts.enter(run.job, () => this.#start([run]))
     this.#start(runs.filter(isFresh))
   }
 
@@ -435,8 +391,7 @@ export class Worker {
     const { token, id, group, attempt } = job
     const sinceMs = system.clock.now()
     if (this.#stopping !== null) return this.#putBack(run)
-    // After a pause of the process, another worker may have the job.
-    if (sinceMs >= link.untilMs) return this.#abort(run, 'it could not start within leaseMs')
+    if (!link.isWithinTerm) return this.#abort(run, 'it could not start within leaseMs')
     this.#unstarted.delete(run)
     this.#dispatchSoon()
     const timeoutMs = this.#timeoutMs
@@ -448,42 +403,64 @@ export class Worker {
       postponedMs = delayMs
     }
     const starts = job.starts ?? attempt + (job.stalls ?? 0)
-    const context = run.attempt.contextOf({ id, group, attempt, starts, postpone })
+    const publish = (value: unknown): void =>
+      link.publish(token, encodeWithin(`the progress of ${titleOf(job, name)}`, value, MAX_PROGRESS_BYTES))
+    const context = run.attempt.contextOf({ id, group, attempt, starts, postpone, publish })
     const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
     const perform = (): Promise<unknown> => run.attempt.run(work, { timers: system, timeoutMs, error: timeout })
     const { tracing } = internalsOf(system)
-    const error = await (tracing?.span(spanOf(name, job), perform) ?? perform()).then(() => null, errorOf)
+    let value: unknown
+    let hasFailed = false
+    try {
+      value = await (tracing?.span(spanOf(name, job), perform) ?? perform())
+    } catch (thrown) {
+      value = thrown
+      hasFailed = true
+    }
     // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
     link.restarts.leave(token)
-    attempts[error === null ? 'completed' : 'failed']++
+    attempts[hasFailed ? 'failed' : 'completed']++
     attempts.sumMs += system.clock.now() - sinceMs
-    if (error !== null) link.ended.push(this.#failed(job, error))
-    else if (postponedMs === null) link.ended.push(this.#completed(job))
-    else link.ended.push({ outcome: [token, 'postponed', postponedMs], unblocks: NO_JOB })
+    if (hasFailed) link.ended.push(this.#failed(job, value))
+    else if (postponedMs === null) link.ended.push(this.#completed(job, value))
+    else link.ended.push({ outcome: { token, kind: 'postponed', delayMs: postponedMs }, unblocks: NO_JOB })
     this.#dispatchSoon()
   }
 
-  #completed(job: LeasedJob): Ended {
+  #completed(job: LeasedJob, value: unknown): Ended {
     const { onCompleted } = this.#options
     const onSaved = onCompleted && (() => onCompleted(shown(job)))
-    return { outcome: [job.token, 'completed'], unblocks: priorityInGroup(job), onSaved }
+    const result = job.keepsResult ? this.#resultOf(job, value) : null
+    return { outcome: { token: job.token, kind: 'completed', result }, unblocks: priorityInGroup(job), onSaved }
   }
 
-  #failed(job: LeasedJob, error: Error): Ended {
+  /** A result that cannot be saved does not fail the attempt, because that would repeat work that has succeeded. */
+  #resultOf(job: LeasedJob, value: unknown): Result {
+    const { system, name } = this.#queue
+    try {
+      return encodeWithin('its result', value, MAX_RESULT_BYTES)
+    } catch (error) {
+      warnLimited(system, `${titleOf(job, name)} is completed without its result`, error, `result of ${name}`)
+      return messageOf(errorOf(error)).slice(0, MAX_ERROR_LENGTH)
+    }
+  }
+
+  #failed(job: LeasedJob, thrown: unknown): Ended {
+    const error = errorOf(thrown)
     const { system, name, options } = this.#queue
     const { retryIf, onFailed } = this.#options
     warnLimited(system, `attempt ${job.attempt} of ${titleOf(job, name)} failed`, error, name)
     let isFinal = true
     try {
-      isFinal = retryIf !== undefined && !retryIf(error)
+      isFinal = error instanceof FinalError || (retryIf !== undefined && !retryIf(error))
     } catch (mistake) {
       system.log.error(`retryIf of queue "${name}" threw an error, so ${titleOf(job, name)} is not retried`, mistake)
     }
     const isDead = isFinal || (job.isLast ?? job.attempt >= options.settings.attempts)
     const text = explanationOf(error).slice(0, MAX_ERROR_LENGTH)
     return {
-      outcome: isFinal ? [job.token, 'failed', text, true] : [job.token, 'failed', text],
+      outcome: { token: job.token, kind: 'failed', error: text, isFinal, cause: savedError(thrown) },
       unblocks: isDead ? priorityInGroup(job) : NO_JOB,
       onSaved: onFailed && (() => onFailed({ ...shown(job), error, isDead })),
     }
@@ -503,11 +480,16 @@ export class Worker {
     }
   }
 
-  #expire(link: Link, why = 'its worker could not renew the lease within leaseMs'): void {
-    link.expiry?.cancel()
-    link.expiry = null
+  #expire(link: Link, why: string): void {
+    link.endTerm()
     for (const run of link.runs.values()) this.#abort(run, why)
     this.#dispatchSoon()
+  }
+
+  #cancel(run: Run | undefined, reason: string): void {
+    if (run === undefined) return
+    this.#putBack(run)
+    run.attempt.giveUp(new DOMException(`${titleOf(run.job, this.#queue.name)} is cancelled: ${reason}`, 'AbortError'))
   }
 
   /** @param isStalled whether the lease has ended. The worker reports that, because the partition may not have noticed it yet */
@@ -515,7 +497,7 @@ export class Worker {
     if (run === undefined) return
     const line = `${titleOf(run.job, this.#queue.name)} is aborted: ${why}`
     if (isStalled && !this.#unstarted.has(run))
-      run.link.ended.push({ outcome: [run.job.token, 'stalled'], unblocks: NO_JOB })
+      run.link.ended.push({ outcome: { token: run.job.token, kind: 'stalled' }, unblocks: NO_JOB })
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
     run.attempt.giveUp(new DOMException(line, 'AbortError'))
@@ -526,14 +508,17 @@ export class Worker {
     run.timer?.cancel()
     run.link.runs.delete(run.job.token)
     run.link.restarts.leave(run.job.token)
-    run.link.isDue = true
     this.#unstarted.delete(run)
-    this.#dispatchSoon()
+    run.link.exchangeSoon()
   }
 }
 
-function unblockedBy({ isDown, ended }: Link): number {
-  return isDown ? NO_JOB : ended.reduce((least, { unblocks }) => Math.min(least, unblocks), NO_JOB)
+/** @param subject names the value in the error @throws {NotSerializableError | KeyspaceLimitError} */
+function encodeWithin(subject: string, value: unknown, maxBytes: number): Uint8Array {
+  const bytes = encodeData(subject, value)
+  if (bytes.length <= maxBytes) return new Uint8Array(bytes)
+  const limit = `at most ${maxBytes} are allowed, so store the data elsewhere and pass its key`
+  throw new KeyspaceLimitError('value', `${subject} has ${bytes.length} bytes; ${limit}`)
 }
 
 function priorityInGroup({ group, priority = NO_JOB }: LeasedJob): number {

@@ -1,77 +1,13 @@
 import type { EntityRows } from '@troupe/data'
-import {
-  BATCH_BYTES,
-  type JobName,
-  MAX_PRIORITY,
-  type NewJob,
-  NO_JOB,
-  type QueueContext,
-  type Retries,
-} from './messages.ts'
+import { assert } from '../errors.ts'
+import { type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'
+import { BATCH_BYTES, keyOf, MAX_PRIORITY, type NewJob, NO_JOB, prefixOf, type QueueContext } from '../messages.ts'
 
-/** A `blocked` job waits for an earlier one of its group. A `ready` job may be leased. */
-export type Phase = 'blocked' | 'delayed' | 'ready' | 'dead' | 'completed'
-
-export interface StoredJob extends Pick<NewJob, 'id' | 'isNamed' | 'group' | 'priority'> {
-  /** Null if it is stored in a row of its own, or the job is completed. */
-  payload: Uint8Array | null
-  bytes: number
-  /** Null before the job is first saved. */
-  phase: Phase | null
-  /** By the cluster's clock: the earliest start, the time since which a job is ready, or the end of a completed job's row. */
-  atMs: number
-  /** The position in the index of its phase, and the position in its group. */
-  order: number
-  turn: number
-  failures: number
-  stalls: number
-  /** The number of the latest stalls in which it ran alone. */
-  alone: number
-  error: string | null
-  postponements: number
-  retries: Retries | null
-  /** Whether a replacement waits for the end of its lease. */
-  isReplaced: boolean
-}
+/** A job with the time at which the first of the jobs that it replaces was added, if it has `maxWaitMs`. */
+export type Arrival = NewJob & { readonly sinceMs?: number }
 
 /** A job that waits for the end of a lease, with the position that it has had in its group since it was saved. */
-type Replacement = NewJob & { readonly turn: number }
-
-/** The stored form of a job. The names of its fields would be half of the row. */
-type JobRow = readonly [
-  id: string,
-  isNamed: boolean,
-  group: string | null,
-  priority: number,
-  payload: Uint8Array | null,
-  bytes: number,
-  phase: Phase | null,
-  atMs: number,
-  order: number,
-  turn: number,
-  failures: number,
-  stalls: number,
-  error: string | null,
-  alone?: number,
-  postponements?: number,
-  retries?: Retries | null,
-  isReplaced?: boolean,
-]
-
-/** The part of a partition's state that describes its rows. */
-export interface Totals {
-  readonly counts: Record<Phase, number>
-  /** The payloads of all jobs. */
-  bytes: number
-  /** The source of all positions and tokens. */
-  lastNumber: number
-  /** No job in `ready` has a lower priority number. */
-  priority: number
-  /** The time of the alarm `wake`. */
-  wakeMs: number
-  /** Whether the next job is the one that was added first, instead of the one that became ready first. Absent if `resumed` is empty. */
-  isTurnOfResumed?: boolean
-}
+type Replacement = Arrival & { readonly turn: number }
 
 /** A larger payload has its own row, so that a change of the job does not write it again. */
 const INLINE_BYTES = 1_024
@@ -85,7 +21,7 @@ const MAX_MIRRORED = 256
  * The jobs of one partition, with an index for each phase. No operation depends on the number of jobs.
  *
  * Invariants:
- * - A job is in the index of its phase, unless it is blocked or leased.
+ * - A job is in the index of its phase, unless it is blocked, or leased and not parked.
  * - A job of a group is in `groups` until it is completed or dead. All but the first `groupConcurrency` of each group are blocked.
  * - A job in `resumed` is also in `ready`, unless a version before 0.1.0 has taken it.
  */
@@ -125,6 +61,12 @@ export class JobStore {
     return this.#jobs.get(key).then((row) => row && jobOf(row))
   }
 
+  /** The job with an id, in the first group that has one. */
+  async find(id: string): Promise<StoredJob | undefined> {
+    const [row] = await this.#jobs.list({ prefix: prefixOf(id), limit: 1 })
+    return row && jobOf(row.value)
+  }
+
   async payloadOf(job: StoredJob): Promise<Uint8Array> {
     return job.payload ?? (await this.#payloads.get(keyOf(job)))!
   }
@@ -138,39 +80,38 @@ export class JobStore {
   }
 
   /** @param isBlocked whether its group has no room @param turn its position in its group; by default the end */
-  add(
-    { id, isNamed, group, priority, delayMs, atMs, payload, retries }: NewJob,
-    isBlocked: boolean,
-    turn?: number,
-  ): void {
-    const isInline = payload.length <= INLINE_BYTES
-    const job: StoredJob = {
-      id,
-      isNamed,
-      group,
-      priority,
-      payload: isInline ? payload : null,
-      bytes: payload.length,
-      phase: null,
-      atMs: 0,
-      order: 0,
-      turn: 0,
-      failures: 0,
-      stalls: 0,
-      alone: 0,
-      error: null,
-      postponements: 0,
-      retries: retries ?? null,
-      isReplaced: false,
-    }
-    if (!isInline) this.#payloads.put(keyOf(job), payload)
-    this.#totals.bytes += job.bytes
+  add(arrival: Arrival, isBlocked: boolean, turn?: number): void {
+    const job = newJob(arrival)
+    this.#putPayload(job, arrival.payload)
+    this.admit(job, this.#startOf(arrival), isBlocked, turn)
+  }
+
+  #startOf({ atMs, delayMs, sinceMs, maxWaitMs }: Arrival): number {
     // Without a delay, a blocked job must not depend on the clock, which may be set back.
-    this.admit(job, atMs ?? (delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs), isBlocked, turn)
+    const startMs = atMs ?? (delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs)
+    return sinceMs === undefined || maxWaitMs === undefined ? startMs : Math.min(startMs, sinceMs + maxWaitMs)
+  }
+
+  /** Gives a job that is not leased the payload and the retries of another one. It keeps its position. */
+  overwrite(job: StoredJob, { payload, retries }: NewJob): void {
+    this.#dropPayload(job)
+    this.#putPayload(job, payload)
+    job.retries = retries ?? null
+    this.save(job)
+    if (job.phase === 'ready') this.#mirror?.set(positionOf(job.priority, job.order), job)
+  }
+
+  replacementOf(leased: StoredJob): Promise<Arrival | undefined> {
+    return this.#replacements.get(keyOf(leased))
+  }
+
+  dropReplacement(leased: StoredJob): void {
+    if (leased.isReplaced) this.#replacements.delete(keyOf(leased))
+    leased.isReplaced = false
   }
 
   /** Keeps a job until the lease of the job with its id has ended. */
-  replaceLater(leased: StoredJob, replacement: NewJob): void {
+  replaceLater(leased: StoredJob, replacement: Arrival): void {
     this.#replacements.put(keyOf(leased), { ...replacement, turn: ++this.#totals.lastNumber })
     leased.isReplaced = true
     this.save(leased)
@@ -223,6 +164,27 @@ export class JobStore {
     this.save(job)
   }
 
+  /** Saves a leased job as a delayed one. It keeps its `order`, which every other change of its phase replaces. */
+  park(job: StoredJob, untilMs: number): void {
+    this.#leave(job)
+    job.phase = 'delayed'
+    job.atMs = untilMs
+    this.#totals.counts.delayed++
+    this.#timers.put(timerOf(job), keyOf(job))
+    this.wakeAt(untilMs)
+    this.save(job)
+  }
+
+  /** Reverses `park`. */
+  unpark(job: StoredJob, readyMs: number): void {
+    assert(job.phase === 'delayed', 'a parked job is saved as delayed')
+    this.#leave(job)
+    job.phase = 'ready'
+    job.atMs = readyMs
+    this.#totals.counts.ready++
+    this.save(job)
+  }
+
   save(job: StoredJob): void {
     this.#jobs.put(keyOf(job), rowOf(job))
   }
@@ -264,6 +226,7 @@ export class JobStore {
 
   /** Lets workers take a ready job. A job that has been leased returns to its position. */
   offer(job: StoredJob): void {
+    assert(job.phase === 'ready', 'only a ready job is offered')
     const position = positionOf(job.priority, job.order)
     this.#ready.put(position, keyOf(job))
     if (this.#totals.priority === NO_JOB) this.#mirror = new Map()
@@ -331,6 +294,17 @@ export class JobStore {
     return (await this.#jobs.list({ start, limit })).map(({ value }) => jobOf(value))
   }
 
+  /** A page of an index, with the key of the next page. */
+  async pageOf(
+    index: 'ready' | 'timers' | 'groups',
+    start: string | number | undefined,
+    limit: number,
+  ): Promise<{ readonly jobs: readonly StoredJob[]; readonly next: string | number | null }> {
+    const indexes = { ready: this.#ready, timers: this.#timers, groups: this.#groups }
+    const rows = await (indexes[index] as EntityRows<string>).list({ start, limit: limit + 1 })
+    return { jobs: await this.#load(rows.slice(0, limit)), next: rows[limit]?.key ?? null }
+  }
+
   /** The ready job that has waited longest. It is the first of its priority. */
   async oldest(): Promise<StoredJob | undefined> {
     const heads: { readonly value: string }[] = []
@@ -371,9 +345,17 @@ export class JobStore {
 
   #leave(job: StoredJob): void {
     if (job.phase === null) return
+    assert(this.#totals.counts[job.phase] > 0, 'each saved job is counted in its phase')
     this.#totals.counts[job.phase]--
     if (job.phase === 'delayed' || job.phase === 'completed') this.#timers.delete(timerOf(job))
     else if (job.phase === 'dead') this.#dead.delete(job.order)
+  }
+
+  #putPayload(job: StoredJob, payload: Uint8Array): void {
+    if (payload.length <= INLINE_BYTES) job.payload = payload
+    else this.#payloads.put(keyOf(job), payload)
+    job.bytes = payload.length
+    this.#totals.bytes += job.bytes
   }
 
   #dropPayload(job: StoredJob): void {
@@ -396,47 +378,6 @@ export function fitting(jobs: readonly StoredJob[]): StoredJob[] {
 /** The rows of the index `ready` that has these jobs. */
 function indexOf(jobs: ReadonlyMap<number, StoredJob>): { readonly key: number; readonly value: string }[] {
   return Array.from(jobs, ([key, job]) => ({ key, value: keyOf(job) })).sort((a, b) => a.key - b.key)
-}
-
-function rowOf(job: StoredJob): JobRow {
-  const { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone } = job
-  const row = [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] as const
-  const { postponements, retries, isReplaced } = job
-  if (postponements > 0 || retries !== null || isReplaced) return [...row, alone, postponements, retries, isReplaced]
-  return alone === 0 ? row : [...row, alone]
-}
-
-function jobOf(row: JobRow): StoredJob {
-  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, ...rest] = row
-  const [alone = 0, postponements = 0, retries = null, isReplaced = false] = rest
-  return {
-    id,
-    isNamed,
-    group,
-    priority,
-    payload,
-    bytes,
-    phase,
-    atMs,
-    order,
-    turn,
-    failures,
-    stalls,
-    error,
-    alone,
-    postponements,
-    retries,
-    isReplaced,
-  }
-}
-
-export function keyOf({ id, group }: JobName): string {
-  return prefixOf(id) + (group ?? '')
-}
-
-/** The length keeps one name from being the prefix of another. */
-function prefixOf(name: string): string {
-  return `${name.length}:${name}`
 }
 
 function timerOf({ atMs, order }: StoredJob): string {

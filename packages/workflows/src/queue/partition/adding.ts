@@ -1,0 +1,86 @@
+// New jobs: duplicates, limits and replacements.
+import type { StoredJob } from '../format.ts'
+import { type Added, keyOf, type Limits, type NewJob } from '../messages.ts'
+import type { Arrival } from './job-store.ts'
+import type { Parts } from './parts.ts'
+
+export async function add(parts: Parts, added: readonly NewJob[]): Promise<readonly Added[]> {
+  const replaces = (job: NewJob): boolean => job.replaces === true || (job.isNamed && isVacated(parts, job))
+  if (!added.some(replaces)) return addNew(parts, added)
+  const results: Added[] = []
+  for (const job of added) results.push(replaces(job) ? await replace(parts, job) : (await addNew(parts, [job]))[0]!)
+  return results
+}
+
+/** Whether the id belongs to a cancelled job that still has its lease. Such an id is free. */
+function isVacated({ leases }: Parts, job: NewJob): boolean {
+  const leased = leases.of(keyOf(job))?.job
+  return leased?.extras?.cancelled !== undefined && !leased.isReplaced
+}
+
+async function addNew(parts: Parts, added: readonly NewJob[]): Promise<readonly Added[]> {
+  const { jobs, history } = parts
+  const keys = new Set<string>()
+  const rooms = new Map<string | null, number>()
+  const named = added.filter(({ isNamed }) => isNamed).map(keyOf)
+  const groups = new Set(added.flatMap(({ group }) => group ?? []))
+  await Promise.all([
+    ...named.map((key) => jobs.get(key).then((known) => known && keys.add(key))),
+    ...[...groups].map(async (group) => rooms.set(group, await jobs.roomIn(group, parts.groupConcurrency))),
+  ])
+  const results = added.map((job): Added => {
+    if (keys.has(keyOf(job))) return 'duplicate'
+    const limits = exceededLimits(parts, 1, job.payload.length)
+    if (limits !== null) return limits
+    const room = rooms.get(job.group) ?? Number.POSITIVE_INFINITY
+    jobs.add(job, room <= 0)
+    keys.add(keyOf(job))
+    rooms.set(job.group, room - 1)
+    return 'new'
+  })
+  if (history.isEmpty) return results
+  // The end of an earlier job with the same id must not pass for that of the new one.
+  await Promise.all(added.map((job, i) => job.isNamed && results[i] === 'new' && history.delete(keyOf(job))))
+  return results
+}
+
+/** Puts a job in the place of the one with its id. An active job first ends its attempt. */
+async function replace(parts: Parts, job: NewJob): Promise<Added> {
+  const { jobs, leases, history } = parts
+  const leased = leases.of(keyOf(job))?.job
+  const old = leased ?? (await jobs.get(keyOf(job)))
+  const count = old === undefined || old.phase === 'completed' ? 1 : 0
+  const limits = exceededLimits(parts, count, job.payload.length - (old?.bytes ?? 0))
+  if (limits !== null) return limits
+  await history.delete(keyOf(job))
+  if (leased !== undefined) {
+    const waiting = leased.isReplaced ? await jobs.replacementOf(leased) : undefined
+    jobs.replaceLater(leased, arrivalOf(parts, job, waiting?.sinceMs))
+    return 'new'
+  }
+  const sinceMs = old !== undefined && isUnstarted(old) ? old.extras?.sinceMs : undefined
+  const isOverdue = sinceMs !== undefined && sinceMs + (job.maxWaitMs ?? Infinity) <= parts.ctx.clock.wall()
+  // At the end of a backlog, a job that is replaced often would never start.
+  if (isOverdue && old?.phase !== 'delayed' && old?.priority === job.priority) jobs.overwrite(old, job)
+  else {
+    if (old !== undefined) await parts.remove([old])
+    jobs.add(arrivalOf(parts, job, sinceMs), await parts.isFull(job.group))
+  }
+  return 'new'
+}
+
+function isUnstarted({ phase, failures, stalls, otherStarts }: StoredJob): boolean {
+  return phase !== 'completed' && phase !== 'dead' && failures + stalls + otherStarts === 0
+}
+
+function arrivalOf({ ctx }: Parts, job: NewJob, sinceMs: number | undefined): Arrival {
+  return job.maxWaitMs === undefined ? job : { ...job, sinceMs: sinceMs ?? ctx.clock.wall() }
+}
+
+/** @returns null if the partition has room for that many more jobs and bytes */
+function exceededLimits({ settings, state }: Parts, count: number, bytes: number): Limits | null {
+  const { name, maxPartitionJobs, maxPartitionBytes } = settings
+  const { blocked, delayed, ready, dead } = state.counts
+  const hasTooMany = count > 0 && blocked + delayed + ready + dead + count > maxPartitionJobs
+  return hasTooMany || state.bytes + bytes > maxPartitionBytes ? { name, maxPartitionJobs, maxPartitionBytes } : null
+}
