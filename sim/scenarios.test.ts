@@ -59,7 +59,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', 'entities'],
   ['generated programs of entities agree with a reference model (laws E1 to E15)', 'entity-programs'],
   ['workflows keep their laws through crashes in their steps, and changes of their code (laws W1 to W6)', 'workflows'],
-  ['a queue loses no job, and keeps its order and its limits (laws Q1 to Q7)', 'queues'],
+  ['a queue loses no job, and keeps its order and its limits (laws Q1 to Q9)', 'queues'],
   ['a call in a transaction takes effect once if that commits, and never otherwise', 'outbox'],
   ['small trouble ends no process, loses nothing, and is over a minute later', 'bad-day'],
   ['each handler sees the true caller, and no client reaches what it is not allowed to (law 18)', 'callers'],

@@ -79,10 +79,10 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
     node,
     counters: entities(system, counter(node, day, perform), options),
     notes: keyspace<string>(system, 'notes', { shards: 1, holdsCopies: !isWorker }),
-    tasks: queue<Task>(system, 'tasks', { ...options, attempts: ATTEMPTS }),
+    tasks: queue<Task>(system, 'tasks', { ...options, attempts: ATTEMPTS, keepMs: 3_600_000 }),
     errands: workflows(system, errand, options),
   }
-  services.tasks.work(perform, { concurrency: 3, leaseMs: LEASE_MS })
+  services.tasks.work((task) => perform(task).then(() => task.name), { concurrency: 3, leaseMs: LEASE_MS })
   day.services.set(node.name, services)
 }
 

@@ -1,7 +1,9 @@
 /** The small troubles of an ordinary year. They overlap with each other, and with the faults of the nemesis. */
+
 import type { Random } from '@troupe/core'
 import { type EngineFault, memoryEngine } from '@troupe/data'
 import type { SimulatedCluster, World } from '@troupe/testkit'
+import { JobError } from '@troupe/workflows'
 import { swapAddresses } from '../faults/addresses.ts'
 import { type Services, startNode } from './application.ts'
 import { type Day, dayIn, type Work } from './day.ts'
@@ -40,6 +42,37 @@ const TROUBLES: Readonly<Record<string, (scene: Scene) => void | Promise<void>>>
     if ([...scene.day.work.values()].some(({ isPoison }) => isPoison)) return
     submit(scene, true)
     for (let i = 0; i < 4; i++) submit(scene, false)
+  },
+
+  arrivingQueuePoison({ world, day, random }) {
+    for (let i = 0; i < 3; i++)
+      world.at(world.nowMs + i * 8_000, () => {
+        const services = [...world.nodes.keys()].flatMap((name) => day.services.get(name) ?? []).at(-1)
+        if (services === undefined || day.healedMs !== null) return
+        for (const isPoison of [false, true]) submit({ world, day, services, random }, isPoison, 0, 'queue')
+      })
+  },
+
+  cancelledJob({ day, services: { node, tasks }, random }) {
+    const task = { name: day.nameFor('queue'), blocksMs: 0 }
+    const work: Work = { kind: 'queue', isPoison: false, isAcknowledged: false, last: null, completions: 0, crashes: 0 }
+    day.work.set(task.name, work)
+    const afterMs = random.below(500)
+    const cancel = async (): Promise<void> => {
+      const job = await tasks.add(task, { id: task.name })
+      await new Promise<void>((resolve) => node.system.after(afterMs, resolve))
+      const isCancelled = await tasks.cancel(job)
+      const end = await tasks
+        .result(job)
+        .catch((error) => (error instanceof JobError ? error.reason : Promise.reject(error)))
+      const isTrue = isCancelled ? end === 'cancelled' : end === 'failed' || (end === task.name && work.completions > 0)
+      day.check(
+        isTrue,
+        'a job has its true result',
+        `cancel has returned ${isCancelled} for ${task.name}, and result ${end}`,
+      )
+    }
+    ignore(cancel())
   },
 
   burst({ day, services: { counters, notes }, random }) {
@@ -129,8 +162,8 @@ function begin(name: string, world: World, day: Day, random: Random): void {
 }
 
 /** Submits background work of any kind. */
-function submit({ day, services, random }: Scene, isPoison: boolean, blocksMs = 0): void {
-  const kind = oneOf(random, KINDS)
+function submit({ day, services, random }: Scene, isPoison: boolean, blocksMs = 0, only?: Work['kind']): void {
+  const kind = only ?? oneOf(random, KINDS)
   const task = { name: day.nameFor(kind), blocksMs }
   const work: Work = { kind, isPoison, isAcknowledged: false, last: null, completions: 0, crashes: 0 }
   day.work.set(task.name, work)

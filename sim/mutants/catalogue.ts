@@ -56,7 +56,7 @@ import {
   tidyingDisk,
   unsyncedDisk,
 } from './faulty-parts.ts'
-import { changedJobs, shortLeases, swallowedFailures } from './faulty-queues.ts'
+import { changedJobs, droppedResults, shortLeases, shortPauses, swallowedFailures } from './faulty-queues.ts'
 import { type AnyActor, type AnyProtocol, type Mutant, mutant } from './planting.ts'
 
 /** Reports every group as complete, before its copies are. */
@@ -349,6 +349,10 @@ export const catalogue: readonly Mutant[] = [
     queues,
     changedJobs(() => ({ group: null })),
   ),
+  // Queues: no job starts during a pause (Q5).
+  mutant('pause-ends-early', queues, shortPauses),
+  // Queues: a result is that of the completing attempt (Q9).
+  mutant('job-result-is-dropped', queues, droppedResults),
   // Store: a folder with missing files does not become an empty one.
   mutant('incomplete-folder-is-emptied', operatorMistakes, { disk: tidyingDisk }),
   // Store: a wrong clock expires nothing early.

@@ -35,6 +35,15 @@ export const swallowedFailures: FaultyParts = faultyRequests<Exchange>('exchange
   outcomes: exchange.outcomes.map((outcome) => (outcome[1] === 'failed' ? [outcome[0], 'completed'] : outcome)),
 }))
 
+/** Partitions drop the result of a handler. */
+export const droppedResults: FaultyParts = faultyRequests<Exchange>('exchange', (exchange) => ({
+  ...exchange,
+  outcomes: exchange.outcomes.map((outcome) => (outcome[1] === 'completed' ? [outcome[0], 'completed'] : outcome)),
+}))
+
+/** Partitions end a pause with `forMs` immediately. */
+export const shortPauses: FaultyParts = faultyRequests<number>('pauseFor', () => 0)
+
 /** Partitions end a lease before its worker renews it, which it does every tenth of `leaseMs`. */
 export const shortLeases: FaultyParts = faultyRequests<Exchange>('exchange', (exchange) => ({
   ...exchange,

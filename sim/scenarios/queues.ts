@@ -4,8 +4,8 @@ import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { auditQueue, startQueue, useQueue } from '../workloads/queue-desk.ts'
 
 /**
- * A queue on the embedded store or an engine: crashes, pauses, partitions, stops, and jobs that fail or hang. Each run keeps the
- * laws Q1 to Q7.
+ * A queue on the embedded store or an engine: crashes, pauses, partitions, stops, and jobs that fail, hang or end their
+ * process. Each run keeps the laws Q1 to Q9.
  */
 export const queues = storeScenario({
   name: 'queues',
