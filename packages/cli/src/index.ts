@@ -114,7 +114,17 @@ export async function run(
   const operating = (kind: WorkCall['kind'], name: string, about: string, actions: readonly string[]): Command =>
     querying(name, about)
       .argument('[name]', 'default: count all')
-      .addArgument(new Argument('[action]').choices(['counts', 'list', 'get', ...actions]))
+      .addArgument(
+        new Argument('[action]').choices([
+          'counts',
+          'list',
+          'get',
+          ...actions,
+          'schedules',
+          'pause-schedule',
+          'resume-schedule',
+        ]),
+      )
       .argument('[id]', 'without one, the action applies to all that match the filters')
       .option('--status <status>', 'filter: the status')
       .option('--since <time>', 'filter: at or after this time, such as 2027-01-31T09:00Z')
@@ -138,7 +148,10 @@ export async function run(
   ])
     .option('--prefix <text>', 'filter: the start of the id')
     .option('--code-version <n>', 'filter: the version that the run started with')
-    .option('--from <name>', 'for retry: a further call to repeat')
+    .option('--attribute <name=value>', 'filter: an attribute of the run')
+    .option('--before <cursor>', 'for list: continue after the previous page')
+    .option('--from <name>', 'for retry: a call to repeat, with the steps behind it')
+    .option('--downgrade', "for retry: continue a run of a newer version with the node's code")
     .option('--reason <text>', 'for cancel and terminate')
     .option('--signal <name>', 'for signal: its name')
     .option('--payload <json>', 'for signal: its payload')

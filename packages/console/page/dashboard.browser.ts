@@ -453,7 +453,7 @@ test.serial('buttons retry a blocked run and dead letters, and ask before they p
     await page.getByRole('status').filter({ hasText: result }).waitFor(PATIENCE)
   }
 
-  await page.getByRole('link', { name: '1 run is blocked' }).click(PATIENCE)
+  await page.getByRole('link', { name: '1 blocked' }).click(PATIENCE)
   await page.getByRole('row', { name: /^order-1 blocked/ }).waitFor(PATIENCE)
   text = '42'
   await press('Retry all', /Retry all: 1 changed/)

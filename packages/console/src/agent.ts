@@ -14,11 +14,12 @@ import {
   protocol,
 } from '@troupe/core'
 import { internalsOf, type KeyedActor, textsOf } from '@troupe/core/internal'
+import type { RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
 import { type ActorLoad, LoadMeter } from './load-meter.ts'
-import { countBlockedRuns, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
+import { findRunTrouble, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeHealth, NodeReport, ProcessFigures } from './report.ts'
 import { within } from './time-limit.ts'
@@ -27,8 +28,8 @@ import { within } from './time-limit.ts'
 export interface ConsoleAgent {
   /** A node of 0.1.0 ignores the payload, and answers with its whole report. */
   report: (scope: 'health' | undefined) => Promise<NodeHealth | NodeReport>
-  /** See `countBlockedRuns`. A node of 0.1.0 does not know the message. */
-  blockedRuns: (workflow: string) => Promise<number | null>
+  /** See `findRunTrouble`. A node of 0.1.0 does not know the message. */
+  runTrouble: (workflow: string) => Promise<RunTrouble | null>
   actors: (options: InspectOptions) => Inspection
   actor: (path: string) => ActorSnapshot | null
   entities: (query: EntityQuery) => Promise<readonly KeyedActor[]>
@@ -245,7 +246,7 @@ function agentActor(system: ActorSystem, agent: NodeAgent): Actor<ConsoleAgent> 
     ConsoleAgent,
     () => ({
       report: (scope) => (scope === 'health' ? agent.health(PART_MS) : agent.report(PART_MS)),
-      blockedRuns: (workflow) => countBlockedRuns(system, workflow, PART_MS),
+      runTrouble: (workflow) => findRunTrouble(system, workflow, PART_MS),
       actors: (options) => agent.actors(options),
       actor: (path) => agent.actor(path),
       entities: (query) => agent.entities(query),
@@ -253,6 +254,6 @@ function agentActor(system: ActorSystem, agent: NodeAgent): Actor<ConsoleAgent> 
       unfollow: (request) => agent.recorder.end(request),
     }),
     // A report that waits for a keyspace must not delay other queries.
-    { interleave: ['report', 'blockedRuns', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
+    { interleave: ['report', 'runTrouble', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
   )
 }

@@ -1,11 +1,12 @@
 import { type ActorSystem, AskError, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
+import type { RunTrouble } from '@troupe/workflows/internal'
 import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'
 import { verdictOf } from './health/verdict.ts'
-import type { BlockedRuns } from './health/work-faults.ts'
-import { countBlockedRuns, partsOf } from './parts.ts'
+import { type TroubledRuns, troubleOf } from './health/work-faults.ts'
+import { findRunTrouble, partsOf } from './parts.ts'
 import type { NodeHealth, NodeReport } from './report.ts'
 
 /** How long a node may take for its report, in ms. */
@@ -28,24 +29,24 @@ export interface ClusterView extends Survey<NodeReport> {
  * healthy if there are only notices. It asks all nodes that have a console or `appearInConsole`, and takes at most 6 s.
  */
 export async function faultsOf(system: ActorSystem): Promise<readonly Fault[]> {
-  const own = ownBlockedRuns(system)
+  const own = ownTroubledRuns(system)
   const survey = await surveyOf(system, system.extension(nodeAgent).health(OWN_PARTS_MS), (agent) =>
     agent.ask('report', 'health', REPORT),
   )
-  return verdictOf(survey, await blockedRunsOf(system, survey, own))
+  return verdictOf(survey, await troubledRunsOf(system, survey, own))
 }
 
-/** Asks all nodes with a console or `appearInConsole` for a report. @param own the blocked runs, if they are counted already */
+/** Asks all nodes with a console or `appearInConsole` for a report. @param own the troubled runs, if they are counted already */
 export async function clusterView(
   system: ActorSystem,
-  own: Promise<BlockedRuns> = ownBlockedRuns(system),
+  own: Promise<TroubledRuns> = ownTroubledRuns(system),
 ): Promise<ClusterView> {
   const survey = await surveyOf(
     system,
     system.extension(nodeAgent).report(OWN_PARTS_MS),
     (agent) => agent.ask('report', undefined, REPORT) as Promise<NodeReport>,
   )
-  const verdict = verdictOf(survey, await blockedRunsOf(system, survey, own))
+  const verdict = verdictOf(survey, await troubledRunsOf(system, survey, own))
   return { version: 1, ...survey, verdict, reporters: [...reportersOf(survey)].map(([name, { uid }]) => [name, uid]) }
 }
 
@@ -68,23 +69,28 @@ async function surveyOf<Report extends NodeHealth>(
   return { self: system.uid, nodes, silent }
 }
 
-/** The blocked runs of the workflows that this node has opened. */
-export async function ownBlockedRuns(system: ActorSystem): Promise<BlockedRuns> {
+/** The blocked and failing runs of the workflows that this node has opened. */
+export async function ownTroubledRuns(system: ActorSystem): Promise<TroubledRuns> {
   const workflows = partsOf(system).filter(({ kind }) => kind === 'workflows')
-  const counts = workflows.map(async ({ name }) => [name, await countBlockedRuns(system, name, OWN_PARTS_MS)] as const)
+  const counts = workflows.map(async ({ name }) => [name, await findRunTrouble(system, name, OWN_PARTS_MS)] as const)
   return new Map(await Promise.all(counts))
 }
 
 /** Adds the workflows that only other nodes have opened. */
-async function blockedRunsOf(system: ActorSystem, { nodes }: Survey, own: Promise<BlockedRuns>): Promise<BlockedRuns> {
+async function troubledRunsOf(
+  system: ActorSystem,
+  { nodes }: Survey,
+  own: Promise<TroubledRuns>,
+): Promise<TroubledRuns> {
   const known = await own
   const agents = new Map<string, Ref<ConsoleAgent>>()
   for (const agent of system.findAll(ConsoleAgent))
     for (const { kind, name } of nodes.find(({ uid }) => uid === nodeOf(agent))?.parts ?? [])
       if (kind === 'workflows' && !known.has(name) && !agents.has(name)) agents.set(name, agent)
   const counts = Array.from(agents, async ([name, agent]) => {
-    const unknown = (error: unknown): 0 | null => (error instanceof AskError && error.reason === 'unhandled' ? 0 : null)
-    return [name, await agent.ask('blockedRuns', name, REPORT).catch(unknown)] as const
+    const unknown = (error: unknown): RunTrouble | null =>
+      error instanceof AskError && error.reason === 'unhandled' ? troubleOf(0) : null
+    return [name, await agent.ask('runTrouble', name, REPORT).catch(unknown)] as const
   })
   return new Map([...known, ...(await Promise.all(counts))])
 }

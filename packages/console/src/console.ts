@@ -74,7 +74,9 @@ export interface Console {
  * - `/entities/saved?name=NAME&prefix=PREFIX`: the first 50 keys of saved entities. `&index=INDEX&value=VALUE` searches an index.
  * - `/entity?name=NAME&key=KEY`: one entity with its state, alarms and last rows. The request does not activate the entity.
  * - `/part?kind=workflows&name=NAME`: the first 50 runs of a workflow, or `&limit=N`. The fields of a `RunFilter`, such as `&status=`,
- *   select runs, and `&show=counts` counts them. `&id=ID` returns one run with its last 500 entries.
+ *   select runs, as does `&attribute.NAME=`, and `&show=counts` counts them. `&order=newest` lists the latest first, and
+ *   `&before=STARTED_MS/ID` continues after a run. `&id=ID` returns one run with its last 500 entries. `&show=schedules` lists the
+ *   schedules, also of a queue.
  * - `/part?kind=queue&name=NAME`: the status of a queue. `&show=jobs` lists the jobs that match a `JobFilter`, and `&id=ID` returns one.
  * - `POST /part`: an action of `troupe workflows` or `troupe queues`, such as `{ "kind": "queue", "name": "mails", "action": "retry",
  *   "filter": { "status": "dead" } }`. The progress comes as server-sent events, and closing them ends the action. Requires `allowActions`.

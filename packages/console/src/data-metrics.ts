@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import type { EntitiesView, KeyspaceView, OutboxView, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
-import { countBlockedRuns, type PartRow, partsOf, readPart } from './parts.ts'
+import { findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'
 import { within } from './time-limit.ts'
 
 /** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
@@ -178,8 +178,8 @@ async function readParts(system: ActorSystem): Promise<readonly Part[]> {
     return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]
   })
   const runs = partsOf(system).map(async ({ kind, name }): Promise<Part[]> => {
-    const blocked = kind === 'workflows' ? await countBlockedRuns(system, name, STATUS_MS) : null
-    return blocked === null ? [] : [{ kind: 'runs', name, blocked }]
+    const trouble = kind === 'workflows' ? await findRunTrouble(system, name, STATUS_MS) : null
+    return trouble === null ? [] : [{ kind: 'runs', name, blocked: trouble.blocked.count }]
   })
   return (await Promise.all([...parts, ...jobs, ...runs])).flat()
 }

@@ -1,5 +1,5 @@
 export type { KeyspaceNode, KeyspaceView } from '@troupe/data/internal'
-export type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/workflows/internal'
+export type { JobInfo, Progress, QueueTotals, RunRow, RunView, Schedule } from '@troupe/workflows/internal'
 export { type ClusterView, faultsOf } from './cluster-view.ts'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
 export type { Fault, FaultKind, Severity } from './health/fault.ts'

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
-import { type ClusterView, clusterView, ownBlockedRuns } from './cluster-view.ts'
-import type { BlockedRuns } from './health/work-faults.ts'
+import { type ClusterView, clusterView, ownTroubledRuns } from './cluster-view.ts'
+import type { TroubledRuns } from './health/work-faults.ts'
 
 /** How often viewers get a new snapshot, in ms. */
 const PERIOD_MS = 1_000
@@ -29,11 +29,11 @@ export class Live {
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    let blocked: Promise<BlockedRuns> = ownBlockedRuns(this.#system)
+    let blocked: Promise<TroubledRuns> = ownTroubledRuns(this.#system)
     for (let snapshots = 1; this.#viewers.size > 0; snapshots++) {
       // A snapshot does not wait for a later count.
       if (snapshots % SNAPSHOTS_PER_COUNT === 0)
-        void ownBlockedRuns(this.#system).then((counts) => {
+        void ownTroubledRuns(this.#system).then((counts) => {
           blocked = Promise.resolve(counts)
         })
       const view = await clusterView(this.#system, blocked)

@@ -1,7 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts } from '@troupe/core/internal'
 import type { BackupsView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
-import type { QueueView, WorkflowsView } from '@troupe/workflows/internal'
+import type { QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
+import { troubleOf } from './health/work-faults.ts'
 import { within } from './time-limit.ts'
 
 /** The certificate of a node. The times are by the wall clock. */
@@ -44,20 +45,17 @@ export async function readPart(part: KnownPart): Promise<PartRow> {
   return { kind: part.kind, name: part.name, status: await part.read() } as PartRow
 }
 
-/** The blocked runs of a workflow of this node, in the whole cluster. @returns null if a shard does not answer in time */
-export async function countBlockedRuns(
+/** The blocked and failing runs of a workflow of this node, in the whole cluster. @returns null if a shard does not answer in time */
+export async function findRunTrouble(
   system: ActorSystem,
   workflow: string,
   timeoutMs: number,
-): Promise<number | null> {
+): Promise<RunTrouble | null> {
   const part = partsOf(system).find(({ kind, name }) => kind === 'workflows' && name === workflow)
-  if (part?.inspect === undefined) return 0
-  const counts = part.inspect({ show: 'counts', status: 'blocked' }, timeoutMs) as Promise<{
-    readonly blocked?: number
-  }>
-  const blocked = counts.then(({ blocked = 0 }) => blocked)
+  if (part?.inspect === undefined) return troubleOf(0)
+  const trouble = part.inspect({ show: 'trouble' }, timeoutMs) as Promise<RunTrouble>
   // The faults of its keyspace name the cause.
-  return within(system, timeoutMs, blocked, () => null).catch((error: unknown) => {
+  return within(system, timeoutMs, trouble, () => null).catch((error: unknown) => {
     system.log.debug(`cannot count the blocked runs of workflow "${workflow}"`, error)
     return null
   })

@@ -22,6 +22,7 @@ export type { Schedule, ScheduleTimes } from './schedule.ts'
 export { FinalError } from './thrown.ts'
 export { type RunError, WorkflowError } from './workflow/errors.ts'
 export type { HistoryEntry } from './workflow/history.ts'
+export type { RunFilter } from './workflow/listing.ts'
 export type { RunInfo, RunStatus } from './workflow/messages.ts'
 export {
   type CallOptions,
@@ -34,4 +35,4 @@ export {
   type WorkflowShape,
   workflow,
 } from './workflow/workflow.ts'
-export { type RunFilter, WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'
+export { type StartOptions, WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'

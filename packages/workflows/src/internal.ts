@@ -2,4 +2,5 @@
 
 export type { Progress } from './bulk.ts'
 export type { JobInfo } from './queue/messages.ts'
+export type { Schedule } from './schedule.ts'
 export type * from './views.ts'

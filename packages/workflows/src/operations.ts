@@ -3,6 +3,7 @@
 import { InvalidOptionError } from '@troupe/core'
 import type { StatusPart } from '@troupe/core/internal'
 import type { Progress } from './bulk.ts'
+import type { Schedule } from './schedule.ts'
 
 export type Operations = Required<Pick<StatusPart, 'inspect' | 'act'>>
 
@@ -43,4 +44,24 @@ export function requireFilter<F>(filter: unknown): F {
 /** The progress after an action on one item. */
 export function progressOf(result: unknown): Progress {
   return { done: 1, changed: result === false ? 0 : 1, failed: 0, error: null }
+}
+
+/** The schedules of a workflow or a queue. */
+interface Schedules {
+  schedules(): AsyncIterable<Schedule>
+  pauseSchedule(id: string): Promise<boolean>
+  resumeSchedule(id: string): Promise<boolean>
+}
+
+/** Adds the query and the actions for schedules to those for runs or jobs. */
+export function withSchedules(owner: Schedules, { inspect, act }: Operations): Operations {
+  return {
+    inspect: (query, timeoutMs) =>
+      query.show === 'schedules' ? firstOf(owner.schedules(), query.limit) : inspect(query, timeoutMs),
+    async act(request, watching) {
+      if (request.action === 'pause-schedule') return progressOf(await owner.pauseSchedule(request.id as string))
+      if (request.action === 'resume-schedule') return progressOf(await owner.resumeSchedule(request.id as string))
+      return act(request, watching)
+    },
+  }
 }

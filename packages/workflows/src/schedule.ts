@@ -20,17 +20,43 @@ export type ScheduleTimes =
       readonly timeZone?: never
     }
 
+export interface Overlap {
+  /** `skip` leaves out a time while the previous job or run of the schedule has not ended. Default `allow`. */
+  readonly overlap?: 'allow' | 'skip' | undefined
+}
+
 /** An item of `schedules()`. With an interval, `cron` is empty. */
 export interface Schedule {
   readonly id: string
   readonly cron: string
   readonly timeZone: string
   readonly everyMs?: number
+  readonly overlap?: 'skip'
+  /** The number of times that `overlap` has left out. */
+  readonly skipped?: number
+  readonly isPaused?: true
 }
 
-export interface StoredSchedule<T> extends Omit<Schedule, 'id'> {
+/** The state of a schedule's entity. */
+export interface ScheduleState<T> {
+  schedule: StoredSchedule<T> | null
+  skipped?: number
+  isPaused?: true
+  /** The suffix of the latest job or run. Only a schedule with `overlap` saves it. */
+  last?: string
+}
+
+/** Starts and finds the jobs or runs of a schedule. The suffix completes their id. */
+interface ScheduleTarget<T> {
+  fire(schedule: StoredSchedule<T>, suffix: string): void
+  isOpen(schedule: StoredSchedule<T>, suffix: string): Promise<boolean>
+}
+
+export interface StoredSchedule<T> extends Omit<Schedule, 'id' | 'skipped' | 'isPaused'> {
   /** The template of the job or run. */
   readonly job: T
+  /** The group of its runs. That of a job is in the template. */
+  readonly group?: string
 }
 
 /** The handlers of a schedule. `due` handles both of its alarms. */
@@ -38,7 +64,9 @@ interface ScheduleHandlers<T> {
   /** @returns null, or what the pattern must be */
   set(schedule: StoredSchedule<T>): string | null
   remove(): boolean
-  due(): void
+  /** @returns whether that has changed anything */
+  pause(isPaused: boolean): boolean
+  due(): Promise<void>
 }
 
 /** The context of an entity with alarms of these names. */
@@ -52,34 +80,49 @@ interface ScheduleContext<Name extends string> extends Pick<EntityContext<unknow
 export const SCHEDULE_ID: Readonly<Record<'id', OptionCheck>> = { id: isText(100) }
 
 /** @param others the checks of further options @throws {InvalidOptionError | UnknownOptionError} */
-export function timesOf(options: ScheduleTimes, others: Readonly<Record<string, OptionCheck>>): Omit<Schedule, 'id'> {
-  const checks = { cron: is.string, timeZone: is.string, everyMs: is.integer(1_000, MAX_DELAY_MS), ...others }
-  checkOptions('schedule', options, checks)
-  const { cron, timeZone = 'UTC', everyMs } = options ?? {}
+export function timesOf(
+  options: ScheduleTimes & Overlap,
+  others: Readonly<Record<string, OptionCheck>>,
+): Omit<StoredSchedule<unknown>, 'job'> {
+  const times = { cron: is.string, timeZone: is.string, everyMs: is.integer(1_000, MAX_DELAY_MS) }
+  checkOptions('schedule', options, { ...times, overlap: is.oneOf('allow', 'skip'), ...others })
+  const { cron, timeZone = 'UTC', everyMs, overlap } = options ?? {}
   if ((cron === undefined) === (everyMs === undefined))
     throw new InvalidOptionError('schedule', 'cron', 'a pattern, unless you pass "everyMs" instead', cron)
-  return everyMs === undefined ? { cron: cron!, timeZone } : { cron: '', timeZone, everyMs }
+  return {
+    cron: cron ?? '',
+    timeZone,
+    ...(everyMs !== undefined && { everyMs }),
+    ...(overlap === 'skip' && { overlap }),
+  }
 }
 
 /** Describes a stored schedule to users. */
-export function scheduleOf(id: string, { cron, timeZone, everyMs }: StoredSchedule<unknown>): Schedule {
-  return everyMs === undefined ? { id, cron, timeZone } : { id, cron, timeZone, everyMs }
+export function scheduleOf(id: string, { schedule, skipped, isPaused }: ScheduleState<unknown>): Schedule {
+  const { cron, timeZone, everyMs, overlap } = schedule!
+  return {
+    id,
+    cron,
+    timeZone,
+    ...(everyMs !== undefined && { everyMs }),
+    ...(overlap !== undefined && { overlap, skipped: skipped ?? 0 }),
+    ...(isPaused && { isPaused }),
+  }
 }
 
-/**
- * @param alarms the names of their messages. An interval has an alarm of its own
- * @param fire gets the template, and the suffix for the id of its job or run
- */
+/** @param alarms the names of their messages. An interval has an alarm of its own */
 export function scheduleHandlers<T, Name extends string>(
   ctx: ScheduleContext<Name>,
   alarms: { readonly cron: Name; readonly interval: Name },
-  fire: (job: T, suffix: string) => void,
+  target: ScheduleTarget<T>,
 ): ScheduleHandlers<T> {
-  const state = ctx.state({ schedule: null as StoredSchedule<T> | null })
+  const state = ctx.state<ScheduleState<T>>({ schedule: null })
+  /** It also checks the pattern of a paused schedule. */
   const arm = ({ cron, timeZone, everyMs }: StoredSchedule<T>): void => {
     if (everyMs === undefined) ctx.alarm(alarms.cron, { cron, timeZone })
     else ctx.alarm(alarms.interval, { at: (Math.floor(ctx.clock.wall() / everyMs) + 1) * everyMs })
-    ctx.cancel(everyMs === undefined ? alarms.interval : alarms.cron)
+    if (state.isPaused || everyMs !== undefined) ctx.cancel(alarms.cron)
+    if (state.isPaused || everyMs === undefined) ctx.cancel(alarms.interval)
   }
   return {
     set: (schedule) => {
@@ -99,9 +142,23 @@ export function scheduleHandlers<T, Name extends string>(
       ctx.forget()
       return state.schedule !== null
     },
-    due: () => {
+    pause: (isPaused) => {
+      if (state.schedule === null || isPaused === (state.isPaused === true)) return false
+      if (isPaused) state.isPaused = true
+      else delete state.isPaused
+      arm(state.schedule)
+      return true
+    },
+    due: async () => {
       const schedule = state.schedule!
-      fire(schedule.job, `@${new Date(ctx.alarms()[0]!.atMs).toISOString()}`)
+      const suffix = `@${new Date(ctx.alarms()[0]!.atMs).toISOString()}`
+      const skips = schedule.overlap === 'skip'
+      if (skips && state.last !== undefined && (await target.isOpen(schedule, state.last)))
+        state.skipped = (state.skipped ?? 0) + 1
+      else {
+        target.fire(schedule, suffix)
+        if (skips) state.last = suffix
+      }
       if (schedule.everyMs !== undefined) arm(schedule)
     },
   }

@@ -25,10 +25,33 @@ export interface RunRow {
   readonly error: { readonly message: string; readonly cause?: { readonly stack?: string } | null } | null
   readonly version?: number
   readonly progress?: unknown
+  readonly isFailing?: boolean
+  readonly waitsFor?: string
+  readonly parent?: { readonly workflow: string; readonly id: string }
+  readonly group?: string
+  readonly attributes?: Readonly<Record<string, string>>
 }
+
+/** The stored runs of a workflow. `waiting` and `failing` count runs that also have a status. */
+export interface RunSummary {
+  /** Each count stops at `maxCount`. */
+  readonly counts: Readonly<Record<string, number>>
+  readonly maxCount: number
+  /** The names of the workflow's attributes. */
+  readonly attributes: readonly string[]
+}
+
+/** The runs of a workflow that need an operator. */
+export type RunTrouble = Readonly<
+  Record<
+    'blocked' | 'failing',
+    { readonly count: number; readonly example: { readonly id: string; readonly error: string } | null }
+  >
+>
 
 /** A run with the last entries of its history. */
 export interface RunView extends RunRow {
+  readonly result?: unknown
   readonly entries: readonly {
     readonly kind: string
     readonly name: string
@@ -38,7 +61,7 @@ export interface RunView extends RunRow {
     readonly startedMs: number
     readonly endedMs: number | null
     readonly failures: number
-    readonly error: { readonly message: string } | null
+    readonly error: RunRow['error']
     readonly value: unknown
     readonly isRetried?: boolean
   }[]

@@ -7,6 +7,7 @@ import {
   keyspacesOf,
   nodesOf,
   type SurveyedNode,
+  troubleOf,
   verdictOf,
 } from '@troupe/console/internal'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
@@ -46,7 +47,7 @@ async function ownVerdict(client: ConsoleClient, view: ClusterView): Promise<rea
   const counts = namesOf(view, 'workflows').map(async (name) => {
     const query = { kind: 'workflows', name, show: 'counts', status: 'blocked' }
     const answer = await inspect<{ readonly blocked?: number }>(client, query)
-    return [name, answer === null ? null : (answer.blocked ?? 0)] as const
+    return [name, answer === null ? null : troubleOf(answer.blocked ?? 0)] as const
   })
   return verdictOf(view, new Map(await Promise.all(counts)))
 }

@@ -1,6 +1,6 @@
 // `troupe workflows` and `troupe queues`.
 import { randomUUID } from 'node:crypto'
-import type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/console'
+import type { JobInfo, Progress, QueueTotals, RunRow, RunView, Schedule } from '@troupe/console'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table, UNREACHABLE } from '../terminal.ts'
@@ -20,7 +20,10 @@ export interface WorkOptions extends NodeOptions {
   readonly limit?: string
   readonly rate?: string
   readonly yes?: boolean
+  readonly attribute?: string
+  readonly before?: string
   readonly from?: string
+  readonly downgrade?: boolean
   readonly reason?: string
   readonly signal?: string
   readonly signalId?: string
@@ -48,13 +51,14 @@ const DESTRUCTIVE: Readonly<Record<string, string>> = {
 }
 /** The items that an action changes. */
 const TARGETS: Readonly<Record<string, string>> = {
-  'workflows retry': 'a run that is failed, blocked or cancelled, but not terminated',
+  'workflows retry': 'a run that is failed, failing, blocked or cancelled, but not terminated or undone by its parent',
   'workflows cancel': 'a run that is running or blocked',
   'workflows terminate': 'a run that has not ended',
   'workflows remove': 'a run that has ended',
   'queue retry': 'a dead letter, with its --group if it has one',
   'queue remove': 'a job that is not active, with its --group if it has one',
 }
+const SCHEDULE_ACTIONS: readonly string[] = ['pause-schedule', 'resume-schedule']
 const QUEUE_ACTIONS: readonly string[] = ['pause', 'resume', 'purge']
 /** Counting reads every run. */
 const READ_MS = 600_000
@@ -72,7 +76,7 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
     terminal.out(options.json ? JSON.stringify(value) : text())
     return DONE
   }
-  if (id !== undefined && ['counts', 'list', ...QUEUE_ACTIONS].includes(action))
+  if (id !== undefined && ['counts', 'list', 'schedules', ...QUEUE_ACTIONS].includes(action))
     throw new CommandError(`${action} takes no id.`, CALLED_WRONGLY)
   if (name === undefined || action === 'counts') {
     if (kind === 'queue') requireNone(filter, 'counts')
@@ -82,11 +86,24 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
     return print(counts, () => (shown.length === 0 ? `This node has no ${what}.` : countTable(counts)))
   }
   const part = { kind, name }
+  if (action === 'schedules') {
+    requireNone(filter, action)
+    const items = (await read(client, { ...part, show: action, limit: options.limit ?? 10_000 })) as readonly Schedule[]
+    if (!Array.isArray(items) || items.some(({ cron }) => cron === undefined))
+      throw new CommandError('The version of Troupe on this node cannot list schedules. Update the node.')
+    return print(items, () => scheduleTable(items))
+  }
+  if (id === undefined && SCHEDULE_ACTIONS.includes(action))
+    throw new CommandError(`${action} needs the id of a schedule.`, CALLED_WRONGLY)
+  if (action === 'list' && kind === 'workflows') {
+    const runs = await listRuns(client, { ...part, ...filter }, options, terminal)
+    return print(runs, () => runTable(runs))
+  }
   if (action === 'list') {
     const { limit = '50' } = options
     const items = (await read(client, { ...part, ...filter, limit, show: 'jobs' })) as readonly never[]
     if (items.length === Number(limit)) terminal.err(`These are the first ${limit}. Pass --limit for more.`)
-    return print(items, () => (kind === 'queue' ? jobTable(items) : runTable(items)))
+    return print(items, () => jobTable(items))
   }
   if (action === 'get') {
     if (id === undefined) throw new CommandError('get needs an id.', CALLED_WRONGLY)
@@ -104,21 +121,46 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
   return progress.failed > 0 || (id !== undefined && progress.changed === 0) ? FAILED : DONE
 }
 
+/** The newest runs come first. A search by the start of the id lists them by id, which reads no others. */
+async function listRuns(
+  client: ConsoleClient,
+  query: Filter,
+  options: WorkOptions,
+  terminal: Terminal,
+): Promise<readonly RunRow[]> {
+  const { limit = '50', before, prefix } = options
+  const order = before !== undefined ? { before } : prefix === undefined ? { order: 'newest' } : null
+  const runs = (await read(client, { ...query, ...order, limit })) as readonly RunRow[]
+  if (runs.length < Number(limit)) return runs
+  const { startedMs, id } = runs.at(-1)!
+  const next = order === null ? '' : `, or --before ${plain(JSON.stringify(`${startedMs}/${id}`))} for the next page`
+  terminal.err(`These are the first ${limit}. Pass --limit for more${next}.`)
+  return runs
+}
+
 async function namesOf(client: ConsoleClient, kind: Part['kind']): Promise<readonly string[]> {
   const { nodes, self } = await client.cluster()
   const parts = nodes.find(({ uid }) => uid === self)?.parts ?? []
   return parts.flatMap((part) => (part.kind === kind ? part.name : [])).sort()
 }
 
-function filterOf({ status, prefix, group, error, since, until, codeVersion }: WorkOptions): Filter {
+function filterOf({ status, prefix, group, error, since, until, codeVersion, attribute }: WorkOptions): Filter {
   const times = { sinceMs: timeOf('--since', since), untilMs: timeOf('--until', until) }
   const version = codeVersion === undefined ? undefined : Number(codeVersion)
   if (Number.isNaN(version)) throw new CommandError('--code-version needs a number.', CALLED_WRONGLY)
-  const fields = Object.entries({ status, prefix, group, error, version, ...times })
+  const fields = Object.entries({ status, prefix, group, error, version, ...times, ...attributeOf(attribute) })
   // An unset variable of a shell would otherwise select everything.
   const [empty] = fields.find(([, value]) => value === '') ?? []
   if (empty !== undefined) throw new CommandError(`--${empty} is empty. Leave it out, or pass --all.`, CALLED_WRONGLY)
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as Filter
+}
+
+function attributeOf(text: string | undefined): Filter {
+  if (text === undefined) return {}
+  const [, name, value] = /^(\w+)=(.+)$/s.exec(text) ?? []
+  if (value === undefined)
+    throw new CommandError('--attribute needs a name and a value, such as customer=ada.', CALLED_WRONGLY)
+  return { [`attribute.${name}`]: value }
 }
 
 function timeOf(option: string, text: string | undefined): number | undefined {
@@ -156,9 +198,10 @@ async function requestOf(
   options: WorkOptions,
   terminal: Terminal,
 ): Promise<object> {
-  const { group, from, reason, signal, rate, limit } = options
+  const { group, from, downgrade, reason, signal, rate, limit } = options
   if (limit !== undefined)
     throw new CommandError(`${action} takes no --limit. Pass an id, or a narrower filter.`, CALLED_WRONGLY)
+  if (options.before !== undefined) throw new CommandError(`${action} takes no --before. Pass --until.`, CALLED_WRONGLY)
   const filter = filterOf(options)
   const { group: _, ...conditions } = filter
   const isWhole = QUEUE_ACTIONS.includes(action)
@@ -178,7 +221,7 @@ async function requestOf(
     if (!(await confirms(question, terminal)))
       throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
   }
-  return { ...part, action, id, group, from, reason, signal, payload, perSecond, ...(isMany && { filter }) }
+  return { ...part, action, id, group, from, downgrade, reason, signal, payload, perSecond, ...(isMany && { filter }) }
 }
 
 /** Describes the items that an action selects. */
@@ -243,13 +286,13 @@ function countTable(counts: Readonly<Record<string, Counts>>): string {
 }
 
 function runTable(runs: readonly RunRow[]): string {
-  const rows = runs.map(({ id, status, startedMs, version, steps, pending, error }) => [
+  const rows = runs.map(({ id, status, startedMs, version, steps, pending, error, isFailing, waitsFor }) => [
     plain(id),
-    status,
+    isFailing ? `${status}, failing` : status,
     new Date(startedMs).toISOString(),
     String(version ?? '-'),
     String(steps),
-    brief(error?.message ?? pending.join(', ')),
+    brief(error?.message ?? (waitsFor === undefined ? pending.join(', ') : `waits for a ${waitsFor}`)),
   ])
   return table([['ID', 'STATUS', 'STARTED', 'VERSION', 'STEPS', 'IN PROGRESS, OR ERROR'], ...rows])
 }
@@ -266,7 +309,18 @@ function jobTable(jobs: readonly JobInfo[]): string {
   return table([['ID', 'GROUP', 'STATUS', 'TIME', 'FAILURES', 'ERROR'], ...rows])
 }
 
-function runText({ id, status, error, progress, entries, omitted }: RunView): string {
+function scheduleTable(schedules: readonly Schedule[]): string {
+  const rows = schedules.map(({ id, cron, timeZone, everyMs, overlap, skipped, isPaused }) => [
+    plain(id),
+    plain(everyMs === undefined ? `${cron} (${timeZone})` : `every ${everyMs} ms`),
+    overlap === undefined ? 'allow' : `skip (${skipped} so far)`,
+    isPaused ? 'yes' : 'no',
+  ])
+  return table([['ID', 'TIMES', 'OVERLAP', 'PAUSED'], ...rows])
+}
+
+function runText(run: RunView): string {
+  const { id, status, error, progress, result, parent, attributes, waitsFor, entries, omitted } = run
   const rows = entries.map((entry) => [
     entry.kind,
     plain(entry.name),
@@ -277,9 +331,12 @@ function runText({ id, status, error, progress, entries, omitted }: RunView): st
     ),
   ])
   return [
-    `${plain(id)}: ${status}`,
+    `${plain(id)}: ${status}${waitsFor === undefined ? '' : `, waits for a ${waitsFor}`}`,
+    ...(parent === undefined ? [] : [plain(`parent: ${parent.id} of ${parent.workflow}`)]),
+    ...(attributes === undefined ? [] : [`attributes: ${plain(JSON.stringify(attributes))}`]),
+    ...(result === undefined ? [] : [`result: ${plain(JSON.stringify(result))}`]),
     ...(error === null ? [] : [plain(error.message)]),
-    ...(error?.cause?.stack === undefined ? [] : [error.cause.stack]),
+    ...(error?.cause?.stack === undefined ? [] : error.cause.stack.split('\n').map(plain)),
     ...(progress === undefined ? [] : [`progress: ${brief(JSON.stringify(progress))}`]),
     ...(omitted === 0 ? [] : [`The first ${omitted} entries are not shown.`]),
     table([['KIND', 'NAME', 'STATUS', 'STARTED', 'RESULT OR ERROR'], ...rows]),

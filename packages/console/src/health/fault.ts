@@ -32,6 +32,7 @@ export type FaultKind =
   | 'entities-failing'
   | 'suspect'
   | 'runs-blocked'
+  | 'runs-failing'
   | 'backups-failing'
   | 'outbox-stuck'
   | 'mixed-rehearsal'

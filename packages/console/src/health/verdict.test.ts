@@ -155,7 +155,23 @@ test('blocked runs are a fault, also on a node that has not opened their workflo
   for (const id of ['1', '2']) await world.during(on.a.start(id))
   await world.advance(2_000)
   for (const name of 'ac')
-    t.is((await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause, 'workflow order has 2 blocked runs')
+    t.regex(
+      (await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause,
+      /^workflow order has 2 blocked runs, such as "1": TypeError/,
+    )
+})
+
+test('a step that keeps failing is a fault with its error, until it succeeds', async (t) => {
+  let isDown = true
+  const send = () => (isDown ? Promise.reject(new Error('the carrier is down')) : 'sent')
+  const order = workflow(protocol('order'), (ctx) => ctx.step('ship', send, { attempts: Infinity }))
+  const { world, on, faults } = await start(['a'], (system) => workflows(system, order, { shards: 1 }))
+  await world.during(on.a.start('1'))
+  await world.advance(5_000)
+  t.regex((await faults('a')).find(({ kind }) => kind === 'runs-failing').cause, /1 failing run.*the carrier is down/)
+  isDown = false
+  await world.advance(10_000)
+  t.false((await faults('a')).some(({ kind }) => kind === 'runs-failing'))
 })
 
 test('a certificate is a notice near its end, and a warning with its date afterwards', async (t) => {

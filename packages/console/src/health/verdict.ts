@@ -2,10 +2,10 @@ import { type Fault, SEVERITIES } from './fault.ts'
 import { nodeFaults } from './node-faults.ts'
 import { storeFaults } from './store-faults.ts'
 import type { Survey } from './survey.ts'
-import { type BlockedRuns, workFaults } from './work-faults.ts'
+import { type TroubledRuns, workFaults } from './work-faults.ts'
 
 /** Judges the health of a cluster. Nothing else does: every output shows this list. @returns the most severe fault first */
-export function verdictOf(survey: Survey, blocked: BlockedRuns): readonly Fault[] {
+export function verdictOf(survey: Survey, blocked: TroubledRuns): readonly Fault[] {
   const faults = [...nodeFaults(survey), ...storeFaults(survey), ...workFaults(survey, blocked)]
   return faults.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity))
 }

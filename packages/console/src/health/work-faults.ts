@@ -1,18 +1,26 @@
+import type { RunTrouble } from '@troupe/workflows/internal'
 import type { NodeHealth } from '../report.ts'
 import { counted, explained, type Fault } from './fault.ts'
 import { backlogOf, type Survey } from './survey.ts'
 
-/** The number of blocked runs by workflow; null if they could not be counted. */
-export type BlockedRuns = ReadonlyMap<string, number | null>
+/** By workflow; null if the runs could not be counted. */
+export type TroubledRuns = ReadonlyMap<string, RunTrouble | null>
+
+const MAX_ERROR_LENGTH = 200
+
+/** For a node that knows only the number of blocked runs. */
+export function troubleOf(blocked: number): RunTrouble {
+  return { blocked: { count: blocked, example: null }, failing: { count: 0, example: null } }
+}
 
 /** The faults of entities, workflows, queues, backups and the outbox. */
-export function workFaults(survey: Survey, blocked: BlockedRuns): readonly Fault[] {
+export function workFaults(survey: Survey, runs: TroubledRuns): readonly Fault[] {
   return [
     ...survey.nodes.flatMap(failingEntities),
     ...survey.nodes.flatMap(suspects),
     ...survey.nodes.flatMap(failingBackups),
     ...stuckCalls(survey),
-    ...[...blocked].flatMap(([workflow, count]) => blockedRuns(workflow, count)),
+    ...[...runs].flatMap(([workflow, trouble]) => runFaults(workflow, trouble)),
   ]
 }
 
@@ -62,11 +70,17 @@ function stuckCalls(survey: Survey): readonly Fault[] {
   })
 }
 
-function blockedRuns(subject: string, count: number | null): readonly Fault[] {
-  if (count === 0) return []
-  const fault = { severity: 'warning', kind: 'runs-blocked', subject } as const
-  if (count === null)
-    return [{ ...fault, cause: `the blocked runs of workflow ${subject} cannot be counted`, remedy: 'try again' }]
-  const remedy = `see "troupe workflows ${subject} list --status blocked"`
-  return [{ ...fault, cause: `workflow ${subject} has ${counted(count, 'blocked run')}`, remedy }]
+function runFaults(subject: string, trouble: RunTrouble | null): readonly Fault[] {
+  if (trouble === null) {
+    const cause = `the blocked runs of workflow ${subject} cannot be counted`
+    return [{ severity: 'warning', kind: 'runs-blocked', subject, cause, remedy: 'try again' }]
+  }
+  return (['blocked', 'failing'] as const).flatMap((status) => {
+    const { count, example } = trouble[status]
+    if (count === 0) return []
+    const why = example === null ? '' : `, such as "${example.id}": ${example.error.slice(0, MAX_ERROR_LENGTH)}`
+    const cause = `workflow ${subject} has ${counted(count, `${status} run`)}${why}`
+    const remedy = `see "troupe workflows ${subject} list --status ${status}"`
+    return { severity: 'warning', kind: `runs-${status}` as const, subject, cause, remedy }
+  })
 }

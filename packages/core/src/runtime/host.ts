@@ -8,6 +8,20 @@ import { hostSignals } from './signals.ts'
 const { queueMicrotask, setImmediate } = globalThis
 const realSetTimeout = /* @__PURE__ */ Reflect.get(globalThis, 'setTimeout')
 
+interface HostProcess {
+  readonly versions?: Readonly<Record<string, string | undefined>>
+  nextTick(task: () => void): void
+}
+
+/** Node empties the queue of promise reactions before it returns to that of `nextTick`. Other hosts only imitate that function. */
+const nextTickOfNode = /* @__PURE__ */ (() => {
+  const { process } = globalThis as { readonly process?: HostProcess }
+  const { node, bun, deno } = process?.versions ?? {}
+  if (node === undefined || bun !== undefined || deno !== undefined) return undefined
+  const { nextTick } = process!
+  return (task: () => void): void => nextTick(task)
+})()
+
 interface HostPerformance {
   now(): number
   /** Browsers do not measure it. Under the fake timers of Vitest and Jest it returns nothing. */
@@ -40,6 +54,7 @@ export function realRuntime(): Runtime {
 const resolved = /* @__PURE__ */ Promise.resolve()
 
 class HostScheduler implements Scheduler {
+  readonly afterReactions = nextTickOfNode
   /** Browsers have no `setImmediate`. */
   readonly #turns = typeof setImmediate === 'function' ? null : new MessageTurns(new MessageChannel())
   #detached: (() => void)[] = []

@@ -53,6 +53,11 @@ export interface Scheduler {
    * Optional: without it a handler may see the values of another request.
    */
   detach?(task: () => void): void
+  /**
+   * Runs `task` when all promise reactions are done, however long their chains are, and before timers and I/O. Call it from a promise
+   * reaction. Optional: without it only `yield` waits for them.
+   */
+  readonly afterReactions?: ((task: () => void) => void) | undefined
   /** Runs `task` after timers and I/O have had a turn. It must not throw. */
   yield(task: () => void): void
   /**

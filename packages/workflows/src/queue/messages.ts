@@ -223,6 +223,7 @@ export interface QueueMessages extends PartitionMessages {
   /** For a schedule, whose job has its id. @returns null, or what its pattern must be */
   schedule: (schedule: StoredSchedule<NewJob>) => string | null
   unschedule: () => boolean
+  pauseSchedule: (isPaused: boolean) => boolean
   due: () => void
   interval: () => void
 }

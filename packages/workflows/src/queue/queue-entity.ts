@@ -1,9 +1,10 @@
 import { type Handlers, protocol, requireOptions } from '@troupe/core'
-import { type Entity, entity, finishing } from '@troupe/data'
+import { type Entity, type EntityRef, entity, finishing } from '@troupe/data'
 import { encodeData } from '../codec.ts'
 import { isText } from '../options.ts'
 import { scheduleHandlers } from '../schedule.ts'
 import {
+  type JobName,
   LIMITER_KEY,
   type NewJob,
   PARTITION_KEYS,
@@ -85,10 +86,18 @@ function limiter(ctx: QueueContext, settings: Settings): Partial<Handlers<QueueM
 
 function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {
   const alarms = { cron: 'due', interval: 'interval' } as const
-  const { set, remove, due } = scheduleHandlers(ctx, alarms, (template: NewJob, suffix) => {
-    const job = { ...template, id: template.id + suffix }
-    const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
-    ctx.tell(to, 'addScheduled', job)
+  const partitionFor = (job: JobName): EntityRef<QueueMessages> =>
+    ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
+  const { set, remove, pause, due } = scheduleHandlers<NewJob, 'due' | 'interval'>(ctx, alarms, {
+    fire({ job: template }, suffix) {
+      const job = { ...template, id: template.id + suffix }
+      ctx.tell(partitionFor(job), 'addScheduled', job)
+    },
+    async isOpen({ job: { id, group } }, suffix) {
+      const job = { id: id + suffix, group }
+      const found = await ctx.ask(partitionFor(job), 'get', job)
+      return found !== null && found.status !== 'completed' && found.status !== 'dead'
+    },
   })
-  return { schedule: set, unschedule: remove, due, interval: due }
+  return { schedule: set, unschedule: remove, pauseSchedule: pause, due, interval: due }
 }

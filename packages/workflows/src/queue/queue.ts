@@ -13,12 +13,14 @@ import { internalsOf, isShared, joinOnce, privateData, statusParts } from '@trou
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
+import { withSchedules } from '../operations.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
 import {
+  type Overlap,
   SCHEDULE_ID,
   type Schedule,
+  type ScheduleState,
   type ScheduleTimes,
-  type StoredSchedule,
   scheduleOf,
   timesOf,
 } from '../schedule.ts'
@@ -92,7 +94,7 @@ export interface AddOptions extends Pick<QueueOptions, 'attempts' | 'backoff'> {
   readonly replace?: boolean | undefined
 }
 
-export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority' | 'attempts' | 'backoff'> {
+export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority' | 'attempts' | 'backoff'>, Overlap {
   /** A pattern such as `0 8 * * mon-fri`. */
   readonly cron: string
   /** A name such as `Europe/Berlin`. Default `UTC`. */
@@ -238,7 +240,9 @@ export class Queue<T> {
       attempts: { ...attempts },
       suspects: [...suspects].flatMap((list) => list()),
     })
-    system.extension(statusParts).add({ kind: 'queue', name, read, ...queuePart(this, this.#local) })
+    system
+      .extension(statusParts)
+      .add({ kind: 'queue', name, read, ...withSchedules(this, queuePart(this, this.#local)) })
   }
 
   /**
@@ -387,6 +391,16 @@ export class Queue<T> {
     return this.#scheduleOf(id).ask('unschedule')
   }
 
+  /** A paused schedule adds no job, also after a restart or another `schedule`. @returns false if it is missing or paused already */
+  async pauseSchedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('pauseSchedule', true)
+  }
+
+  /** Continues a paused schedule at its next time. @returns false if it is missing or not paused */
+  async resumeSchedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('pauseSchedule', false)
+  }
+
   #scheduleOf(id: string): EntityRef<QueueMessages> {
     requireOptions('schedule', { id }, SCHEDULE_ID)
     return this.#local.entities.get(SCHEDULE_PREFIX + id)
@@ -394,8 +408,8 @@ export class Queue<T> {
 
   /** Yields the schedules, in the order of their ids. */
   async *schedules(): AsyncGenerator<Schedule> {
-    for await (const { state } of this.#local.entities.list<{ schedule: StoredSchedule<NewJob> }>(SCHEDULE_PREFIX))
-      yield scheduleOf(state.schedule.job.id, state.schedule)
+    for await (const { state } of this.#local.entities.list<ScheduleState<NewJob>>(SCHEDULE_PREFIX))
+      yield scheduleOf(state.schedule!.job.id, state)
   }
 
   /** @returns null if there is no such job. A completed job has no payload */

@@ -3,8 +3,11 @@ import { type Entities, entities, entity } from '@troupe/data'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import type { ExecutionContext } from 'ava'
 import {
+  type RunFilter,
+  type RunInfo,
   type WorkflowContext,
   WorkflowError,
+  type WorkflowOptions,
   type WorkflowRun,
   type Workflows,
   type WorkflowsOptions,
@@ -30,6 +33,7 @@ export class Stage {
   readonly log: string[] = []
   system!: ActorSystem
   runs!: Workflows<Flow>
+  children!: Workflows<Flow>
   id = 'r'
   #code!: Code
   #version = 1
@@ -39,11 +43,11 @@ export class Stage {
 
   static async start(
     code: Code,
-    options: WorkflowsOptions & { readonly blockOnBugs?: boolean } = {},
+    options: WorkflowsOptions & Omit<WorkflowOptions, 'version'> = {},
     child?: Code,
   ): Promise<Stage> {
     const stage = new Stage()
-    const { blockOnBugs = false, ...others } = options
+    const { blockOnBugs = false, blockOnErrors = false, attributes, ...others } = options
     stage.options = others
     stage.#code = code
     stage.world.add('a', async (node: SimulatedNode) => {
@@ -60,8 +64,12 @@ export class Stage {
         }))
         return entities(system, editor, own).get(stage.id).ask('edit')
       }
-      stage.runs = workflows(system, workflow(Flow, stage.#code, { version: stage.#version, blockOnBugs }), own)
-      if (child !== undefined) workflows(system, workflow(Child, child), own)
+      stage.runs = workflows(
+        system,
+        workflow(Flow, stage.#code, { version: stage.#version, blockOnBugs, blockOnErrors, attributes }),
+        own,
+      )
+      if (child !== undefined) stage.children = workflows(system, workflow(Child, child), own)
     })
     await stage.world.start()
     return stage
@@ -80,6 +88,20 @@ export class Stage {
     await this.during(this.runs.start(this.id, input))
     await this.world.advance(200)
     return this
+  }
+
+  status(id: string = this.id): Promise<RunInfo | null> {
+    return this.during(this.runs.get(id).status())
+  }
+
+  /** The ids of a listing. */
+  ids(filter: RunFilter): Promise<string[]> {
+    const collect = async (): Promise<string[]> => {
+      const ids: string[] = []
+      for await (const { id } of this.runs.list(filter)) ids.push(id)
+      return ids
+    }
+    return this.during(collect())
   }
 
   result(): Promise<unknown> {

@@ -2,8 +2,9 @@ import type { ActorSystem, Random } from '@troupe/core'
 import { type Attempt, internalsOf, lostClassIn, toError, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
+import { withoutFunctions } from '../codec.ts'
 import { retryDelayMs } from '../options.ts'
-import { errorOf } from '../thrown.ts'
+import { errorOf, FinalError } from '../thrown.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
@@ -17,8 +18,18 @@ interface Resumable {
 export const ATTEMPTS = 5
 const TIMEOUT_MS = 10 * 60_000
 
-/** The end of an attempt. `retryMs` is the delay before the next one; null if there is none. */
-export type Attempted = { readonly value: Uint8Array } | { readonly error: RunError; readonly retryMs: number | null }
+/** The end of an attempt. */
+export type Attempted = { readonly value: Uint8Array } | Failure
+
+export interface Failure {
+  readonly error: RunError
+  /** The delay before the next attempt; null if there is none. */
+  readonly retryMs: number | null
+  /** Whether the code has declared the error as final. */
+  readonly isFinal?: true
+  /** Whether the step keeps crashing its process. */
+  readonly isPoison?: true
+}
 
 /** The parts of a run that its attempts use. */
 export interface StepHost {
@@ -28,6 +39,7 @@ export interface StepHost {
   readonly key: string
   /** Names the run in the log. */
   readonly label: string
+  readonly blockOnErrors: boolean
   readonly random: () => Random
   readonly publish: (value: unknown, job: JobContext) => Promise<void>
 }
@@ -47,7 +59,7 @@ export async function runStep(
 ): Promise<Attempted> {
   const { system, label: run } = host
   const { kind, name, id, failures } = entry
-  const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff, retryIf } = options
+  const { timeoutMs = TIMEOUT_MS } = options
   const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
   const publish = (value: unknown): Promise<void> => host.publish(value, job)
   const step = attempt.contextOf({ id: id!, attempt: failures + 1, publish }, job)
@@ -60,21 +72,50 @@ export async function runStep(
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
     if (attempt.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
-    try {
-      if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(errorOf(thrown)) ?? true)))
-        return { error, retryMs: retryDelayMs(backoff, failures, host.random()) }
-    } catch (mistake) {
-      system.log.error(`${run}: retryIf of ${subject} threw an error, so the step is not retried`, mistake)
-    }
-    return { error, retryMs: null }
+    return failureOf(host, entry, options, thrown, error)
   }
   try {
     if (kind === 'undo') return { value: encode('its result', undefined) }
-    const value = encode('its result', result)
+    const value = encodeResult(result, publish)
     warnOfLostClass(host, name, result)
     return { value }
   } catch (error) {
     return unsaved(host, name, error)
+  }
+}
+
+/** Decides whether a step or an undo is attempted again. */
+function failureOf(
+  host: StepHost,
+  entry: Entry,
+  options: StepOptions<never>,
+  thrown: unknown,
+  error: RunError,
+): Failure {
+  const { kind, name, failures } = entry
+  const { attempts = ATTEMPTS, backoff, retryIf } = options
+  const isLast = kind === 'step' && failures + 1 >= attempts
+  // After the last attempt, `retryIf` still decides between a failure and a block.
+  const asksCode = kind === 'step' && (!isLast || host.blockOnErrors)
+  try {
+    const isFinal = kind === 'step' && thrown instanceof FinalError
+    if (isFinal || (asksCode && !(retryIf?.(errorOf(thrown)) ?? true))) return { error, retryMs: null, isFinal: true }
+  } catch (mistake) {
+    host.system.log.error(
+      `${host.label}: retryIf of step "${name}" threw an error, so the step is not retried`,
+      mistake,
+    )
+    return { error, retryMs: null }
+  }
+  return { error, retryMs: isLast ? null : retryDelayMs(backoff, failures, host.random()) }
+}
+
+/** A step may return the rest of its context, which had no function before 0.1.0. */
+function encodeResult(result: unknown, publish: unknown): Uint8Array {
+  try {
+    return encode('its result', result)
+  } catch {
+    return encode('its result', withoutFunctions(result, [publish]))
   }
 }
 
@@ -110,7 +151,7 @@ export async function poisoned(
   if (poison === null) return null
   const error = thrownError(poison, `step "${name}" is given up: `, name)
   system.log.warn(`${run}: ${error.message}`)
-  return { error, retryMs: null }
+  return { error, retryMs: null, isPoison: true }
 }
 
 function subjectOf(kind: Entry['kind'], name: string): string {

@@ -2,7 +2,7 @@ import { hash32, protocol } from '@troupe/core'
 import type { Attempt } from '@troupe/core/internal'
 import type { EntityContext, EntityRef } from '@troupe/data'
 import { thrownError, WorkflowError } from './errors.ts'
-import { awaits, type Entry, type History } from './history.ts'
+import { awaits, type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
 import type { Outcome, RunMessages, RunState } from './messages.ts'
 import { type Call, isTimer, type Replay } from './replay.ts'
@@ -42,6 +42,33 @@ export class Calls {
     return this.loaded!
   }
 
+  get blockOnErrors(): boolean {
+    return this.#host.settings.blockOnErrors || this.#state.parent?.blockOnErrors === true
+  }
+
+  async load(): Promise<History> {
+    if (this.loaded !== null) return this.loaded
+    const state = this.#state
+    const history = await this.reload()
+    // Runs from before 0.1.0 have no `passed`. Only added calls can keep results from the code of a running run.
+    const calls = [...history.calls.values()]
+    const isRunning = state.status === 'running' && state.waitsFor === undefined
+    if (isRunning && calls.length > 0 && !calls.some(({ isLate }) => isLate)) state.passed = history.lastOrder
+    return history
+  }
+
+  /** Reads the history again, and discards the replay. Running attempts continue. */
+  async reload(): Promise<History> {
+    this.loaded = this.replay = null
+    this.loaded = await History.load(this.#ctx.rows('history'), this.#state.rewind)
+    return this.loaded
+  }
+
+  /** Whether a step has used up its attempts, and waits for a fix or an operator. */
+  isExhausted({ phase, error }: Entry): boolean {
+    return phase === 'parked' && error?.reason === 'blocked' && this.blockOnErrors
+  }
+
   /** The call of an open entry; undefined if the code has not made it, or the entry is stopping. */
   callOf(number: number): Call | undefined {
     const entry = this.loaded?.entries.get(number)
@@ -67,7 +94,8 @@ export class Calls {
   endTurn(): void {
     if (this.loaded === null) return
     const { open, timers } = this.history
-    for (const entry of open) if (entry.phase === 'parked' && this.callOf(entry.number)) this.schedule(entry)
+    for (const entry of open)
+      if (entry.phase === 'parked' && this.callOf(entry.number) && !this.isExhausted(entry)) this.schedule(entry)
     if (timers.size > 0)
       this.#ctx.alarm('$advance', { at: Math.min(...[...timers].map(({ dueMs }) => dueMs!)), id: 'timers' })
   }
@@ -82,11 +110,12 @@ export class Calls {
   /** Starts the fresh calls. Sleeps and waits pass the steps that exceed the limit. @returns whether the code can continue in this turn */
   start(replay: Replay): boolean {
     const { open } = this.history
-    const isLate = replay.missing(false) !== undefined
+    const isLate = replay.missing() !== undefined
     // A wait that newer code has added takes a signal only here, because a rollback may have removed its call.
     // A wait with a list checks here too, because versions before 0.1.0 have saved its signals without giving them to it.
     const waits = [...open].filter(
-      ({ isLate, kind, name, choices }) => kind === 'wait' && (isLate || choices !== null) && replay.calls.has(name),
+      ({ isLate, isAdded, kind, name, choices }) =>
+        kind === 'wait' && (isLate || isAdded || choices !== null) && replay.calls.has(name),
     )
     const timers: (readonly [Entry, Call['time']])[] = []
     for (const call of this.#startable(replay)) {
@@ -134,10 +163,12 @@ export class Calls {
     const hasUndo = options.undo !== undefined
     const id = isTimer(call) ? null : this.#idOf(call)
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
-    const entry = this.history.add(kind, name, ctx.clock.wall(), { target, id, after, hasUndo, isLate, choices })
+    const fields = { target, id, after, hasUndo, isLate, isAdded: options.added === true, choices }
+    const entry = this.history.add(kind, name, ctx.clock.wall(), fields)
     if (kind === 'step') this.schedule(entry)
     if (child !== null) {
-      const parent = { ref: this.#runOf(this.#host.settings.id, ctx.key), id: id! }
+      const ref = this.#runOf(this.#host.settings.id, ctx.key)
+      const parent = { ref, id: id!, ...(this.blockOnErrors && { blockOnErrors: true as const }) }
       ctx.tell(child, '$start', { input: input!, parent })
     }
     return entry
@@ -202,7 +233,8 @@ export class Calls {
     replay?.ended(entry)
     // A rollback has removed this call. If the newer code is deployed again, the call must run again, or the code could not reach the
     // steps behind it to undo them.
-    if (entry.phase === 'stopping' && entry.isLate && !entry.hasUndo && replay?.calls.has(entry.name) === false)
+    const isAdded = entry.isLate || entry.isAdded
+    if (entry.phase === 'stopping' && isAdded && !entry.hasUndo && replay?.calls.has(entry.name) === false)
       history.delete(entry)
     if (isTimer(entry)) this.#ctx.cancel('$due', String(entry.number))
     else if (status === 'cancelled') this.#ctx.cancel('$attempt', String(entry.number))
@@ -219,6 +251,15 @@ export class Calls {
         this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
     }
     if (!waits || (attempt === undefined && entry.kind !== 'child')) this.end(entry, 'cancelled')
+  }
+
+  /** Cancels the failed children that an operator has retried. They no longer have an open entry. */
+  cancelRetriedChildren(): void {
+    if (this.#state.hasRetriedChildren !== true) return
+    delete this.#state.hasRetriedChildren
+    for (const { kind, status, target, id } of this.history.calls.values())
+      if (kind === 'child' && status === 'failed')
+        this.#ctx.tell(this.#runOf(target!, id!), '$cancel', 'the run was cancelled by its parent')
   }
 
   /** Ends all open entries, undos and children included, without waiting for them. */

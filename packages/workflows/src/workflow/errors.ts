@@ -1,5 +1,7 @@
 import { TroupeError } from '@troupe/core'
-import { causeOf, cut, errorOf, explanationOf, rebuilt, type SavedError, savedError } from '../thrown.ts'
+import { causeOf, cut, errorOf, explanationOf, FinalError, rebuilt, type SavedError, savedError } from '../thrown.ts'
+
+const MAX_WRAPPERS = 4
 
 /** A run or a step has no result. */
 export class WorkflowError extends TroupeError {
@@ -51,4 +53,12 @@ export function failedCallOf({ step, cause }: RunError): string | null {
   for (let one = cause ?? undefined; step === null && one !== undefined; one = one.cause)
     if (one.step !== undefined) return one.step
   return step
+}
+
+/** Whether the function has ended on purpose: with a `FinalError`, or with the failure of a call, which may be wrapped as a `cause`. */
+export function isFinal(thrown: unknown, depth = 0): boolean {
+  if (thrown instanceof FinalError || thrown instanceof WorkflowError) return true
+  if (!(thrown instanceof Error) || depth === MAX_WRAPPERS) return false
+  const inner: readonly unknown[] = thrown instanceof AggregateError ? thrown.errors : [thrown.cause]
+  return inner.length > 0 && inner.every((one) => isFinal(one, depth + 1))
 }

@@ -40,9 +40,14 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isR
   hasUndo: boolean
   /** Whether newer code added the call in front of saved calls. After a rollback, the code need not make this call. */
   isLate: boolean
+  /** Whether the code has marked the call as added. After a rollback, the code need not make it either. */
+  isAdded: boolean
   /** The number of the signal that a wait took. */
   signal: number | null
-  /** `parked`: a step has no job, because the code has not called it. `stopping`: the code does not get the result. */
+  /**
+   * - `parked`: a step has no job, because the code has not called it, or because it blocks the run. Its `error` then has that reason.
+   * - `stopping`: the code does not get the result.
+   */
   phase: 'parked' | 'stopping' | null
   /** The end of a sleep or wait that has no alarm of its own, by the cluster's clock. */
   dueMs: number | null
@@ -88,11 +93,12 @@ export type EntryRow = readonly [
   unused?: null,
   dueMs?: Entry['dueMs'],
   choices?: Entry['choices'],
+  isAdded?: Entry['isAdded'],
 ]
 
 export function entryOf(row: EntryRow): Entry {
   const [number, kind, name, target, id, status, startedMs, endedMs, failures, error, value, ...rest] = row
-  const [order, after, hasUndo, isLate, signal, phase, _unused, dueMs = null, choices = null] = rest
+  const [order, after, hasUndo, isLate, signal, phase, _unused, dueMs = null, choices = null, isAdded = false] = rest
   return {
     number,
     kind,
@@ -109,6 +115,7 @@ export function entryOf(row: EntryRow): Entry {
     after,
     hasUndo,
     isLate,
+    isAdded,
     signal,
     phase,
     dueMs,
@@ -118,7 +125,7 @@ export function entryOf(row: EntryRow): Entry {
 
 export function rowOf(entry: Entry): EntryRow {
   const { number, kind, name, target, id, status, startedMs, endedMs, failures, error, value } = entry
-  const { order, after, hasUndo, isLate, signal, phase, dueMs, choices } = entry
+  const { order, after, hasUndo, isLate, signal, phase, dueMs, choices, isAdded } = entry
   const row = [
     number,
     kind,
@@ -138,6 +145,7 @@ export function rowOf(entry: Entry): EntryRow {
     signal,
     phase,
   ] as const
+  if (isAdded) return [...row, null, dueMs, choices, isAdded]
   if (choices !== null) return [...row, null, dueMs, choices]
   return dueMs === null ? row : [...row, null, dueMs]
 }
@@ -198,7 +206,7 @@ export class History {
       for (const { key, value } of page) {
         if (obsolete.has(key)) continue
         const entry = entryOf(value)
-        if (key <= rewound) entry.phase = null
+        if (key <= rewound && entry.phase === 'stopping' && entry.status !== 'running') entry.phase = null
         history.#index(entry)
       }
       start = page.length < PAGE_ROWS ? null : page.at(-1)!.key + 1
@@ -231,8 +239,8 @@ export class History {
   }
 
   /** Whether the code need not make the call of an entry: a rollback may have removed it, or a retry may have led past it. */
-  isOptional({ isLate, number }: Entry): boolean {
-    return isLate || this.#optional.has(number)
+  isOptional({ isLate, isAdded, number }: Entry): boolean {
+    return isLate || isAdded || this.#optional.has(number)
   }
 
   /** Whether an entry has an undo that has not completed. */
@@ -275,6 +283,7 @@ export class History {
       after: 0,
       hasUndo: false,
       isLate: false,
+      isAdded: false,
       signal: null,
       phase: null,
       dueMs: null,

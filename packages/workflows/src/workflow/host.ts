@@ -15,12 +15,17 @@ const RECHECK_GAP_MS = 1_000
 /** The protocol ids of a node's workflows, and the number of runs that have started on it. */
 const local = /* @__PURE__ */ extension('workflows', () => ({ ids: new Set<string>(), starts: 0 }))
 
-interface HostSettings extends Pick<Program, 'version' | 'code'> {
+export interface HostSettings extends Pick<Program, 'version' | 'code'> {
   /** The id of the protocol. */
   readonly id: string
   readonly blockOnBugs: boolean
+  readonly blockOnErrors: boolean
+  readonly attributes: Readonly<Record<string, (input: never) => unknown>>
   readonly keepMs: number
   readonly concurrency: number
+  readonly runConcurrency: number
+  readonly groupConcurrency: number
+  readonly deadlineMs: number
 }
 
 /** The parts that all runs of one workflow share on a node. */
@@ -28,6 +33,8 @@ export class RunHost {
   readonly system: ActorSystem
   /** Only a reload replaces them. */
   settings: HostSettings
+  /** Changes whenever the code may have changed: with each process, and with each reload. */
+  codeId: string
   /** Set once the entities exist, which is before any run starts. */
   runs!: Entities<RunMessages>
   readonly counts: { -readonly [K in keyof WorkflowsView]: number } = {
@@ -50,8 +57,14 @@ export class RunHost {
   constructor(system: ActorSystem, settings: HostSettings) {
     this.system = system
     this.settings = settings
+    this.codeId = system.uid
     this.#freeSlots = settings.concurrency
     system.extension(local).ids.add(settings.id)
+  }
+
+  reload(changes: Partial<HostSettings>): void {
+    this.settings = { ...this.settings, ...changes }
+    this.codeId = this.newUid()
   }
 
   /** Unique among all runs of the cluster. */

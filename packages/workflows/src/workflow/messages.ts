@@ -9,6 +9,9 @@ export const KEEP_MS: number = 7 * 24 * 3_600_000
 export const SCHEDULE_PREFIX = '$troupe/schedule/'
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
 export type RunStatus = (typeof STATUSES)[number]
+/** The statuses, and two conditions of open runs that listings can select too. */
+export const PHASES: readonly RunPhase[] = [...STATUSES, 'waiting', 'failing']
+export type RunPhase = RunStatus | 'waiting' | 'failing'
 
 /** The progress of a run. */
 export interface RunInfo {
@@ -20,19 +23,27 @@ export interface RunInfo {
   readonly steps: number
   /** The names of those in progress, at most 10. */
   readonly pending: readonly string[]
-  /** The reason why the run is blocked, is undoing, has failed or was cancelled. */
+  /** The reason why the run is blocked, keeps failing, is undoing, has failed or was cancelled. */
   readonly error: RunError | null
   /** The version of the code that the run started with. */
   readonly version: number
   /** The latest value that the run has published. Absent if there is none. */
   readonly progress?: unknown
+  /** Present while a step or an undo is retried after 3 or more failed attempts. */
+  readonly isFailing?: true
+  /** Present while the function has not started, because of a delay or a limit on concurrent runs. */
+  readonly waitsFor?: 'delay' | 'slot'
+  /** The run that has started this one with `ctx.child`. */
+  readonly parent?: { readonly workflow: string; readonly id: string }
+  readonly group?: string
+  readonly attributes?: Readonly<Record<string, string>>
 }
 
 /** The reason why a run is blocked. */
 export interface Block {
   readonly error: RunError
   readonly sinceMs: number
-  /** The `uid` of the system that has last found the run blocked. Absent for a node of 9d0ad4c3. */
+  /** The `codeId` of the host that has last found the run blocked. Absent for a node of 9d0ad4c3. */
   readonly by?: string
   /** Whether the function awaits something other than a call. A replay shows that only after that wait has ended. */
   readonly isStray?: boolean
@@ -40,7 +51,10 @@ export interface Block {
 
 /** The fields from `passed` on are absent in runs of 9d0ad4c3, and in runs that have not needed them. */
 export interface RunState
-  extends Omit<{ -readonly [K in keyof RunInfo]: RunInfo[K] }, 'id' | 'status' | 'error' | 'progress'> {
+  extends Omit<
+    { -readonly [K in keyof RunInfo]: RunInfo[K] },
+    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent'
+  > {
   /** Null until the run starts. */
   status: RunStatus | null
   /** Unique among all runs, even if the id of a removed run is reused. */
@@ -48,7 +62,7 @@ export interface RunState
   /** The number of retries. */
   round: number
   rewind: Rewind | null
-  parent: { readonly ref: EntityRef<RunMessages>; readonly id: string } | null
+  parent: Parent | null
   result: Uint8Array | null
   /** Set once the run must be undone. */
   error: RunError | null
@@ -59,6 +73,59 @@ export interface RunState
   /** The first number of an entry since the last `continueAsNew`. */
   generationStart?: number
   isTerminated?: true
+  /** The last error of a step or an undo that keeps failing. */
+  failing?: RunError
+  /** The option of its start. */
+  deadlineMs?: number
+  /** The semaphores that the run has asked for a slot. While it waits for a slot, it holds all but the last. */
+  slots?: { readonly ticket: string; readonly keys: string[] }
+  /** A start with `replace` that follows this run. Its input is a row. */
+  next?: Pick<PlannedStart, 'plan'> & { readonly sinceMs: number }
+  /** A `retry({ from })` of an open run is undoing these entries, and then discards them. */
+  rewinding?: { readonly from: string; readonly numbers: readonly number[] }
+  /** Whether an operator has retried a child whose failure the function had caught. */
+  hasRetriedChildren?: true
+}
+
+interface Parent {
+  readonly ref: EntityRef<RunMessages>
+  /** The id of the child. */
+  readonly id: string
+  /** The steps and bugs of the child then block too, because its failure would undo the parent. */
+  readonly blockOnErrors?: true
+}
+
+export interface Start {
+  readonly input: Uint8Array
+  readonly parent: Parent | null
+}
+
+/** The checked options of a start. */
+export interface StartPlan {
+  readonly group?: string | undefined
+  readonly delayMs?: number | undefined
+  readonly at?: number | undefined
+  readonly replace?: boolean | undefined
+  readonly maxWaitMs?: number | undefined
+  readonly deadlineMs?: number | undefined
+}
+
+export interface PlannedStart {
+  readonly input: Uint8Array
+  readonly plan: StartPlan
+  /** The time of the first start that this one has replaced. */
+  readonly sinceMs?: number
+}
+
+/** `removed`: an ended run had the id, so the caller repeats its request. */
+export type Started = { readonly isNew: boolean; readonly slot: SlotRequest | null } | 'removed'
+
+/** The request of a run to a semaphore. */
+export interface SlotRequest {
+  readonly semaphore: string
+  readonly run: string
+  /** Distinguishes the request from those of earlier runs with the same id, and from those before a retry. */
+  readonly ticket: string
 }
 
 /** A published value with its key. Null marks the end of the run. */
@@ -71,13 +138,23 @@ export type Outcome = Pick<RunState, 'status' | 'result' | 'error'>
 
 /** The protocol of a workflow's entities. The key decides which messages an entity handles. */
 export interface RunMessages {
-  $start: (start: { input: Uint8Array; parent: RunState['parent'] }) => boolean
+  $start: (start: Start) => boolean
+  /** A message of its own, because a node of 0.1.0 would ignore the plan. */
+  $startPlanned: (start: PlannedStart) => Started
+  $delayEnded: () => void
+  $granted: (request: SlotRequest) => void
+  $deadline: () => void
+  $startNext: () => void
   /** @returns the reason for a rejection */
   $signal: (signal: { name: string; payload: Uint8Array; id: string | null }) => RunError | null
   $cancel: (reason: string) => boolean
   $retry: () => boolean
   /** @returns the reason for a rejection, or the same as `$retry` */
   $retryFrom: (name: string) => RunError | boolean
+  /** Gives the run the version of its node. @returns the same as `$retryFrom` */
+  $downgrade: () => RunError | boolean
+  /** A child asks before an operator retries it. @returns the reason for a rejection */
+  $retryChild: (id: string) => string | null
   $terminate: (reason: string) => boolean
   $remove: () => boolean
   $output: (after: number) => readonly OutputRow[]
@@ -97,8 +174,13 @@ export interface RunMessages {
   /** For a schedule. @returns null, or what its pattern must be */
   $schedule: (schedule: StoredSchedule<Uint8Array>) => string | null
   $unschedule: () => boolean
+  $pauseSchedule: (isPaused: boolean) => boolean
   $cron: () => void
   $interval: () => void
+  /** For a semaphore. */
+  $acquire: (request: SlotRequest) => void
+  $release: (ticket: string) => void
+  $checkSlots: () => void
   /** For the retention. */
   $checkRetention: () => void
   $applyRetention: () => void
@@ -124,8 +206,30 @@ export function newRunState(): RunState {
 }
 
 export function infoOf(id: string, state: RunState): RunInfo | null {
-  const { status, startedMs, endedMs, steps, pending, block, error, version, progress } = state
+  const { status, startedMs, endedMs, steps, pending, block, version, progress, parent, group, attributes } = state
   if (status == null) return null
-  const info = { id, status, startedMs, endedMs, steps, pending, error: block?.error ?? error, version }
-  return progress === undefined ? info : { ...info, progress: decode(progress) }
+  const phase = phaseOf(state)
+  const error = phase === 'failing' ? state.failing! : (block?.error ?? state.error)
+  return {
+    id,
+    status,
+    startedMs,
+    endedMs,
+    steps,
+    pending,
+    error,
+    version,
+    ...(progress !== undefined && { progress: decode(progress) }),
+    ...(phase === 'failing' && { isFailing: true }),
+    ...(phase === 'waiting' && { waitsFor: state.waitsFor! }),
+    ...(parent !== null && { parent: { workflow: parent.ref.type, id: parent.ref.key } }),
+    ...(group !== undefined && { group }),
+    ...(attributes !== undefined && { attributes }),
+  }
+}
+
+/** Null for a key that is no run. */
+export function phaseOf({ status = null, waitsFor, failing }: Partial<RunState>): RunPhase | null {
+  if (status === 'running' && waitsFor !== undefined) return 'waiting'
+  return (status === 'running' || status === 'undoing') && failing !== undefined ? 'failing' : status
 }

@@ -7,9 +7,9 @@ import {
   type OptionCheck,
   requireOptions,
 } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { internalsOf, toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
-import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
+import { isFinal, type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, encode, type History } from './history.ts'
 import { encodePublished } from './output.ts'
 import { placeholders, QuietPromise, QuietScope } from './placeholder.ts'
@@ -18,6 +18,8 @@ import type { StepContext, StepOptions, WaitOptions, WorkflowContext } from './w
 const MAX_MS = Number.MAX_SAFE_INTEGER
 /** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
 const MAX_REHEARSED = 100
+/** A replay passes at most this many saved results to the code before timers and sockets get a turn. */
+const RESULTS_PER_WINDOW = 200
 const MAX_NAME = 80
 const MAX_CHOICES = 16
 const BUGS = [TypeError, ReferenceError, RangeError, SyntaxError] as const
@@ -76,12 +78,13 @@ export interface Program {
 
 /**
  * The kind of an error that has ended the function.
- * - `intended`: the function has thrown it on purpose, or a step has failed.
+ * - `final`: a `FinalError`, or the failure of a call.
+ * - `undeclared`: any error that is none of the others.
  * - `bug`: an error that JavaScript throws for a mistake, an invalid call of `ctx`, or a limit.
  * - `regression`: any error at a place that the run has already passed.
  * - `stray`: the function awaits something other than a call of `ctx`.
  */
-export type Fault = 'intended' | 'bug' | 'regression' | 'stray'
+export type Fault = 'final' | 'undeclared' | 'bug' | 'regression' | 'stray'
 
 export type Ending =
   | { readonly result: Uint8Array }
@@ -145,7 +148,7 @@ export class Replay {
   constructor(program: Program, history: History, options: ReplayOptions) {
     this.#options = options
     this.#isPassed = options.passed >= 0
-    this.#nowMs = history.entries.get(1)!.startedMs
+    this.#nowMs = history.entries.get(1)!.endedMs!
     this.#program = program
     this.#history = history
     this.#missing = new Set(history.calls.values())
@@ -167,9 +170,22 @@ export class Replay {
     this.#isRunning = true
     if (this.#quiet === null) wake()
     else this.#quiet.run(wake)
+    if (this.#quiet === null && this.#missing.size + this.#ready.length > 0) await this.#deliverSaved()
     await closed
     this.#isRunning = false
     if (this.outcome !== null) this.endedAfter ??= this.#seen
+  }
+
+  /** Passes further results in the same window, if the host can tell when the reactions to each are done. */
+  async #deliverSaved(): Promise<void> {
+    const { afterReactions } = internalsOf(this.#program.system).runtime.scheduler
+    if (afterReactions === undefined) return
+    for (let count = 0; count < RESULTS_PER_WINDOW; count++) {
+      await new Promise<void>(afterReactions)
+      const entry = this.outcome === null ? this.#next() : undefined
+      if (entry === undefined) return
+      this.#deliver(entry)
+    }
   }
 
   #deliver(entry: Entry): void {
@@ -195,7 +211,7 @@ export class Replay {
     for (const missing of this.#missing) {
       const { after, order } = missing
       if (after >= next.order) break
-      if (this.#history.isOptional(missing) || order === 0 || order > next.order) continue
+      if (!this.#isExpected(missing) || order === 0 || order > next.order) continue
       const late = this.#ready.findLastIndex((entry) => entry.isLate)
       return late === -1 ? undefined : this.#ready.splice(late, 1)[0]
     }
@@ -212,20 +228,24 @@ export class Replay {
       })
     } catch (error) {
       this.thrown = toError(error)
-      if (this.#isRunning) this.#threw(thrownError(error), this.#isBug(error) ? 'bug' : 'intended')
+      if (this.#isRunning) this.#threw(thrownError(error), this.#faultOf(error))
       else this.failAsStray()
     }
     if (!this.#isRunning) this.#options.onStrayEnd?.()
   }
 
-  #isBug(thrown: unknown): boolean {
-    if (!(thrown instanceof WorkflowError)) return BUGS.some((type) => thrown instanceof type)
-    return thrown.reason === 'limit' && this.#history.calls.get(thrown.step!)?.kind === 'step'
+  #faultOf(thrown: unknown): Fault {
+    const isBug =
+      thrown instanceof WorkflowError
+        ? thrown.reason === 'limit' && this.#history.calls.get(thrown.step!)?.kind === 'step'
+        : BUGS.some((type) => thrown instanceof type)
+    if (isBug) return 'bug'
+    return isFinal(thrown) ? 'final' : 'undeclared'
   }
 
   #threw(error: RunError, fault: Fault): void {
     // After a retry, the run has also passed the places in front of the calls that it has kept.
-    const isBeforeKept = fault === 'bug' && [...this.#missing].some(({ isLate }) => !isLate)
+    const isBeforeKept = fault === 'bug' && [...this.#missing].some(({ isLate, isAdded }) => !isLate && !isAdded)
     this.fail(error, this.#isPassed || isBeforeKept ? 'regression' : fault)
   }
 
@@ -269,11 +289,19 @@ export class Replay {
     this.#ready.splice(low, 0, entry)
   }
 
-  /** The first entry that the code has not called. A run that is undoing needs only the entries with an undo. */
-  missing(isUndoing: boolean): Entry | undefined {
+  /** The first entry that the code has not called. @param isUndone if the run is undoing, it needs only these entries with an undo */
+  missing(isUndone: ((entry: Entry) => boolean) | null = null): Entry | undefined {
     for (const entry of this.#missing)
-      if (isUndoing ? this.#history.needsUndo(entry) : !this.#history.isOptional(entry)) return entry
-    return isUndoing ? undefined : this.#conflict
+      if (isUndone === null ? this.#isExpected(entry) : isUndone(entry) && this.#history.needsUndo(entry)) return entry
+    return isUndone === null ? this.#conflict : undefined
+  }
+
+  /** An added call keeps its place behind a call that has been added even later, although a rollback may have removed it. */
+  #isExpected(entry: Entry): boolean {
+    if (!this.#history.isOptional(entry)) return true
+    if (!entry.isAdded || entry.isLate || this.outcome !== null) return false
+    for (const { options } of this.#added) if (options.added === true) return true
+    return false
   }
 
   /**

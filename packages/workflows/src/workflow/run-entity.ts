@@ -1,12 +1,14 @@
 import { type Handlers, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
-import { type Entity, type EntityContext, entity, finishing, job } from '@troupe/data'
+import { type Entity, type EntityContext, type EntityRef, entity, finishing, job } from '@troupe/data'
 import { each } from '../bulk.ts'
 import { scheduleHandlers } from '../schedule.ts'
 import { encode } from './history.ts'
 import type { RunHost } from './host.ts'
+import { indexesOf } from './listing.ts'
 import { KEEP_MS, type RunMessages, type RunState, SCHEDULE_PREFIX } from './messages.ts'
 import { Run } from './run.ts'
+import { SEMAPHORE_PREFIX, semaphoreHandlers } from './semaphore.ts'
 
 const RETENTION_KEY = '$troupe/retention'
 /** A node compares its `keepMs` with the stored one this long after its start, when a rolling update has mostly ended. */
@@ -15,18 +17,17 @@ const RETENTION_PAGE = 1_000
 
 type Context = EntityContext<RunMessages>
 
-/** The entity type of a workflow. Each key is a run, apart from those of the schedules and of the retention. */
+/** The entity type of a workflow. Each key is a run, apart from those of the schedules, the semaphores and the retention. */
 export function runEntity(host: RunHost): Entity<RunMessages> {
   const handlersOf = (ctx: Context): Partial<Handlers<RunMessages>> => {
     if (ctx.key === RETENTION_KEY) return retention(ctx, host)
+    if (ctx.key.startsWith(SEMAPHORE_PREFIX)) return semaphoreHandlers(ctx, host)
     return ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule(ctx, host) : new Run(ctx, host).handlers()
   }
   const definition = entity(
     protocol<RunMessages>(host.settings.id),
     (ctx) => handlersOf(ctx) as Handlers<RunMessages>,
-    {
-      index: { status: (state: Partial<RunState>) => state.status ?? null },
-    },
+    { index: indexesOf(host) },
   )
   return { ...definition, wrapsValues: true, calls: CALLS }
 }
@@ -40,15 +41,21 @@ const CALLS: NonNullable<Entity<RunMessages>['calls']> = {
   }),
 }
 
-function schedule(ctx: Context, { settings }: RunHost): Partial<Handlers<RunMessages>> {
-  const id = ctx.key.slice(SCHEDULE_PREFIX.length)
-  const { set, remove, due } = scheduleHandlers(
+function schedule(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> {
+  const runOf = (suffix: string): EntityRef<RunMessages> =>
+    host.runs.get(ctx.key.slice(SCHEDULE_PREFIX.length) + suffix)
+  const { set, remove, pause, due } = scheduleHandlers<Uint8Array, '$cron' | '$interval'>(
     ctx,
     { cron: '$cron', interval: '$interval' },
-    (input: Uint8Array, suffix) =>
-      ctx.tell(ctx.entity(protocol<RunMessages>(settings.id), id + suffix), '$start', { input, parent: null }),
+    {
+      fire({ job: input, group }, suffix) {
+        if (group === undefined) ctx.tell(runOf(suffix), '$start', { input, parent: null })
+        else ctx.tell(runOf(suffix), '$startPlanned', { input, plan: { group } })
+      },
+      isOpen: async (_, suffix) => (await ctx.ask(runOf(suffix), '$info'))?.endedMs === null,
+    },
   )
-  return { $schedule: set, $unschedule: remove, $cron: due, $interval: due }
+  return { $schedule: set, $unschedule: remove, $pauseSchedule: pause, $cron: due, $interval: due }
 }
 
 /** Remembers the `keepMs` that the ended runs have, and applies another one to all of them. */

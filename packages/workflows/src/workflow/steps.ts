@@ -2,6 +2,7 @@ import { Attempt } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
 import { RESUMED } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
+import { stepError } from './blocks.ts'
 import type { Calls } from './calls.ts'
 import type { Entry } from './history.ts'
 import type { RunHost } from './host.ts'
@@ -35,6 +36,7 @@ export class Steps {
       workflow: this.#host.settings.id,
       key: this.#ctx.key,
       label: this.#run.label,
+      blockOnErrors: this.#calls.blockOnErrors,
       random: () => this.#ctx.random,
       publish: (value, job) => {
         const bytes = encodePublished(value)
@@ -114,10 +116,11 @@ export class Steps {
     return failure
   }
 
-  #attempted(entry: Entry, attempted: Attempted): void {
-    const { number, name, kind } = entry
+  #attempted({ number, name, kind }: Entry, attempted: Attempted): void {
     const { counts } = this.#host
     const calls = this.#calls
+    // A retry may have loaded the history again during the attempt.
+    const entry = calls.history.entries.get(number)!
     calls.attempts.delete(number)
     if ('value' in attempted) {
       const refusal = kind === 'step' ? calls.history.refusalOf(attempted.value) : null
@@ -127,6 +130,9 @@ export class Steps {
     }
     counts.failedAttempts++
     const changes = { failures: entry.failures + 1, error: attempted.error }
+    const blocks = calls.blockOnErrors && attempted.isFinal !== true && entry.phase !== 'stopping'
+    if (attempted.retryMs === null && blocks)
+      return void calls.history.update(entry, { ...changes, error: stepError(attempted), phase: 'parked' })
     if (attempted.retryMs === null) return void calls.end(entry, 'failed', changes)
     calls.history.update(entry, changes)
     this.#ctx.alarm('$attempt', { afterMs: attempted.retryMs, id: String(number) }, number)

@@ -82,18 +82,22 @@ export interface StepContext {
   readonly attempt: number
   /** Aborts on a timeout, when the run fails or is cancelled, and when it moves to another node. */
   readonly signal: AbortSignal
-  /** Like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved. */
-  publish(value: unknown): Promise<void>
+  /**
+   * `(value: unknown) => Promise<void>`: like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved.
+   * Every step gets it, but a context that a test makes by hand may leave it out.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: no other type can be left out, and also be called without a check
+  readonly publish?: any
 }
 
 export interface StepOptions<T> extends CallOptions {
-  /** The step fails after this many failed attempts, which may be `Infinity`. Default 5. */
+  /** The step blocks its run, or fails without `blockOnErrors`, after this many failed attempts. It may be `Infinity`. Default 5. */
   readonly attempts?: number
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour), with up to 20 % of jitter. */
   readonly backoff?: Backoff
   /** An attempt fails after this time. Default 10 minutes. */
   readonly timeoutMs?: number
-  /** Whether an error may be retried. Default: every error. */
+  /** Whether an error may be retried. Return false to declare it as final. Default: every error but a `FinalError`. */
   readonly retryIf?: (error: Error) => boolean
   /** The name of this step in older code. A run that has saved that name continues to use it. */
   readonly formerly?: string
@@ -111,18 +115,33 @@ export interface Workflow<P extends WorkflowShape> {
   readonly id: string
   readonly version: number
   readonly blockOnBugs?: boolean
+  readonly blockOnErrors?: boolean
+  readonly attributes?: WorkflowOptions<never>['attributes']
   readonly code: (context: WorkflowContext<P>, input: Input<P>) => Promise<Result<P>>
 }
 
-export interface WorkflowOptions {
+export interface WorkflowOptions<I = unknown> {
   /** An increasing integer. A run keeps the version that it started with, as `ctx.version`. Default 1. */
   readonly version?: number
   /**
-   * Blocks a run until its code is fixed, instead of undoing it, after a `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError`
-   * of the function itself, an invalid call of `ctx`, or an exceeded limit. Default false; set it in every new workflow.
+   * Undoes a run only on purpose: after a cancel, a deadline, or an error that the code declares as final. Any other error blocks the
+   * run until a fix or an operator continues it. Default false; set it in every new workflow.
+   */
+  readonly blockOnErrors?: boolean
+  /**
+   * A part of `blockOnErrors`: blocks a run only after a `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError` of the function
+   * itself, an invalid call of `ctx`, or an exceeded limit. Default false.
    */
   readonly blockOnBugs?: boolean
+  /**
+   * At most 8 values to find runs by, which are computed from the input at the start: `{ customer: (order) => order.customer }`. Each is
+   * saved as a string of at most 200 characters.
+   */
+  readonly attributes?: Readonly<Record<string, (input: I) => string | number | boolean | null | undefined>> | undefined
 }
+
+const MAX_ATTRIBUTES = 8
+const MAX_ATTRIBUTE_NAME = 40
 
 /**
  * Defines a workflow: an async function that survives crashes. The function is replayed with the saved results of its steps, so all
@@ -133,9 +152,32 @@ export interface WorkflowOptions {
 export function workflow<P extends WorkflowShape>(
   protocol: Protocol<P>,
   code: Workflow<P>['code'],
-  options?: WorkflowOptions,
+  options?: WorkflowOptions<NoInfer<Input<P>>>,
 ): Workflow<P> {
   requireOptions('workflow', { protocol: protocol?.id, code }, { protocol: is.string, code: is.function })
-  checkOptions('workflow', options, { version: is.integer(1), blockOnBugs: is.boolean })
-  return { id: protocol.id, version: options?.version ?? 1, blockOnBugs: options?.blockOnBugs ?? false, code }
+  const checks = {
+    version: is.integer(1),
+    blockOnErrors: is.boolean,
+    blockOnBugs: is.boolean,
+    attributes: areAttributes,
+  }
+  checkOptions('workflow', options, checks)
+  const { version = 1, blockOnBugs = false, blockOnErrors, attributes } = options ?? {}
+  return {
+    id: protocol.id,
+    version,
+    blockOnBugs,
+    ...(blockOnErrors !== undefined && { blockOnErrors }),
+    ...(attributes !== undefined && { attributes }),
+    code,
+  }
+}
+
+function areAttributes(value: unknown): string | null {
+  const all = is.object(value) === null ? Object.entries(value as object) : null
+  const isValid = all?.every(
+    ([name, read]) => /^[a-z]\w*$/i.test(name) && name.length <= MAX_ATTRIBUTE_NAME && typeof read === 'function',
+  )
+  if (isValid === true && all!.length <= MAX_ATTRIBUTES) return null
+  return `an object with at most ${MAX_ATTRIBUTES} functions, whose names are identifiers of at most ${MAX_ATTRIBUTE_NAME} characters`
 }

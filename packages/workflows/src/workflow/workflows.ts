@@ -13,18 +13,19 @@ import {
   type Entities,
   type EntitiesOptions,
   type EntityAskOptions,
-  type EntityListOptions,
   type EntityRef,
   entities,
   type Live,
 } from '@troupe/data'
 import { type EachOptions, each, type Progress } from '../bulk.ts'
-import { isText, patientMs, STORAGE_OPTIONS } from '../options.ts'
+import { withSchedules } from '../operations.ts'
+import { isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
 import {
+  type Overlap,
   SCHEDULE_ID,
   type Schedule,
+  type ScheduleState,
   type ScheduleTimes,
-  type StoredSchedule,
   scheduleOf,
   timesOf,
 } from '../schedule.ts'
@@ -32,16 +33,16 @@ import type { WorkflowsView } from '../views.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { RunHost } from './host.ts'
+import { listRuns, type RunFilter } from './listing.ts'
 import {
-  infoOf,
   KEEP_MS,
   POLL_MS,
   type RunInfo,
   type RunMessages,
-  type RunState,
   type RunStatus,
   SCHEDULE_PREFIX,
-  STATUSES,
+  type Started,
+  type StartPlan,
 } from './messages.ts'
 import { workflowsPart } from './operations.ts'
 import { isName, type Program } from './replay.ts'
@@ -50,22 +51,53 @@ import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workf
 
 /** Most runs are either busy, or wait for a long time. */
 const IDLE_MS = 5_000
-const OWN_OPTIONS = { keepMs: is.number(1_000, Number.POSITIVE_INFINITY), concurrency: is.integer(1), name: is.string }
-const FILTER = {
-  status: is.oneOf(...STATUSES),
-  sinceMs: is.number(0, Number.POSITIVE_INFINITY),
-  untilMs: is.number(0, Number.POSITIVE_INFINITY),
-  error: is.string,
-  version: is.integer(1),
-  limit: is.integer(0),
-} as const
+const isDeadline = is.number(1, MAX_DELAY_MS)
+const GROUP = { group: isText(120) }
+const OWN_OPTIONS = {
+  keepMs: is.number(1_000, Number.POSITIVE_INFINITY),
+  concurrency: is.integer(1),
+  runConcurrency: is.integer(1),
+  groupConcurrency: is.integer(1),
+  deadlineMs: isDeadline,
+  name: is.string,
+}
+const PLAN = {
+  ...GROUP,
+  delayMs: is.number(0, MAX_DELAY_MS),
+  at: is.number(0, 8.64e15),
+  replace: is.boolean,
+  maxWaitMs: is.number(0, MAX_DELAY_MS),
+  deadlineMs: isDeadline,
+}
 const SIGNAL_OPTIONS = { id: isText(128) }
 const WAIT_OPTIONS = {
   timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
   signal: is.objectWith('an AbortSignal', 'addEventListener'),
 } as const
 
-type StartArguments<P extends WorkflowShape> = [...input: Payload<P, 'run'>, options?: AskOptions | undefined]
+type StartArguments<P extends WorkflowShape, Options> = [...input: Payload<P, 'run'>, options?: Options | undefined]
+
+export interface StartOptions extends AskOptions {
+  /** The runs of a group begin in the order of their starts, by default one at a time. 1 to 120 characters. */
+  readonly group?: string | undefined
+  /** The run begins no earlier than this long after its start. Default 0. */
+  readonly delayMs?: number | undefined
+  /** The earliest time to begin, instead of `delayMs`: a date, or ms since 1970. */
+  readonly at?: Date | number | undefined
+  /** Replaces the run with the same id, instead of counting as a duplicate. A run that has begun ends first. Default false. */
+  readonly replace?: boolean | undefined
+  /** Replacements delay the run by at most this long after the first of them. Default: no limit. */
+  readonly maxWaitMs?: number | undefined
+  /** The run is cancelled if it has not ended this long after its delay. Default: that of the workflow. */
+  readonly deadlineMs?: number | undefined
+}
+
+interface RetryOptions extends AskOptions {
+  /** A call to repeat, with the steps behind it. An open run first undoes those steps, and no others. */
+  readonly from?: string | undefined
+  /** Continues a run of a newer `version` with the node's code, if that code reaches its saved calls. Default false. */
+  readonly downgrade?: boolean | undefined
+}
 
 /** The options of `entities` apply, but `idleMs` defaults to 5,000. */
 export interface WorkflowsOptions extends EntitiesOptions {
@@ -73,17 +105,12 @@ export interface WorkflowsOptions extends EntitiesOptions {
   readonly keepMs?: number
   /** Each node runs at most this many attempts of steps and undos concurrently. Default: no limit. */
   readonly concurrency?: number
-}
-
-/** Selects the runs that meet all conditions. `prefix`, `start` and `end` apply to their ids. */
-export interface RunFilter extends Omit<EntityListOptions, 'where'> {
-  readonly status?: RunStatus | undefined
-  /** The run has started at or after `sinceMs`, and before `untilMs`. Both are in ms since 1970. */
-  readonly sinceMs?: number | undefined
-  readonly untilMs?: number | undefined
-  /** A part of the message of its error. */
-  readonly error?: string | undefined
-  readonly version?: number | undefined
+  /** The maximum number of open runs in the cluster. Further ones wait in the order of their starts. Default: no limit. */
+  readonly runConcurrency?: number
+  /** The same for each `group`. Default 1. */
+  readonly groupConcurrency?: number
+  /** The default `deadlineMs` of all runs. Default: none. */
+  readonly deadlineMs?: number
 }
 
 /**
@@ -102,15 +129,24 @@ export function workflows<P extends WorkflowShape>(
 ): Workflows<P> {
   requireOptions('workflows', { definition }, { definition: is.objectWith('the result of workflow(...)', 'code') })
   checkOptions('workflows', options, { ...OWN_OPTIONS, ...STORAGE_OPTIONS })
-  const { keepMs = KEEP_MS, concurrency = Number.POSITIVE_INFINITY, idleMs = IDLE_MS, ...storage } = options
-  const { id, version, blockOnBugs = false } = definition
-  const code = definition.code as Program['code']
+  const {
+    keepMs = KEEP_MS,
+    concurrency = Number.POSITIVE_INFINITY,
+    runConcurrency = Number.POSITIVE_INFINITY,
+    groupConcurrency = 1,
+    deadlineMs = Number.POSITIVE_INFINITY,
+    idleMs = IDLE_MS,
+    ...storage
+  } = options
+  const { id, version, blockOnBugs = false, blockOnErrors = false, attributes = {} } = definition
+  const program = { version, code: definition.code as Program['code'], blockOnBugs, blockOnErrors, attributes }
+  const settings = { id, ...program, keepMs, concurrency, runConcurrency, groupConcurrency, deadlineMs }
   const { all } = joinOnce(
     system,
     `workflows ${options.name ?? id} ${id}`,
-    () => join<P>(new RunHost(system, { id, version, code, blockOnBugs, keepMs, concurrency }), { ...storage, idleMs }),
+    () => join<P>(new RunHost(system, settings), { ...storage, idleMs }),
     ({ host }) => {
-      host.settings = { ...host.settings, version, code, blockOnBugs }
+      host.reload(program)
       // This restarts the runs, which replay with the new code.
       entities(system, runEntity(host), storage)
     },
@@ -126,26 +162,28 @@ function join<P extends WorkflowShape>(
   const runs = entities(system, runEntity(host), options)
   host.runs = runs
   if (options.runsEntities !== false) watchRetention(host)
-  const all = new Workflows<P>(system, runs)
+  const all = new Workflows<P>(host)
   system.extension(statusParts).add({
     kind: 'workflows',
     name: runs.name,
     read: (): WorkflowsView => ({ ...host.counts }),
-    ...workflowsPart(system, all as never),
+    ...withSchedules(all, workflowsPart(host, all as never)),
   })
   return { host, all }
 }
 
 /** The runs of one workflow. */
 export class Workflows<P extends WorkflowShape> {
+  readonly #host: RunHost
   readonly #system: ActorSystem
   /** The entities that store the runs, for `status`, `drain` and `undrain`. */
   readonly entities: Pick<Entities<unknown>, 'name' | 'status' | 'drain' | 'undrain'>
   readonly #runs: Entities<RunMessages>
 
-  constructor(system: ActorSystem, runs: Entities<RunMessages>) {
-    this.#system = system
-    this.#runs = this.entities = runs
+  constructor(host: RunHost) {
+    this.#host = host
+    this.#system = host.system
+    this.#runs = this.entities = host.runs
   }
 
   /**
@@ -153,14 +191,35 @@ export class Workflows<P extends WorkflowShape> {
    *
    * @returns whether the run is new, once it is saved
    */
-  async start(id: string, ...[input, options]: StartArguments<P>): Promise<boolean> {
-    return this.#runs.get(id).ask('$start', { input: encode('the input', input), parent: null }, options)
+  async start(id: string, ...[input, options]: StartArguments<P, StartOptions>): Promise<boolean> {
+    const { plan, waiting } = planOf(options as StartOptions | undefined)
+    const run = this.#runs.get(id)
+    const bytes = encode('the input', input)
+    if (plan === null && this.#host.settings.runConcurrency === Number.POSITIVE_INFINITY)
+      return run.ask('$start', { input: bytes, parent: null }, waiting)
+    let started: Started = 'removed'
+    while (started === 'removed') started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {} }, waiting)
+    // The run has sent the same request, but that of the caller's next run could overtake it.
+    if (started.slot !== null)
+      await this.#runs
+        .get(started.slot.semaphore)
+        .ask('$acquire', started.slot, waiting)
+        .catch((error) => this.#system.log.debug(`run "${id}" is saved, but may lose its place in line`, error))
+    return started.isNew
   }
 
   /** Starts a run like `start`, and waits for its result. `timeoutMs` applies to each of the two. */
-  async run(id: string, ...start: StartArguments<P>): Promise<Result<P>> {
+  async run(id: string, ...start: StartArguments<P, Omit<StartOptions, 'replace' | 'maxWaitMs'>>): Promise<Result<P>> {
+    const { plan, waiting } = planOf(start[1] as StartOptions | undefined)
+    if (plan?.replace === true)
+      throw new InvalidOptionError(
+        'run',
+        'replace',
+        'left out, because the result could be that of the replaced run',
+        true,
+      )
     await this.start(id, ...start)
-    return this.get(id).result(start[1])
+    return this.get(id).result(waiting)
   }
 
   /** The run with an id, which need not exist. @throws {KeyspaceLimitError} */
@@ -168,23 +227,9 @@ export class Workflows<P extends WorkflowShape> {
     return new WorkflowRun(this.#system, this.#runs.get(id))
   }
 
-  /** Yields the runs in the order of their ids, and loads none of them into memory. */
-  async *list(filter: RunFilter = {}): AsyncGenerator<RunInfo, void, undefined> {
-    const { status, sinceMs, untilMs, error, version, limit, ...range } = filter
-    checkOptions('list', { status, sinceMs, untilMs, error, version, limit }, FILTER)
-    const matches = (run: RunInfo): boolean =>
-      run.startedMs >= (sinceMs ?? 0) &&
-      run.startedMs < (untilMs ?? Number.POSITIVE_INFINITY) &&
-      run.version === (version ?? run.version) &&
-      (error === undefined || run.error?.message.includes(error) === true)
-    let left = limit ?? Number.POSITIVE_INFINITY
-    if (left === 0) return
-    for await (const { key, state } of this.#runs.list<RunState>({ ...range, ...(status && { where: { status } }) })) {
-      const run = state === undefined ? null : infoOf(key, state)
-      if (run === null || !matches(run)) continue
-      yield run
-      if (--left === 0) return
-    }
+  /** Yields the runs, by default in the order of their ids, and loads none of them into memory. */
+  list(filter: RunFilter = {}): AsyncGenerator<RunInfo, void, undefined> {
+    return listRuns(this.#host, filter)
   }
 
   /** Counts the runs by status. It reads each of them, so pass a `status` if only one matters. */
@@ -207,8 +252,14 @@ export class Workflows<P extends WorkflowShape> {
   }
 
   /** Starts a run at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */
-  async schedule(id: string, input: Input<P>, options: ScheduleTimes): Promise<void> {
-    const schedule = { ...timesOf(options, {}), job: encode('the input', input) }
+  async schedule(
+    id: string,
+    input: Input<P>,
+    options: ScheduleTimes & Overlap & Pick<StartOptions, 'group'>,
+  ): Promise<void> {
+    const times = timesOf(options, GROUP)
+    const { group } = options
+    const schedule = { ...times, job: encode('the input', input), ...(group !== undefined && { group }) }
     const expected = await this.#scheduleOf(id).ask('$schedule', schedule, { timeoutMs: patientMs(this.#system) })
     if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, schedule.cron)
   }
@@ -218,6 +269,16 @@ export class Workflows<P extends WorkflowShape> {
     return this.#scheduleOf(id).ask('$unschedule')
   }
 
+  /** A paused schedule starts no run, also after a restart or another `schedule`. @returns false if it is missing or paused already */
+  async pauseSchedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('$pauseSchedule', true)
+  }
+
+  /** Continues a paused schedule at its next time. @returns false if it is missing or not paused */
+  async resumeSchedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('$pauseSchedule', false)
+  }
+
   #scheduleOf(id: string): EntityRef<RunMessages> {
     requireOptions('schedule', { id }, SCHEDULE_ID)
     return this.#runs.get(SCHEDULE_PREFIX + id)
@@ -225,9 +286,25 @@ export class Workflows<P extends WorkflowShape> {
 
   /** Yields the schedules, in the order of their ids. */
   async *schedules(): AsyncGenerator<Schedule> {
-    for await (const { key, state } of this.#runs.list<{ schedule: StoredSchedule<unknown> }>(SCHEDULE_PREFIX))
-      yield scheduleOf(key.slice(SCHEDULE_PREFIX.length), state.schedule)
+    for await (const { key, state } of this.#runs.list<ScheduleState<unknown>>(SCHEDULE_PREFIX))
+      yield scheduleOf(key.slice(SCHEDULE_PREFIX.length), state)
   }
+}
+
+/** Separates the options of a start from those of its request. @returns a `plan` of null if there are none */
+function planOf(options: StartOptions | undefined): {
+  readonly plan: StartPlan | null
+  readonly waiting: AskOptions | undefined
+} {
+  if (typeof options !== 'object' || options === null) return { plan: null, waiting: options }
+  const { group, delayMs, at, replace, maxWaitMs, deadlineMs, ...waiting } = options
+  const plan = { group, delayMs, at: at instanceof Date ? at.getTime() : at, replace, maxWaitMs, deadlineMs }
+  checkOptions('start', plan, PLAN)
+  if (at !== undefined && delayMs !== undefined)
+    throw new InvalidOptionError('start', 'at', 'left out if you pass "delayMs"', at)
+  if (maxWaitMs !== undefined && replace !== true)
+    throw new InvalidOptionError('start', 'maxWaitMs', 'left out unless you pass "replace"', maxWaitMs)
+  return { plan: Object.values(plan).some((value) => value !== undefined) ? plan : null, waiting }
 }
 
 /** A handle to one run, which works on any node. */
@@ -328,15 +405,19 @@ export class WorkflowRun<P extends WorkflowShape> {
   }
 
   /**
-   * Continues a failed, cancelled or blocked run, and returns true. Any other open run is only checked against the current code.
+   * Continues a failed, cancelled or blocked run, or repeats a failing step now. Any other open run is only checked against the current
+   * code.
    *
-   * @param options `from` names a further call that a failed or cancelled run repeats
+   * @returns false if there was nothing to repeat, or if the run is a child that its parent has undone
    */
-  async retry(options: AskOptions & { readonly from?: string | undefined } = {}): Promise<boolean> {
-    const { from, ...waiting } = options
-    checkOptions('retry', { from }, { from: isName })
-    if (from === undefined) return this.#ref.ask('$retry', undefined, waiting)
-    const answer = await this.#ref.ask('$retryFrom', from, waiting)
+  async retry(options: RetryOptions = {}): Promise<boolean> {
+    const { from, downgrade, ...waiting } = options
+    checkOptions('retry', { from, downgrade }, { from: isName, downgrade: is.boolean })
+    if (from !== undefined && downgrade === true)
+      throw new InvalidOptionError('retry', 'from', 'left out until the run is downgraded', from)
+    const answer = await (from === undefined
+      ? this.#ref.ask(downgrade === true ? '$downgrade' : '$retry', undefined, waiting)
+      : this.#ref.ask('$retryFrom', from, waiting))
     if (typeof answer !== 'boolean') throw this.#error(answer)
     return answer
   }

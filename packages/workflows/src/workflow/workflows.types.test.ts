@@ -1,6 +1,6 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import type { Outbox } from '@troupe/data'
-import { workflow, workflows } from '../index.ts'
+import { type StepContext, type WorkflowOptions, workflow, workflows } from '../index.ts'
 
 declare const system: ActorSystem
 const Pack = protocol<{ run: (tea: string) => number }>('pack')
@@ -59,3 +59,14 @@ void outbox.tell(Cart, 'ada', 'clear')
 void outbox.tell(Cart, 'ada', 'add', 1)
 // @ts-expect-error: a cart is no workflow
 void outbox.start(Cart, 'ada')
+
+// A context that a test makes by hand needs no publish, and code that calls it needs no check.
+const handMade: StepContext = { id: 'a', attempt: 1, signal: new AbortController().signal }
+const report = ({ publish }: StepContext): Promise<void> => publish('half')
+void report(handMade)
+const untyped: WorkflowOptions = { version: 2 }
+const Reported = protocol<{ run: (order: { customer: string }) => void }>('reported')
+workflow(Reported, (ctx) => ctx.step('report', report), untyped)
+workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1)), {
+  attributes: { by: (order) => order.customer },
+})

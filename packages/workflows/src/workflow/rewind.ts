@@ -6,49 +6,75 @@ import { type Program, Replay } from './replay.ts'
 /** Each of the failures and races that a retry examines costs a replay. */
 const MAX_EXAMINED = 16
 
-/** A run that has failed or was cancelled. */
-export interface EndedRun {
+/** A run as a retry finds it. */
+export interface RetriedRun {
   /** Null if this node has an older version of the code. */
   readonly program: Program | null
   readonly history: History
-  readonly error: RunError
   readonly rewind: Rewind | null
   /** The number of this retry. */
   readonly round: number
 }
 
+/** A run that has failed or was cancelled. */
+interface EndedRun extends RetriedRun {
+  readonly error: RunError
+}
+
 /**
- * Decides which entries a retry discards: the call that failed the run, the calls that were undone or interrupted, and the steps that
- * the function reaches only through one of them. Load the history again with the result.
+ * The calls that the retry of an ended run repeats: the call that failed the run, the calls that were undone or interrupted, and the
+ * steps that the function reaches only through one of them.
  *
  * @param from a further call to repeat
  */
-export async function planRetry(run: EndedRun, from: Entry | null): Promise<Rewind> {
-  const { history, rewind: previous } = run
-  const calls = [...history.calls.values()]
-  const roots = new Set(calls.filter(({ name, status }) => status === 'cancelled' || history.undos.has(name)))
+export async function repeatedAfterEnd(run: EndedRun, from: Entry | null): Promise<ReadonlySet<Entry>> {
+  const { calls, undos } = run.history
+  const roots = new Set([...calls.values()].filter(({ name, status }) => status === 'cancelled' || undos.has(name)))
   for (const entry of await culpritsOf(run)) roots.add(entry)
   if (from !== null) roots.add(from)
+  return withDependents(run, roots)
+}
 
-  const firstOrder = Math.min(...[...roots].map(({ order }) => order))
-  const later = calls.filter((entry) => entry.after >= firstOrder && !roots.has(entry))
+/** The roots, the calls behind them that cannot keep their entries, and the timers that have lost a race against one of these. */
+export async function withDependents(run: RetriedRun, roots: ReadonlySet<Entry>): Promise<ReadonlySet<Entry>> {
+  const { history } = run
+  const later = callsAfter(history, roots)
   const reached = later.length === 0 ? null : await replayWithout(run, roots)
-  const isWork = ({ kind, status }: Entry): boolean => kind === 'step' || (kind === 'child' && status !== 'completed')
-  const repeated = new Set([...roots, ...later.filter((entry) => isWork(entry) && !reached?.calls.has(entry.name))])
+  const isRepeated = (entry: Entry): boolean =>
+    entry.kind === 'step' ||
+    entry.status === 'running' ||
+    (entry.kind === 'child' && (entry.status !== 'completed' || history.needsUndo(entry)))
+  const repeated = new Set([...roots, ...later.filter((entry) => isRepeated(entry) && !reached?.calls.has(entry.name))])
   for (const timer of await losersOf(run, repeated)) repeated.add(timer)
+  return repeated
+}
 
+/** Discards calls that have ended, and all undos. Load the history again with the result. @param from gets a new id */
+export function rewindOf(run: RetriedRun, repeated: ReadonlySet<Entry>, from: string | null): Rewind {
+  const { history, rewind: previous } = run
   const discarded = [...repeated, ...history.undos.values()]
   const numbers = discarded.flatMap(({ number, signal }) => (signal === null ? [number] : [number, signal]))
-  const optional = new Set([...(previous?.optional ?? []), ...later.map(({ number }) => number)])
+  const optional = new Set([
+    ...(previous?.optional ?? []),
+    ...callsAfter(history, repeated).map(({ number }) => number),
+  ])
+  const kept = [...history.calls.values()].filter((entry) => optional.has(entry.number) && !repeated.has(entry))
   const renewed = new Map(previous?.renewed)
-  if (from !== null) renewed.set(from.name, run.round)
+  if (from !== null) renewed.set(from, run.round)
   return {
     lastNumber: history.lastNumber,
     obsolete: numbers.concat(previous?.obsolete ?? []),
     lastOrder: history.lastOrder,
-    optional: calls.filter((entry) => optional.has(entry.number) && !repeated.has(entry)).map(({ number }) => number),
+    optional: kept.map(({ number }) => number),
     renewed: [...renewed],
   }
+}
+
+/** The other calls that the function has made after the first result of one of `entries`. */
+function callsAfter(history: History, entries: ReadonlySet<Entry>): readonly Entry[] {
+  const ended = [...entries].filter(({ status }) => status !== 'running')
+  const firstOrder = Math.min(...ended.map(({ order }) => order))
+  return [...history.calls.values()].filter((entry) => entry.after >= firstOrder && !entries.has(entry))
 }
 
 /** The calls that have failed the run: the one that its error names, and the failures after which the function did nothing more. */
@@ -76,14 +102,14 @@ async function deadlineOf(run: EndedRun): Promise<Entry | undefined> {
   const sleep = delivered.find(({ kind, order }) => kind === 'sleep' && order === lastOrder)
   if (sleep === undefined || run.error.reason !== 'failed' || delivered.length === calls.length) return undefined
   const outcome = (await replayWithout(run, new Set()))?.outcome
-  return outcome != null && 'error' in outcome && outcome.fault === 'intended' ? sleep : undefined
+  return outcome != null && 'error' in outcome && ['final', 'undeclared'].includes(outcome.fault) ? sleep : undefined
 }
 
 /**
  * The sleeps and timeouts that have lost a race against a repeated call. They would win it if they kept their results. A replay without
  * that call tells a race from a parallel branch. Beyond the latest few, as in a loop, each overtaken timer counts as a loser.
  */
-async function losersOf(run: EndedRun, repeated: ReadonlySet<Entry>): Promise<readonly Entry[]> {
+async function losersOf(run: RetriedRun, repeated: ReadonlySet<Entry>): Promise<readonly Entry[]> {
   const overtaken = overtakenTimers(run.history, repeated)
   if (run.program === null) return overtaken
   const losers = overtaken.slice(0, -MAX_EXAMINED)
@@ -95,7 +121,7 @@ async function losersOf(run: EndedRun, repeated: ReadonlySet<Entry>): Promise<re
 }
 
 /** Replays the function, and withholds the results of some calls. */
-async function replayWithout({ program, history }: EndedRun, withheld: ReadonlySet<Entry>): Promise<Replay | null> {
+async function replayWithout({ program, history }: RetriedRun, withheld: ReadonlySet<Entry>): Promise<Replay | null> {
   if (program === null) return null
   const replay = new Replay(program, history, { passed: -1, withheld })
   await replay.advance()

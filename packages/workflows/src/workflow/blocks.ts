@@ -1,0 +1,52 @@
+// The errors with which a run is blocked. Each names its way out.
+
+import type { Failure } from './attempt.ts'
+import { type RunError, runError, WorkflowError } from './errors.ts'
+import type { Entry } from './history.ts'
+import { describe, type Fault, type Replay } from './replay.ts'
+
+/** The code of the cause of a step that keeps crashing its process. */
+const CRASHED = 'CRASHED'
+
+/** For an error that has ended the function. */
+export function functionError(error: RunError, fault: Fault): RunError {
+  const kind = error.cause === null || error.cause.name === 'Error' ? '' : `${error.cause.name}: `
+  const fix = error.reason === 'limit' ? 'fix the code and retry the run' : 'deploy a fix or roll back'
+  const onPurpose = fault === 'undeclared' ? '; to fail a run on purpose, throw a FinalError' : ''
+  const { message } = runError('blocked', `${kind}${error.message}; ${fix}, or cancel the run to undo it${onPurpose}`)
+  return { ...error, reason: 'blocked', message }
+}
+
+/** For a step that has used up its attempts. */
+export function stepError({ error, isPoison }: Failure): RunError {
+  const fix = isPoison ? 'deploy a fix and retry the run' : 'deploy a fix, retry the run'
+  const { message } = runError('blocked', `${error.message}; ${fix}, or cancel it to undo it`)
+  const cause = isPoison && error.cause !== null ? { ...error.cause, code: CRASHED } : error.cause
+  return { ...error, reason: 'blocked', message, cause }
+}
+
+export function hasCrashed({ error }: Entry): boolean {
+  return error?.cause?.code === CRASHED
+}
+
+export function versionError(needed: number, own: number): RunError {
+  const wayOut = 'deploy that version, or retry the run with "downgrade"'
+  return runError('blocked', `it needs version ${needed} of the code, but its node has version ${own}; ${wayOut}`)
+}
+
+/** For an entry that the code no longer reaches. */
+export function disagreement(entry: Entry, { outcome, fresh, thrown: original }: Replay): RunError {
+  const thrown = outcome !== null && 'error' in outcome ? outcome.error : null
+  const saved = `the history has "${entry.name}" as ${describe(entry)}`
+  if (thrown !== null && original !== undefined && !(original instanceof WorkflowError)) {
+    const message = `${saved}, but the code throws before it (${original.name}: ${thrown.message}); deploy a fix or roll back`
+    return { ...runError('blocked', message, entry.name), cause: thrown.cause }
+  }
+  const added = [...fresh].find(({ options }) => options.added !== true)
+  const mark =
+    thrown !== null || added === undefined ? '' : `if "${added.name}" is new, pass it { added: true }; otherwise `
+  const why = thrown?.message ?? 'the code no longer reaches it'
+  const wayOut = `${mark}restore the call, pass its old name as "formerly", guard the change with ctx.version, or retry a failed step`
+  const message = `${saved}, but ${why}; ${wayOut}`
+  return { ...runError('blocked', message, entry.name), cause: thrown?.cause ?? null }
+}
