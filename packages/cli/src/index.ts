@@ -156,13 +156,16 @@ export async function run(
     .option('--signal <name>', 'for signal: its name')
     .option('--payload <json>', 'for signal: its payload')
     .option('--signal-id <id>', 'for signal: a run takes only one signal with this id, so the command can be repeated')
-  operating('queue', 'queues', 'count, list, retry or remove jobs; pause, resume or purge a queue', [
+  operating('queue', 'queues', 'count, list, retry, cancel or remove jobs; pause, resume or purge a queue', [
     'retry',
+    'cancel',
     'remove',
     'pause',
     'resume',
     'purge',
-  ]).option('--group <name>', 'the group of the job, or a filter')
+  ])
+    .option('--group <name>', 'the group of the job, or a filter')
+    .option('--reason <text>', 'for cancel')
   querying('drain [node]', 'stop a node gracefully and wait for it; by default the one at --url')
     .option('--replicas', 'move all its replicas to other nodes instead, and leave it running')
     .action(async (node: string | undefined, options: ActionOptions) => {

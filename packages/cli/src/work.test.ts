@@ -95,6 +95,38 @@ test('the command pauses a queue, retries its dead letters, and purges it [real 
   t.regex(await troupe('queues mail'), /^1 This node has no queue "mail". It has: mails/)
 })
 
+test('the command retries a group in order, lists the newest first, and cancels a job [real time]', async (t) => {
+  const { system, troupe } = await site(t)
+  const ran = []
+  let isDown = true
+  let onRun = () => {}
+  const mails = queue(system, 'mails', { shards: 1, attempts: 1, keepMs: 600_000 })
+  mails.work((id) => {
+    if (isDown) throw new Error('down')
+    ran.push(id)
+    onRun()
+    return id === 'slow' && new Promise(() => {})
+  })
+  for (const id of ['c', 'a', 'b']) {
+    await mails.result(await mails.add(id, { id, group: 'g' })).catch(() => {})
+    await sleep(5)
+  }
+  t.regex(await troupe('queues mails list --status dead'), /\nb .*\na .*\nc /)
+  t.regex(await troupe('queues mails get a'), /"group": "g".*"stack": " +at /s)
+
+  isDown = false
+  await troupe('queues mails retry --error down --yes')
+  await mails.result({ id: 'b', group: 'g' })
+  t.deepEqual(ran, ['c', 'a', 'b'])
+
+  await Promise.all([new Promise((resolve) => (onRun = resolve)), mails.add('slow', { id: 'slow' })])
+  t.regex(
+    await troupe('queues mails cancel slow --reason wrong', 'y'),
+    /^0 cancel "slow" .*aborted.*\ncancel: 1 changed/,
+  )
+  await t.throwsAsync(mails.result({ id: 'slow' }), { message: /is cancelled: wrong$/ })
+})
+
 test('a console without allowActions changes no queue [real time]', async (t) => {
   const { system, troupe } = await site(t, false)
   queue(system, 'mails', { shards: 1 })

@@ -145,6 +145,39 @@ test.serial('the queues page shows the counts, the oldest job and the failures',
   t.is(await page.locator('dt:text("Dead letters") + dd').textContent(), '1')
 })
 
+test.serial('the queues page lists, searches and shows jobs, and cancels an active one', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const mails = queue<{ to: string }>(system, 'mails', { attempts: 1, keepMs: 600_000, shards: 1 })
+  let signal: AbortSignal | undefined
+  mails.work(({ to }, context) => {
+    if (context.id !== 'slow') throw Object.assign(new Error(`no mailbox for ${to}`), { status: 550 })
+    signal = context.signal
+    return new Promise(() => {})
+  })
+  const fail = async (id: string, to: string) => mails.result(await mails.add({ to }, { id })).catch(() => {})
+  await fail('first', '<i>ada</i>')
+  await Promise.all(Array.from({ length: 50 }, (_, i) => fail(`later-${i}`, 'bob')))
+  await mails.add({ to: 'cy' }, { id: 'slow' })
+  const page = await open(t, (await serveConsole(system, { allowActions: true })).url, 1_280)
+  page.on('dialog', (dialog) => void dialog.accept())
+
+  await page.getByRole('link', { name: 'Queues' }).click(PATIENCE)
+  await page.getByRole('link', { name: 'Next page' }).click(PATIENCE)
+  await page.getByRole('link', { name: 'Previous page' }).click(PATIENCE)
+  await page.getByLabel('Error contains').fill('ada', PATIENCE)
+  await page.keyboard.press('Enter')
+  await page.getByRole('link', { name: 'first', exact: true }).click(PATIENCE)
+  await page.locator('.detail').getByText('"to": "<i>ada</i>"').waitFor(PATIENCE)
+  t.regex((await page.locator('.detail .stack').first().textContent())!, /at .*dashboard\.browser/)
+  t.is(await page.getByRole('link', { name: /^later-/ }).count(), 0)
+
+  await page.getByRole('link', { name: 'active', exact: true }).click(PATIENCE)
+  await page.getByRole('button', { name: 'Cancel' }).click(PATIENCE)
+  await page.locator('dt:text("Active") + dd:text("0")').waitFor(PATIENCE)
+  t.true(signal?.aborted)
+})
+
 test.serial('a blocked run is announced, and its timeline fits on a phone with the longest texts', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

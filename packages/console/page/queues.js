@@ -2,13 +2,34 @@ import { actionButton, actionStatus, confirmed } from './actions.js'
 import { count, duration } from './format.js'
 import { html } from './html.js'
 import { fetched, typeTabs } from './parts.js'
+import { showSoon } from './request.js'
 import { table } from './signals.js'
 
-/** @import { JobInfo, QueueTotals } from '@troupe/workflows/internal' */
+/** @import { JobDetails, JobInfo, QueueTotals } from '@troupe/workflows/internal' */
 /** @import { ClusterView } from '../src/cluster-view.ts' */
 
 const SHOWN_CAUSES = 10
 const SHOWN_JOBS = 50
+/** For each status: its title, the meaning of a job's time, and the order of its list. */
+const STATUSES = {
+  waiting: { title: 'Waiting', time: 'Ready since', order: 'The next job is first.' },
+  delayed: { title: 'Delayed', time: 'Due', order: 'The next job is first.' },
+  active: { title: 'Active', time: 'Ready since', order: 'The newest job is first.' },
+  completed: {
+    title: 'Completed',
+    time: 'Completed',
+    order: 'Without "keepMs", a queue keeps only the ids that you have set.',
+  },
+  dead: { title: 'Dead letters', time: 'Given up', order: 'The newest job is first.' },
+}
+/** The fields of the search, by their names in the address. */
+const SEARCH = { error: 'Error contains', since: 'From', until: 'Before' }
+
+/** @typedef {keyof typeof STATUSES} Status */
+/** @typedef {{ kind: string, name: string }} Part */
+
+/** The job whose details are shown. @type {string | null} */
+let shown = null
 
 /** @param {ClusterView} view @param {URLSearchParams} search @param {() => void} draw */
 export function queuesPage(view, search, draw) {
@@ -26,23 +47,39 @@ export function queuesPage(view, search, draw) {
     ]
   })
   const part = { kind: 'queue', name }
+  const place = { ...Object.fromEntries(search), name }
+  const id = search.get('id')
+  if (id !== null && id !== shown) showSoon('.detail')
+  shown = id
+  /** @param {QueueTotals} status */
+  const jobs = (status) => html`${listing(part, place, status.counts, draw)}${latestFailures(status)}`
   return html`
-    <section>${tabs}${nodes}<p class="dim">Each node counts from its start.</p></section>
-    ${fetched('queue', part, draw, (/** @type {QueueTotals} */ status) => totals(status, buttons(part, status, draw)))}
+    <section>${tabs}${fetched('queue', part, draw, (/** @type {QueueTotals} */ status) => html`${totals(status)}${buttons(part, status, draw)}`)}</section>
+    ${id === null ? null : detail(part, place, id, draw)}
+    ${fetched('queue', part, draw, jobs)}
     ${fetched('causes', { ...part, show: 'causes' }, draw, causes)}
-    ${fetched('dead', { ...part, show: 'jobs', status: 'dead' }, draw, (/** @type {JobInfo[]} */ jobs) => deadLetters(part, jobs, draw))}
+    <section><h2>Workers</h2>${nodes}<p class="dim">Each node counts from its start.</p></section>
   `
 }
 
-/** @param {{ kind: string, name: string }} part @param {QueueTotals} status @param {() => void} draw */
-function buttons(part, { counts, isPaused }, draw) {
+/** @param {Record<string, string | null | undefined>} search an empty field is left out */
+function link(search) {
+  const fields = Object.entries(search).flatMap(([name, value]) => (value ? [[name, value]] : []))
+  return `#queues?${new URLSearchParams(fields)}`
+}
+
+/** @param {Part} part @param {QueueTotals} status @param {() => void} draw */
+function buttons(part, { counts, isPaused, pausedUntilMs }, draw) {
+  const isHeld = isPaused || pausedUntilMs !== undefined
+  const until = isPaused || pausedUntilMs === undefined ? '' : ` until ${new Date(pausedUntilMs).toLocaleString()}`
   const backlog = counts.waiting + counts.delayed
   const dead = `${counts.dead.toLocaleString()} dead letters`
   const allDead = { ...part, filter: { status: 'dead' } }
   const purge = confirmed(`Remove ${backlog.toLocaleString()} waiting and delayed jobs permanently?`)
-  return html`${isPaused ? html`<p class="error">The queue is paused.</p>` : null}
+  return html`${isHeld ? html`<p class="error">The queue is paused${until}.</p>` : null}
     <p class="tools">
-      ${actionButton(isPaused ? 'Resume' : 'Pause', { ...part, action: isPaused ? 'resume' : 'pause' }, () => ({}), draw)}
+      ${isHeld ? actionButton('Resume', { ...part, action: 'resume' }, () => ({}), draw) : null}
+      ${isPaused ? null : actionButton('Pause', { ...part, action: 'pause' }, () => ({}), draw)}
       ${backlog === 0 ? null : actionButton('Purge', { ...part, action: 'purge' }, purge, draw)}
       ${counts.dead === 0 ? null : actionButton('Retry dead letters', { ...allDead, action: 'retry' }, confirmed(`Retry ${dead}?`), draw)}
       ${counts.dead === 0 ? null : actionButton('Remove dead letters', { ...allDead, action: 'remove' }, confirmed(`Remove ${dead} permanently?`), draw)}
@@ -50,50 +87,139 @@ function buttons(part, { counts, isPaused }, draw) {
     ${actionStatus(part)}`
 }
 
-/** @param {{ kind: string, name: string }} part @param {readonly JobInfo[]} jobs @param {() => void} draw */
-function deadLetters(part, jobs, draw) {
-  if (jobs.length === 0) return null
-  const rows = jobs.map(
-    ({ id, group, error }) => html`<tr>
-      <th title=${id}>${id}</th>
-      <td class="more">${group}</td>
-      <td class="value"><div class="brief">${error}</div></td>
-      <td>
-        ${actionButton('Retry', { ...part, id, group, action: 'retry' }, () => ({}), draw)}
-        ${actionButton('Remove', { ...part, id, group, action: 'remove' }, confirmed(`Remove the job "${id}" permanently?`), draw)}
-      </td>
-    </tr>`,
+/** @param {QueueTotals} status */
+function totals({ counts, oldest }) {
+  const figures = Object.entries(STATUSES).map(
+    ([status, { title }]) =>
+      html`<div><dt>${title}</dt><dd>${counts[/** @type {Status} */ (status)].toLocaleString()}</dd></div>`,
   )
+  return html`<dl class="counts">${figures}</dl>
+    <p><span class="dim">Oldest job:</span>
+      <span>${oldest === null ? 'No job waits for a worker.' : `${oldest.id}, waiting for ${duration(oldest.waitedMs)}`}</span></p>`
+}
+
+/**
+ * The jobs of one status, with a search and paging.
+ *
+ * @param {Part} part @param {Record<string, string>} place the fields of the address
+ * @param {QueueTotals['counts']} counts @param {() => void} draw
+ */
+function listing(part, place, counts, draw) {
+  const statuses = /** @type {Status[]} */ (Object.keys(STATUSES))
+  const status = statuses.find((one) => one === place.status) ?? (counts.dead > 0 ? 'dead' : 'waiting')
+  const here = { ...place, status }
+  const skip = Math.max(0, Math.floor(Number(place.skip)) || 0)
+  const { error, since, until } = place
+  const filter = {
+    status,
+    ...(error && { error }),
+    ...(since && { sinceMs: String(Date.parse(since)) }),
+    ...(until && { untilMs: String(Date.parse(until)) }),
+  }
+  // One more job says whether there is another page.
+  const query = { ...part, ...filter, show: 'jobs', skip: String(skip), limit: String(SHOWN_JOBS + 1) }
+  const inputs = Object.entries(SEARCH).map(([field, title]) => {
+    const onChange = (/** @type {Event} */ event) => {
+      location.hash = link({ ...here, skip: null, [field]: /** @type {HTMLInputElement} */ (event.target).value })
+    }
+    return html`<label>${title} <input type=${field === 'error' ? 'search' : 'datetime-local'} .value=${place[field] ?? ''} @change=${onChange}></label>`
+  })
+  /** @param {JobInfo[]} jobs */
+  const page = (jobs) => html`${jobTable(part, here, status, jobs.slice(0, SHOWN_JOBS), draw)}
+    <p class="tools">
+      ${skip === 0 ? null : html`<a href=${link({ ...here, skip: String(Math.max(0, skip - SHOWN_JOBS)) })}>Previous page</a>`}
+      ${jobs.length > SHOWN_JOBS ? html`<a href=${link({ ...here, skip: String(skip + SHOWN_JOBS) })}>Next page</a>` : null}
+      <span class="dim">${STATUSES[status].order}</span>
+    </p>`
   return html`<section>
-    <h2>Dead letters</h2>
-    <div class="scroll low" tabindex="0"><table class="runs">
-      <thead><tr><th>Id</th><th class="more">Group</th><th class="value">Error</th><th>Actions</th></tr></thead>
-      <tbody>${rows}</tbody>
-    </table></div>
-    <p class="dim">At most ${SHOWN_JOBS}.</p>
+    <nav class="sorts" aria-label="Status">
+      ${statuses.map((one) => html`<a href=${link({ name: part.name, status: one })} aria-current=${one === status}>${one}</a>`)}
+    </nav>
+    <p class="tools">${inputs}</p>
+    ${fetched('jobs', query, draw, page)}
   </section>`
 }
 
-/** @param {QueueTotals} status @param {unknown} actions */
-function totals({ counts, oldest, failures }, actions) {
-  const { waiting, delayed, active, completed, dead } = counts
-  const figures = { Waiting: waiting, Delayed: delayed, Active: active, Completed: completed, 'Dead letters': dead }
+/**
+ * @param {Part} part @param {Record<string, string>} place @param {Status} status
+ * @param {readonly JobInfo[]} jobs @param {() => void} draw
+ */
+function jobTable(part, place, status, jobs, draw) {
+  if (jobs.length === 0) return html`<p class="dim">No such job is saved.</p>`
+  const rows = jobs.map((job) => {
+    const { id, group, atMs, failures, error } = job
+    return html`<tr class=${id === place.id && group === (place.group ?? null) ? 'chosen' : ''}>
+      <th title=${id}><a href=${link({ ...place, id, group })}>${id}</a></th>
+      <td class="more">${group}</td>
+      <td>${atMs === null ? '–' : new Date(atMs).toLocaleString()}</td>
+      <td class="more">${failures}</td>
+      <td class="value"><div class="brief">${error}</div></td>
+      <td>${jobButtons(part, job, draw)}</td>
+    </tr>`
+  })
+  return html`<div class="scroll low" tabindex="0"><table class="runs">
+    <thead><tr>
+      <th>Id</th><th class="more">Group</th><th>${STATUSES[status].time}</th><th class="more">Failures</th>
+      <th class="value">Error</th><th>Actions</th>
+    </tr></thead>
+    <tbody>${rows}</tbody>
+  </table></div>`
+}
+
+/** @param {Part} part @param {JobInfo} job @param {() => void} draw */
+function jobButtons(part, { id, group, status }, draw) {
+  const job = { ...part, id, group }
+  if (status === 'active')
+    return actionButton(
+      'Cancel',
+      { ...job, action: 'cancel' },
+      confirmed(`Abort the job "${id}", and remove it permanently?`),
+      draw,
+    )
+  return html`${status === 'dead' ? actionButton('Retry', { ...job, action: 'retry' }, () => ({}), draw) : null}
+    ${actionButton('Remove', { ...job, action: 'remove' }, confirmed(`Remove the job "${id}" permanently?`), draw)}`
+}
+
+/** @param {Part} part @param {Record<string, string>} place @param {string} id @param {() => void} draw */
+function detail(part, place, id, draw) {
+  const { group } = place
+  /** @param {JobDetails<unknown>} job */
+  const show = (job) => {
+    const { status, priority, atMs, failures, error, cause, payload, progress, result } = job
+    const values = Object.entries({
+      Payload: payload,
+      Progress: progress,
+      Result: result,
+      'Fields of the error': cause?.fields,
+    })
+    const time = atMs === null ? '' : ` ${STATUSES[status].time} ${new Date(atMs).toLocaleString()}.`
+    return html`
+      <p><b>${status}</b> ${job.group === null ? null : html`in group <b>${job.group}</b>`}
+        <span class="dim">Priority ${priority}. Failed attempts: ${failures}.${time}</span></p>
+      <p class="tools">${jobButtons(part, job, draw)}</p>
+      ${error === null ? null : html`<p class="error brief">${error}</p>`}
+      ${cause?.stack === undefined ? null : html`<pre class="stack" tabindex="0">${cause.stack}</pre>`}
+      ${values.map(([title, value]) =>
+        value === undefined
+          ? null
+          : html`<h3>${title}</h3><pre class="stack" tabindex="0">${JSON.stringify(value, null, 2)}</pre>`,
+      )}
+    `
+  }
+  return html`<section class="detail" tabindex="-1">
+    <h2>${id}</h2>
+    <p class="tools"><a class="close" href=${link({ ...place, id: null, group: null })}>Close</a></p>
+    ${fetched('job', { ...part, id, ...(group && { group }) }, draw, show)}
+  </section>`
+}
+
+/** @param {QueueTotals} status */
+function latestFailures({ failures }) {
   const rows = failures.map((one) => failure(one, one.isDead ? 'became a dead letter' : 'queued for another attempt'))
-  return html`
-    <section>
-      <h2>Jobs</h2>
-      <dl>
-        ${Object.entries(figures).map(([title, value]) => html`<dt>${title}</dt><dd>${value.toLocaleString()}</dd>`)}
-        <dt>Oldest job</dt>
-        <dd>${oldest === null ? 'No job waits for a worker.' : `${oldest.id}, waiting for ${duration(oldest.waitedMs)}`}</dd>
-      </dl>
-      ${actions}
-    </section>
-    <section>
-      <h2>Latest failures</h2>
-      ${rows.length === 0 ? html`<p class="dim">No attempt has failed.</p>` : html`<ul class="problems">${rows}</ul>`}
-    </section>
-  `
+  return html`<section>
+    <h2>Latest failures</h2>
+    ${rows.length === 0 ? html`<p class="dim">No attempt has failed.</p>` : html`<ul class="problems">${rows}</ul>`}
+  </section>`
 }
 
 /** The latest failures may all be harmless, so dead letters have their own list. @param {QueueTotals['failures']} dead */

@@ -78,6 +78,7 @@ export interface Console {
  *   `&before=STARTED_MS/ID` continues after a run. `&id=ID` returns one run with its last 500 entries. `&show=schedules` lists the
  *   schedules, also of a queue.
  * - `/part?kind=queue&name=NAME`: the status of a queue. `&show=jobs` lists the jobs that match a `JobFilter`, and `&id=ID` returns one.
+ *   With a `status`, the list is sorted, and `&skip=N` leaves out its first jobs.
  * - `POST /part`: an action of `troupe workflows` or `troupe queues`, such as `{ "kind": "queue", "name": "mails", "action": "retry",
  *   "filter": { "status": "dead" } }`. The progress comes as server-sent events, and closing them ends the action. Requires `allowActions`.
  * - `/explain?code=CODE`: the error reference for a code.

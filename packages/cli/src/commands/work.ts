@@ -56,6 +56,7 @@ const TARGETS: Readonly<Record<string, string>> = {
   'workflows terminate': 'a run that has not ended',
   'workflows remove': 'a run that has ended',
   'queue retry': 'a dead letter, with its --group if it has one',
+  'queue cancel': 'a job that is waiting, delayed or active, with its --group if it has one',
   'queue remove': 'a job that is not active, with its --group if it has one',
 }
 const SCHEDULE_ACTIONS: readonly string[] = ['pause-schedule', 'resume-schedule']
@@ -187,8 +188,8 @@ async function countsOf(client: ConsoleClient, part: Part, filter: Filter): Prom
   if (Array.isArray(answer))
     throw new CommandError('The version of Troupe on this node cannot count runs. Update the node.')
   if (part.kind === 'workflows') return answer as Counts
-  const { counts, isPaused } = answer as QueueTotals
-  return { ...counts, paused: Number(isPaused === true) }
+  const { counts, isPaused, pausedUntilMs } = answer as QueueTotals
+  return { ...counts, paused: Number(isPaused === true || pausedUntilMs !== undefined) }
 }
 
 /** Checks the arguments of an action, and asks for a confirmation unless it is harmless. */
@@ -217,7 +218,9 @@ async function requestOf(
   const isMany = id === undefined && !isWhole
   if (!options.yes && (isMany || Object.hasOwn(DESTRUCTIVE, action))) {
     const subject = id === undefined ? await subjectOf(client, part, action, filter) : JSON.stringify(id)
-    const question = `${action} ${subject} of ${part.name}? ${DESTRUCTIVE[action] ?? ''}`.trimEnd()
+    const isJob = part.kind === 'queue' && action === 'cancel'
+    const consequence = isJob ? 'They are aborted, and cannot be restored.' : (DESTRUCTIVE[action] ?? '')
+    const question = `${action} ${subject} of ${part.name}? ${consequence}`.trimEnd()
     if (!(await confirms(question, terminal)))
       throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
   }
