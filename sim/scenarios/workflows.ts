@@ -4,8 +4,8 @@ import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '../workloads/checkouts.ts'
 
 /**
- * Workflows on the embedded store or the engine in memory: crashes inside steps and undos, other faults, changed code, bugs and terminations. Each run
- * ends, and its effects agree with its outcome (laws W1 to W8).
+ * Workflows on the embedded store or the engine in memory: crashes inside steps and undos, other faults, changed code, rollbacks, bugs, limits, deadlines and terminations. Each run
+ * ends, and its effects agree with its outcome (laws W1 to W9).
  */
 export const workflows = storeScenario({
   name: 'workflows',

@@ -1,8 +1,11 @@
 import type { Clock } from '@troupe/core'
-import type { HistoryEntry, RunInfo } from '@troupe/workflows'
+import type { HistoryEntry, RunInfo, StartOptions } from '@troupe/workflows'
 
 /** The steps of a checkout that have an undo, in the order of their calls. */
 export const UNDOABLE = ['audit', 'reserve', 'charge', 'pack', 'ship'] as const
+
+/** Nodes estimate the cluster's time. */
+const CLOCK_ERROR_MS = 1
 
 /** The input of a checkout. */
 export interface Plan {
@@ -17,6 +20,7 @@ export interface Plan {
   readonly waitMs: number
   /** The run continues as new this often before its first step. */
   readonly laps: number
+  readonly start: Pick<StartOptions, 'group' | 'delayMs' | 'deadlineMs'>
 }
 
 /** The result of a step. Each attempt returns another `token`. */
@@ -42,13 +46,16 @@ export class RunRecord {
   /** A run that may have been terminated may keep any of its effects. */
   isTerminated = false
   hasCrashed = false
+  /** The time at which a client has first sent the start. */
+  readonly sentMs: number
   chargedMs = Number.POSITIVE_INFINITY
   readonly tokens: Map<string, number> = new Map()
   /** The names of the steps whose effects stand, by id. */
   readonly effects: Map<string, string> = new Map()
 
-  constructor(plan: Plan) {
+  constructor(plan: Plan, sentMs: number) {
     this.plan = plan
+    this.sentMs = sentMs
   }
 }
 
@@ -60,6 +67,8 @@ export class Ledger {
   violation: string | null = null
   readonly #undone = new Set<string>()
   #tokens = 0
+  /** The times during which the functions of the audited runs were open. */
+  readonly #spans: { readonly run: RunRecord; readonly fromMs: number; readonly untilMs: number }[] = []
 
   constructor(clock: Clock) {
     this.clock = clock
@@ -80,6 +89,8 @@ export class Ledger {
 
   apply(run: RunRecord, name: string, id: string): Receipt {
     const nowMs = this.clock.now()
+    const isDue = run.isRetried || nowMs + 1 >= run.sentMs + (run.plan.start.delayMs ?? 0)
+    this.#check(isDue, 'W5', run, 'began before its delay had ended')
     if (name === 'charge') run.chargedMs = Math.min(run.chargedMs, nowMs)
     if (name === 'ship') this.#check(nowMs + 1 >= run.chargedMs + run.plan.sleepMs, 'W5', run, 'woke early')
     if (rankOf(name) !== -1 && !this.#undone.has(id) && !run.effects.has(id)) {
@@ -98,6 +109,27 @@ export class Ledger {
     this.#check(later === undefined, 'W4', run, `undid ${name} before ${later}`)
   }
 
+  /** Checks a status. A rollback may block a run for a missing added step only if that step is unmarked, or must be undone. */
+  observed(run: RunRecord, info: RunInfo | null): void {
+    const { plan, cancel, isRetried } = run
+    const mayUndo = cancel !== null || isRetried || plan.fails !== null || plan.start.deadlineMs !== undefined
+    const isStranded = info?.status === 'blocked' && info.error!.message.includes('the history has "audit"')
+    this.#check(!isStranded || mayUndo || !marksAudit(plan), 'W6', run, `is stranded: ${info?.error?.message}`)
+  }
+
+  /** Checks the audited runs against the limits on concurrent runs. */
+  overlaps(runConcurrency: number): void {
+    for (const { run, fromMs } of this.#spans) {
+      const open = this.#spans.filter((other) => other.fromMs <= fromMs && fromMs + CLOCK_ERROR_MS < other.untilMs)
+      this.#check(open.length <= runConcurrency, 'W9', run, `began as one of ${open.length} open runs`)
+      const { group } = run.plan.start
+      const rival = open.find(
+        (other) => other.run !== run && group !== undefined && other.run.plan.start.group === group,
+      )
+      this.#check(rival === undefined, 'W9', run, `began beside ${rival?.run.plan.key} of its group`)
+    }
+  }
+
   /** Checks the output of a completed run, whose function publishes one value. */
   published(run: RunRecord, count: number): void {
     this.#check(count === 1 || (run.isRetried && count > 1), 'W3', run, `has published ${count} values`)
@@ -108,10 +140,14 @@ export class Ledger {
     const { plan, starts, effects, isRetried, cancel, signal } = run
     const status = info?.status ?? 'missing'
     this.#check(starts.filter(Boolean).length <= 1, 'W1', run, 'started twice')
+    if (!isRetried && history.some(({ kind }) => kind === 'step'))
+      this.#spans.push({ run, fromMs: history[0]!.endedMs!, untilMs: info!.endedMs ?? Number.POSITIVE_INFINITY })
     if (run.isTerminated && status === 'cancelled') return
+    const { deadlineMs } = plan.start
+    const isLate = deadlineMs !== undefined && info?.endedMs != null && info.endedMs - info.startedMs + 1 >= deadlineMs
     const expected = [
       ...(starts.length === 0 ? ['missing'] : []),
-      ...(cancel === null ? [] : ['cancelled']),
+      ...(cancel === null && !isLate ? [] : ['cancelled']),
       ...(cancel === 'saved' && !isRetried ? [] : plan.fails === null ? ['completed'] : ['failed']),
       ...(isRetried ? ['completed'] : []),
     ]
@@ -122,8 +158,8 @@ export class Ledger {
       `is ${status}, not ${expected}: ${info?.error?.message ?? info?.pending}`,
     )
     const standing = UNDOABLE.filter((name) => [...effects.values()].includes(name))
-    // In a rolling update, newer code can add the audit to a run that older code then completes without its result.
-    const audit = history.slice(2).find(({ kind, name }) => kind === 'step' && name === 'audit')
+    // Older code completes a run without the result of the audit that newer code has added.
+    const audit = history.find(({ kind, name }) => kind === 'step' && name === 'audit')
     const hasAudit = audit !== undefined && (audit.status === 'completed' || standing.includes('audit'))
     const wanted = UNDOABLE.filter((name) => result !== null && (name in result || (name === 'audit' && hasAudit)))
     this.#check(`${standing}` === `${wanted}`, result ? 'W2' : 'W4', run, `is ${status} with the effects [${standing}]`)
@@ -136,6 +172,11 @@ export class Ledger {
     const isMissed = wait?.status === 'timed-out' && signals.some(({ startedMs }) => startedMs < wait.endedMs! - 1)
     this.#check(!isMissed, 'W5', run, 'timed out after its signal')
   }
+}
+
+/** Whether the code marks the audit as added. */
+export function marksAudit({ waitMs }: Plan): boolean {
+  return waitMs % 2 === 0
 }
 
 function rankOf(name: string): number {

@@ -13,17 +13,20 @@ import { agree, join } from '../checks/members.ts'
 import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
-import { Ledger, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
+import { Ledger, marksAudit, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
-/** Version 2 adds a step. Version 3 also renames one, by mistake, and version 2 accepts both names. Version 4 has a bug. */
-export const VERSIONS: readonly string[] = ['1', '2', '3', '4']
+/**
+ * Version 2 adds a step. Version 3 also renames one, by mistake, and version 2 accepts both names. Version 4 has bugs in its function,
+ * and 6 has one inside a step. Version 8 rolls the added step back, but keeps the version number.
+ */
+export const VERSIONS: readonly string[] = ['1', '2', '3', '4', '6', '8']
 const FIXED = '2'
 const STEPS = [...UNDOABLE, 'quote a', 'quote b']
 const POINTS = [...STEPS, ...UNDOABLE.map((name) => `undo ${name}`)]
 /** The minimum time between two crashes inside steps, so that the cluster makes progress. */
 const CRASH_GAP_MS = 3_000
-/** A blocked run checks its code at least once a minute. */
-const END_MS = 90_000
+/** A blocked run checks its code at least once a minute, and other runs may wait for its slot. */
+const END_MS = 150_000
 const ASK = { timeoutMs: 3_000 } as const
 const BROKEN = 'broken law'
 
@@ -40,6 +43,7 @@ const Desk = protocol<{ act: () => unknown }>('checkout-desk')
 const sharedOf = (clock: Clock) => ({
   ledger: new Ledger(clock),
   terms: null as { hasEngine: boolean; shards: number; idleMs: number } | null,
+  rules: null as { blockOnErrors: boolean; runConcurrency: number | null } | null,
   nextCrashMs: 0,
   joined: new Map<string, Workflows<Checkout>>(),
 })
@@ -48,7 +52,9 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const { random } = node
   const shared = node.outside(sharedOf)
   shared.terms ??= { hasEngine: random.below(3) === 0, shards: 1 + random.below(2), idleMs: 1 + random.below(1_000) }
+  shared.rules ??= { blockOnErrors: random.below(3) > 0, runConcurrency: random.below(3) === 0 ? 6 : null }
   const { hasEngine, shards, idleMs } = shared.terms
+  const { runConcurrency } = shared.rules
   const options = { idleMs, ...(hasEngine ? { shards } : placementOf(node, shards)) }
   const engine = hasEngine ? faultyEngine(node, 8_000, 2_000) : null
   const system = await join(
@@ -58,7 +64,11 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const { checkout, pack } = program(node)
-  const checkouts = workflows(system, checkout, { ...options, concurrency: 6 })
+  const checkouts = workflows(system, checkout, {
+    ...options,
+    concurrency: 6,
+    ...(runConcurrency && { runConcurrency }),
+  })
   workflows(system, pack, options)
   shared.joined.set(node.name, checkouts)
   const desk = actor(Desk, (ctx) => ({
@@ -75,6 +85,7 @@ function program(node: SimulatedNode) {
   const shared = node.outside(sharedOf)
   const { ledger } = shared
   const version = Number(node.version)
+  const { blockOnErrors } = shared.rules!
 
   /** Calls the outside system, with the faults of the plan. */
   async function call<T>(run: RunRecord, point: string, { attempt }: StepContext, effect: () => T): Promise<T> {
@@ -108,13 +119,14 @@ function program(node: SimulatedNode) {
     const known = { ...seen }
     const work = (attempt: StepContext): Promise<Receipt> => {
       ledger.saw(run, known)
+      if (version === 6 && blockOnErrors && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) JSON.parse('a bug')
       return call(run, name, attempt, () => ledger.apply(run, name, attempt.id))
     }
     return ctx.step(name === 'charge' && version === 3 ? 'pay' : name, work, {
-      retryIf: ({ message }) => message === 'flaky',
+      retryIf: ({ message }) => message !== 'refused',
       ...(!name.startsWith('quote') && undoOptions(run, name, ({ id }) => id)),
       ...(name === 'charge' && version % 2 === 0 && { formerly: 'pay' }),
-      ...(name === 'audit' && plan.waitMs % 2 === 0 && { added: true }),
+      ...(name === 'audit' && marksAudit(plan) && { added: true }),
     })
   }
 
@@ -126,7 +138,7 @@ function program(node: SimulatedNode) {
         return ctx.continueAsNew({ ...plan, laps: plan.laps - 1 })
       }
       const seen: Record<string, Receipt> = {}
-      if (version > 1) seen.audit = await step(ctx, plan, 'audit', seen)
+      if (version !== 1 && version !== 8) seen.audit = await step(ctx, plan, 'audit', seen)
       seen.reserve = await step(ctx, plan, 'reserve', seen)
       seen.quote = await Promise.race([step(ctx, plan, 'quote a', seen), step(ctx, plan, 'quote b', seen)])
       ctx.publish('quoted')
@@ -143,7 +155,7 @@ function program(node: SimulatedNode) {
       seen.ship = await step(ctx, plan, 'ship', seen)
       return seen
     },
-    { version: Math.min(version, 2), blockOnBugs: true },
+    { version: Math.min(version, 2), blockOnBugs: true, blockOnErrors },
   )
   return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {})) }
 }
@@ -157,11 +169,17 @@ async function act(checkouts: Workflows<Checkout>, ledger: Ledger, random: Rando
     const fails = random.below(3) === 0 ? pick(UNDOABLE.slice(1)) : null
     const crash = { at: pick(POINTS), isAfterEffect: random.below(2) === 0 }
     const times = { sleepMs: random.below(2_000), waitMs: random.below(3_000) }
-    ledger.runs.set(key, new RunRecord({ key, fails, flaky: pick(POINTS), crash, laps: pick([0, 0, 1, 2]), ...times }))
+    const start = {
+      ...(random.below(4) === 0 && { group: pick(['ada', 'bob']) }),
+      ...(random.below(4) === 0 && { delayMs: random.below(2_000) }),
+      ...(random.below(6) === 0 && { deadlineMs: 1 + random.below(5_000) }),
+    }
+    const plan = { key, fails, flaky: pick(POINTS), crash, laps: pick([0, 0, 1, 2]), start, ...times }
+    ledger.runs.set(key, new RunRecord(plan, ledger.clock.now()))
   }
   const record = pick([...ledger.runs.values()].slice(one < 5 ? -1 : -5))
   const run = checkouts.get(record.plan.key)
-  if (one < 6) record.starts.push(await checkouts.start(record.plan.key, record.plan, ASK))
+  if (one < 6) record.starts.push(await checkouts.start(record.plan.key, record.plan, { ...record.plan.start, ...ASK }))
   else if (one < 9) {
     record.signal ??= 'sent'
     const name = record.plan.sleepMs % 4 === 1 ? 'hurry' : 'decide'
@@ -176,6 +194,7 @@ async function act(checkouts: Workflows<Checkout>, ledger: Ledger, random: Rando
     record.isRetried = true
     await run.retry({ from: pick([undefined, 'reserve']), ...ASK }).catch(unlessRefused)
   }
+  ledger.observed(record, await run.status(ASK))
 }
 
 function unlessRefused(error: unknown): null {
@@ -213,6 +232,7 @@ export async function auditCheckouts(cluster: SimulatedCluster): Promise<void> {
     if (result !== null) for await (const _ of run.output()) published++
     if (result !== null) ledger.published(record, published)
   }
+  ledger.overlaps(shared.rules!.runConcurrency ?? Number.POSITIVE_INFINITY)
   if (ledger.violation !== null) await cluster.operation(BROKEN, { value: ledger.violation }, () => Promise.resolve())
 }
 

@@ -1,6 +1,6 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import { entities, entity, query } from '@troupe/data'
-import { queue, workflow, workflows } from '@troupe/workflows'
+import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
 import { type Cards, isTransient, type Mail } from './cards.ts'
 
 export interface Order {
@@ -62,7 +62,7 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
       const shelf = stock.get(tea)
       const undo = ({ id }: { id: string }) => shelf.ask('release', id)
       if (!(await ctx.step('reserve', ({ id }) => shelf.ask('reserve', id), { ...retries, undo })))
-        throw new Error('sold out')
+        throw new FinalError('sold out')
       if (release >= 2)
         await ctx.step('verify', ({ signal }) => cards.verify(card, signal), { ...retries, attempts: 20, added: true })
       const charge = await ctx.step(
@@ -75,14 +75,15 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
           undo: ({ id, signal }) => cards.refund(id, signal),
         },
       )
-      if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY }))) throw new Error('not approved')
+      if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY })))
+        throw new FinalError('not approved')
       // The id prevents a second mail, and the group keeps the mails of an order in sequence.
       const mail = (subject: Mail['subject'], id: string) =>
         mails.add({ order: ctx.key, subject }, { id: `${id}/${subject}`, group: ctx.key })
       await ctx.step('mail', ({ id }) => mail('receipt', id), { ...retries, undo: ({ id }) => mail('refund', id) })
       return charge
     },
-    { blockOnBugs: true },
+    { blockOnErrors: true },
   )
   return { stock, mails, runs: workflows(system, checkout, { shards: 3 }) }
 }

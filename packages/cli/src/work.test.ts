@@ -74,7 +74,7 @@ test('the status fails if it cannot count the blocked runs [real time]', async (
     { shards: 1 },
   )
   await runs.run('a', 0, PATIENT)
-  runs.counts = () => Promise.reject(new Error('overloaded'))
+  runs.entities.count = () => Promise.reject(new Error('overloaded'))
 
   t.regex(await troupe('status'), /^1 .*blocked runs of workflow checkout cannot be counted/s)
 })

@@ -20,7 +20,8 @@ const MAX_SEARCHED_DEPTH = 8
 
 /** A copy of plain objects and arrays, without the properties that hold one of `functions`. */
 export function withoutFunctions(value: unknown, functions: readonly unknown[], depth = 0): unknown {
-  if (typeof value !== 'object' || value === null || depth === MAX_SEARCHED_DEPTH) return value
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || depth === MAX_SEARCHED_DEPTH)
+    return value
   if (Array.isArray(value)) return value.map((item) => withoutFunctions(item, functions, depth + 1))
   const fields = Object.entries(value)
   const kept = fields.filter(([, field]) => !functions.includes(field))

@@ -1,4 +1,4 @@
-import type { ActorSystem, Random } from '@troupe/core'
+import { type ActorSystem, NotSerializableError, type Random } from '@troupe/core'
 import { type Attempt, internalsOf, lostClassIn, toError, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
@@ -114,7 +114,8 @@ function failureOf(
 function encodeResult(result: unknown, publish: unknown): Uint8Array {
   try {
     return encode('its result', result)
-  } catch {
+  } catch (error) {
+    if (!(error instanceof NotSerializableError)) throw error
     return encode('its result', withoutFunctions(result, [publish]))
   }
 }

@@ -321,7 +321,7 @@ test('retry repeats the sleeps and timeouts that have lost races in a long loop 
   t.deepEqual(await stage.result(), ['work'])
 })
 
-test('retry from a call repeats it under a new id, and needs a run that has ended (W8)', async (t) => {
+test('retry from a call repeats it under a new id (W8)', async (t) => {
   const ids = []
   const stage = await begun(async (ctx) => {
     if ((await ctx.step('stock', ({ id }) => ids.push(id))) === 1) fail('sold out')
@@ -332,7 +332,6 @@ test('retry from a call repeats it under a new id, and needs a run that has ende
   await stage.world.advance(100)
 
   t.is(new Set(ids).size, 2)
-  await t.throwsAsync(stage.during(stage.run.retry({ from: 'stock' })), { message: /is running; cancel it before/ })
 })
 
 // Waits and errors

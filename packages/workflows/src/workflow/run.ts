@@ -225,7 +225,7 @@ export class Run {
     const isNewCode = state.block !== null && state.block.by !== this.host.codeId
     const history = await this.calls.load()
     change?.(history)
-    if (isNewCode && state.error === null) this.retries.tryNewCode(history)
+    if (isNewCode) this.retries.tryNewCode(history)
     this.calls.beginTurn()
     const error = await this.#advance()
     this.calls.endTurn()

@@ -1,12 +1,12 @@
 import { type Protocol, protocol } from 'troupe'
 import type { Entities } from 'troupe/data'
-import { type Queue, type Workflow, workflow } from 'troupe/workflows'
+import { FinalError, type Queue, type Workflow, workflow } from 'troupe/workflows'
 import type { Mail } from './mail.ts'
 import type { Tenant } from './protocol.ts'
 
 export const PERIOD_MS = 30 * 86_400_000
 
-/** The customer has paid, so no outage may end the run. */
+/** The customer has paid, so the run continues by itself after any outage. */
 const PERSISTENT = { attempts: Number.POSITIVE_INFINITY }
 
 export interface Payment {
@@ -29,7 +29,7 @@ export function subscription(tenants: Entities<Tenant>, mails: Queue<Mail>): Wor
       const untilMs = paidMs + PERIOD_MS
       const to = await ctx.step('upgrade', () => tenants.get(team).ask('upgrade', untilMs), PERSISTENT)
       // The dashboard lists failed runs, so the payment is not overlooked.
-      if (to === null) throw new Error(`the payment is for the team ${team}, which does not exist`)
+      if (to === null) throw new FinalError(`the payment is for the team ${team}, which does not exist`)
 
       // The id of a step is the same in each attempt, so the queue adds each mail once.
       const mail = (step: string, subject: string, text: string) =>
@@ -40,7 +40,7 @@ export function subscription(tenants: Entities<Tenant>, mails: Queue<Mail>): Wor
       const hasEnded = await ctx.step('expire', () => tenants.get(team).ask('expire', untilMs), PERSISTENT)
       if (hasEnded) await mail('farewell', 'Your pro plan has ended', `${team} is back on the free plan.`)
     },
-    // A bug in a new version blocks the run until you deploy a fix. Without this option, the run would fail.
-    { blockOnBugs: true },
+    // An unexpected error blocks the run until you deploy a fix. Without this option, the run would fail.
+    { blockOnErrors: true },
   )
 }
