@@ -166,6 +166,7 @@ export async function run(
   ])
     .option('--group <name>', 'the group of the job, or a filter')
     .option('--reason <text>', 'for cancel')
+    .option('--skip <n>', 'for list with --status: how many jobs to leave out')
   querying('drain [node]', 'stop a node gracefully and wait for it; by default the one at --url')
     .option('--replicas', 'move all its replicas to other nodes instead, and leave it running')
     .action(async (node: string | undefined, options: ActionOptions) => {

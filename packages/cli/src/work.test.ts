@@ -112,6 +112,7 @@ test('the command retries a group in order, lists the newest first, and cancels 
     await sleep(5)
   }
   t.regex(await troupe('queues mails list --status dead'), /\nb .*\na .*\nc /)
+  t.regex(await troupe('queues mails list --status dead --skip 1 --limit 1'), /--skip 2 .*ERROR\na [^\n]*$/s)
   t.regex(await troupe('queues mails get a'), /"group": "g".*"stack": " +at /s)
 
   isDown = false

@@ -68,7 +68,7 @@ for (const hasEngine of [false, true]) {
     await world.advance(3_000)
     const dead = async () => {
       const marks = []
-      for await (const { payload } of used.deadLetters()) marks.unshift(markOf(payload))
+      for await (const { payload } of used.deadLetters()) marks.push(markOf(payload))
       return marks
     }
     t.deepEqual([ran, await during(dead())], [jobs, jobs])

@@ -18,6 +18,7 @@ export interface WorkOptions extends NodeOptions {
   readonly group?: string
   readonly all?: boolean
   readonly limit?: string
+  readonly skip?: string
   readonly rate?: string
   readonly yes?: boolean
   readonly attribute?: string
@@ -79,6 +80,8 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
   }
   if (id !== undefined && ['counts', 'list', 'schedules', ...QUEUE_ACTIONS].includes(action))
     throw new CommandError(`${action} takes no id.`, CALLED_WRONGLY)
+  if (options.skip !== undefined && (action !== 'list' || options.status === undefined))
+    throw new CommandError('--skip needs list and --status.', CALLED_WRONGLY)
   if (name === undefined || action === 'counts') {
     if (kind === 'queue') requireNone(filter, 'counts')
     const shown = name === undefined ? names : [name]
@@ -101,9 +104,10 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
     return print(runs, () => runTable(runs))
   }
   if (action === 'list') {
-    const { limit = '50' } = options
-    const items = (await read(client, { ...part, ...filter, limit, show: 'jobs' })) as readonly never[]
-    if (items.length === Number(limit)) terminal.err(`These are the first ${limit}. Pass --limit for more.`)
+    const { limit = '50', skip = '0', status } = options
+    const items = (await read(client, { ...part, ...filter, limit, skip, show: 'jobs' })) as readonly never[]
+    const next = status === undefined ? '' : `, or --skip ${Number(skip) + Number(limit)} for the next page`
+    if (items.length === Number(limit)) terminal.err(`These are the first ${limit}. Pass --limit for more${next}.`)
     return print(items, () => jobTable(items))
   }
   if (action === 'get') {
