@@ -439,10 +439,16 @@ slowTest('the views show entities, runs and jobs as their APIs do', async (t) =>
     ['active', 'completed', 'dead', 'delayed', 'waiting', 'waiting'],
   )
   for (const { queue, job_group: group, run_at: at, ...job } of jobs) {
-    const { atMs, payload = null, ...expected } = await mails.get({ id: job.id, group })
+    const { atMs, payload = null, cause: _, ...expected } = await mails.get({ id: job.id, group })
     t.deepEqual({ queue, group, ...job }, { queue: 'mails', payload, ...expected })
     t.true(atMs === null ? at === null : Math.abs(at - atMs) <= 1)
   }
+
+  // So many leases are parked.
+  mails.work(() => isHeld, { concurrency: 1_100 })
+  await Promise.all(Array.from({ length: 1_100 }, (_, i) => mails.add('hold', { id: `held ${i}` })))
+  await until(async () => (await mails.status()).counts.active === 1_101)
+  t.is((await rows(`SELECT id FROM ${schema}.troupe_jobs WHERE status = 'active' AND run_at < now()`)).length, 1_101)
 })
 
 slowTest('the views decode no row of a keyspace, whichever plan PostgreSQL chooses', async (t) => {

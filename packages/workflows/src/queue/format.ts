@@ -1,5 +1,6 @@
 /*
- * The stored forms of a partition, and the tuples of its messages. Only this file knows their positions.
+ * The stored forms of a partition, and the tuples of its messages. Only this file knows their positions, apart from the
+ * view `troupe_jobs` on PostgreSQL.
  *
  * A node of 0.1.0 may take a partition over at any time. It keeps the fields of the state and the collections that it does not know,
  * and drops the `Extras` of each job that it saves.
@@ -49,6 +50,8 @@ interface Extras {
   readonly place?: number
   /** For a job with `maxWaitMs`: when the first of the jobs that it replaces was added. */
   readonly sinceMs?: number
+  /** Present while its lease is parked: the `atMs` that it had as a ready job. */
+  readonly readyMs?: number
   readonly cause?: SavedError
   readonly progress?: Uint8Array
   /** The reason for which a leased job is cancelled. It is deleted at the end of its lease. */

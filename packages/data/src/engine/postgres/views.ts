@@ -128,6 +128,8 @@ export function views(schema: string): string {
   // A row of a partition has this prefix, 8 characters for its generation, its collection, its own key, and a suffix of 3 characters.
   const partition = `${bytes('r\x0c')} || substring(r.key FROM 3)`
   const payloadRow = `substring(j.key FOR 44) || ${bytes('\x08payloads')} || substring(j.key FROM 55 FOR length(j.key) - 60)`
+  // A job whose lease is parked is saved as delayed, and has this field.
+  const readyMs = "job -> 17 ->> 'readyMs'"
   return `
   CREATE TABLE ${schema}.troupe_types (name text PRIMARY KEY, kind text NOT NULL);
   CREATE FUNCTION ${json}(_cbor bytea, _at integer DEFAULT 0) RETURNS jsonb
@@ -148,10 +150,10 @@ export function views(schema: string): string {
     WHERE run ->> 'status' IS NOT NULL;
   CREATE VIEW ${schema}.troupe_jobs AS
     SELECT substr(t.name, 7) AS queue, job ->> 0 AS id, job ->> 2 AS job_group,
-      CASE WHEN job ->> 6 NOT IN ('blocked', 'ready') THEN job ->> 6
+      CASE WHEN ${readyMs} IS NOT NULL THEN 'active' WHEN job ->> 6 NOT IN ('blocked', 'ready') THEN job ->> 6
         WHEN leased ? ${key}(substring(j.key FROM 55 FOR length(j.key) - 64)) THEN 'active' ELSE 'waiting' END AS status,
       (job ->> 3)::integer AS priority,
-      CASE WHEN job ->> 6 NOT IN ('blocked', 'completed') THEN ${time('job ->> 7')} END AS run_at,
+      CASE WHEN job ->> 6 NOT IN ('blocked', 'completed') THEN ${time(`coalesce(${readyMs}, job ->> 7)`)} END AS run_at,
       (job ->> 10)::integer AS failures, job ->> 12 AS error,
       coalesce(${nested('job ->> 4')}, (
         SELECT ${nested(`${json}(value) #>> '{}'`)} FROM ${schema}.troupe_rows

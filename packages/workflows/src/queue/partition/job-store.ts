@@ -164,9 +164,11 @@ export class JobStore {
     this.save(job)
   }
 
-  /** Saves a leased job as a delayed one. It keeps its `order`, which every other change of its phase replaces. */
+  /** Saves a leased job as a delayed one. */
   park(job: StoredJob, untilMs: number): void {
+    const readyMs = job.extras?.readyMs ?? job.atMs
     this.#leave(job)
+    job.extras = { ...job.extras, readyMs }
     job.phase = 'delayed'
     job.atMs = untilMs
     this.#totals.counts.delayed++
@@ -176,8 +178,9 @@ export class JobStore {
   }
 
   /** Reverses `park`. */
-  unpark(job: StoredJob, readyMs: number): void {
-    assert(job.phase === 'delayed', 'a parked job is saved as delayed')
+  unpark(job: StoredJob): void {
+    const readyMs = job.extras?.readyMs
+    assert(job.phase === 'delayed' && readyMs !== undefined, 'a parked job is saved as delayed')
     this.#leave(job)
     job.phase = 'ready'
     job.atMs = readyMs
@@ -349,6 +352,9 @@ export class JobStore {
     this.#totals.counts[job.phase]--
     if (job.phase === 'delayed' || job.phase === 'completed') this.#timers.delete(timerOf(job))
     else if (job.phase === 'dead') this.#dead.delete(job.order)
+    if (job.extras?.readyMs === undefined) return
+    const { readyMs: _, ...extras } = job.extras
+    job.extras = extras
   }
 
   #putPayload(job: StoredJob, payload: Uint8Array): void {

@@ -14,19 +14,15 @@ export interface Lease {
   readonly token: number
   readonly key: string
   readonly job: StoredJob
-  /** The time since which the job has been ready. */
-  readonly readyMs: number
   /** The number of the turn that has granted or loaded it. */
   readonly turn: number
   isParked: boolean
 }
 
-/** The row of a parked lease, by token. It is valid while its job is delayed, and has that `order`. */
+/** The row of a parked lease, by token. It is valid while its job has `readyMs`, which a node of 0.1.0 drops with any change. */
 interface ParkedLease {
   readonly worker: string
   readonly key: string
-  readonly order: number
-  readonly readyMs: number
 }
 
 /** Each exchange lists all leases of its worker. */
@@ -105,16 +101,16 @@ export class Leases {
       for (const { token, key } of leases) {
         const job = jobs.get(key)
         assert(job?.phase === 'ready', 'the job of a lease in the state is saved as ready')
-        this.#add(holder, { token, key, job, readyMs: job.atMs, turn: 0, isParked: false })
+        this.#add(holder, { token, key, job, turn: 0, isParked: false })
       }
     }
     const stale: number[] = []
     for (const { key: token, value } of rows) {
-      const { worker, key, order, readyMs } = value
+      const { worker, key } = value
       const holder = this.#holders.get(worker)
       const job = jobs.get(key)
-      if (holder === undefined || job?.phase !== 'delayed' || job.order !== order) stale.push(token)
-      else this.#add(holder, { token, key, job, readyMs, turn: 0, isParked: true })
+      if (holder === undefined || job?.extras?.readyMs === undefined) stale.push(token)
+      else this.#add(holder, { token, key, job, turn: 0, isParked: true })
     }
     this.#stale = stale
     this.#isLoaded = true
@@ -149,7 +145,7 @@ export class Leases {
   /** Leases a job that was taken from the index `ready`. */
   grant(holder: Holder, job: StoredJob): Lease {
     const token = ++this.#state.lastNumber
-    const lease = { token, key: keyOf(job), job, readyMs: job.atMs, turn: this.#turn, isParked: false }
+    const lease = { token, key: keyOf(job), job, turn: this.#turn, isParked: false }
     this.#add(holder, lease)
     return lease
   }
@@ -168,7 +164,7 @@ export class Leases {
     if (!lease.isParked) return
     this.#parked--
     this.#rows.delete(lease.token)
-    this.#jobs.unpark(lease.job, lease.readyMs)
+    this.#jobs.unpark(lease.job)
   }
 
   /** Called when the delay of a parked job has ended. */
@@ -203,10 +199,10 @@ export class Leases {
   }
 
   #park({ worker, leaseMs }: Holder, lease: Lease): void {
-    const { token, key, job, readyMs } = lease
+    const { token, key, job } = lease
     lease.isParked = true
     this.#parked++
-    this.#rows.put(token, { worker, key, order: job.order, readyMs })
+    this.#rows.put(token, { worker, key })
     this.#jobs.park(job, this.#ctx.clock.wall() + leaseMs + PARKED_MS)
   }
 }

@@ -69,8 +69,8 @@ async function examined(
 
 export function infoOf({ leases }: Parts, job: StoredJob): JobInfo {
   const { id, group, priority, phase, failures, error } = job
-  const lease = leases.of(keyOf(job))
-  if (lease !== undefined) return { id, group, status: 'active', priority, atMs: lease.readyMs, failures, error }
+  if (leases.of(keyOf(job)) !== undefined)
+    return { id, group, status: 'active', priority, atMs: job.extras?.readyMs ?? job.atMs, failures, error }
   const status = phase === 'blocked' || phase === 'ready' ? 'waiting' : phase!
   const atMs = phase === 'blocked' || phase === 'completed' ? null : job.atMs
   return { id, group, status, priority, atMs, failures, error }
