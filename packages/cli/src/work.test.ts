@@ -119,3 +119,21 @@ slowTest('the status and the metrics show the calls that stay in the outbox [rea
   t.regex(status, /^outbox queue-mials: 1 waiting, 0 failed, no node delivers them$/m)
   t.regex(status, /^1 .*calls in the outbox to "queue-mails" have failed: .*is a queue, and not a workflow/s)
 })
+
+test('the command pages runs, finds them by attribute, and pauses schedules [real time]', async (t) => {
+  const { system, troupe } = await site(t)
+  const code = async (_, { customer }) => `for ${customer}`
+  const attributes = { customer: ({ customer }) => customer }
+  const runs = workflows(system, workflow(protocol('checkout'), code, { attributes }), { shards: 1 })
+  for (const [id, customer] of Object.entries({ a: 'ada', b: 'bob', c: 'ada' }))
+    await runs.run(id, { customer }, PATIENT)
+  await runs.schedule('yearly', {}, { cron: '0 0 1 1 *' })
+
+  const [, cursor] = /--before "(.*)"/.exec(await troupe('workflows checkout list --limit 2'))
+  t.regex(await troupe(`workflows checkout list --before ${cursor}`), /^0 ID [^\n]*\na +completed[^\n]*$/)
+  t.regex(await troupe('workflows checkout list --attribute customer=ada'), /\nc +completed.*\na +completed[^\n]*$/)
+  t.regex(await troupe('workflows checkout remove --attribute colour=red --yes'), /^1 .*"attributes" must be/)
+  t.regex(await troupe('workflows checkout get b'), /^result: "for bob"$/m)
+  t.regex(await troupe('workflows checkout pause-schedule yearly'), /^0 pause-schedule: 1 changed/)
+  t.regex(await troupe('workflows checkout schedules'), /\nyearly +0 0 1 1 \* \(UTC\) +allow +yes/)
+})

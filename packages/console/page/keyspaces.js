@@ -16,7 +16,9 @@ export function keyspacesOf({ nodes, reporters = [] }) {
 
 /** Whether the verdict has a fault of one of these keyspaces. @param {ClusterView} view @param {readonly string[]} names */
 export function hasFault({ verdict = [] }, names) {
-  return verdict.some(({ severity, subject }) => severity !== 'notice' && names.includes(subject))
+  // A workflow has the name of its keyspace, but its runs say nothing about the replicas.
+  const ofStorage = verdict.filter(({ kind }) => !kind.startsWith('runs-'))
+  return ofStorage.some(({ severity, subject }) => severity !== 'notice' && names.includes(subject))
 }
 
 /** The uids and names of the members that are unreachable, and may come back. @param {ClusterView} view */

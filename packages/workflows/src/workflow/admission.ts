@@ -80,8 +80,9 @@ export class Admission {
   #semaphores(): readonly string[] {
     const { group, parent } = this.#state
     const { id, runConcurrency } = this.#host.settings
-    // A child of the same workflow would wait for the slot of its parent.
-    const isLimited = runConcurrency !== Number.POSITIVE_INFINITY && parent?.ref.type !== id
+    // A descendant of a run of the same workflow would wait for the slot of that run.
+    const isDescendant = parent !== null && (parent.ref.type === id || parent.ancestors?.includes(id) === true)
+    const isLimited = runConcurrency !== Number.POSITIVE_INFINITY && !isDescendant
     return [...(group === undefined ? [] : [semaphoreOf(group)]), ...(isLimited ? [semaphoreOf(null)] : [])]
   }
 }

@@ -73,11 +73,14 @@ const OUTCOMES = {
   ],
   'retryIf that throws': [(ctx) => ctx.step('ship', () => fail('no'), { retryIf: ({ no }) => no.field }), 'blocked'],
   'a result that cannot be saved': [(ctx) => ctx.step('ship', () => () => {}), 'blocked'],
+  'a plain error of a child without the option': [(ctx) => ctx.child('ship', Child, 'throws'), 'running'],
   'a failing step of a child without the option': [(ctx) => ctx.child('ship', Child, null), 'running'],
 }
 for (const [title, [rest, status]] of Object.entries(OUTCOMES))
   test(`${title} leaves the run ${status} (W7)`, async (t) => {
-    const { stage, calls } = await checkout(rest, SAFE, (ctx) => ctx.step('hand over', () => fail('down'), ONCE))
+    const { stage, calls } = await checkout(rest, SAFE, (ctx, input) =>
+      input === 'throws' ? fail('oops') : ctx.step('hand over', () => fail('down'), ONCE),
+    )
     t.like(await stage.status(), { status })
     t.deepEqual(calls, status === 'failed' ? ['charge', 'undo charge'] : ['charge'])
   })
@@ -126,4 +129,15 @@ test('the function gets the fields of a plain object that a step has thrown', as
 test('a step can return the rest of its context', async (t) => {
   const { stage } = await checkout((ctx) => ctx.step('ship', ({ signal, id, ...rest }) => [rest]))
   t.deepEqual(await stage.result(), [{ attempt: 1 }])
+})
+
+test('an attempt that a retry has started early does not count, and keeps the time of the next one', async (t) => {
+  let attempts = 0
+  const options = { attempts: 2, backoff: { minMs: 100_000, maxMs: 100_000 } }
+  const { stage, calls } = await checkout((ctx) => ctx.step('ship', () => ++attempts < 3 && fail('down'), options), {})
+  await stage.during(stage.run.retry())
+  await stage.world.advance(90_000)
+  t.is(attempts, 2)
+  t.false(await stage.result())
+  t.deepEqual(calls, ['charge'])
 })

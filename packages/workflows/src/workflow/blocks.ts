@@ -34,6 +34,12 @@ export function versionError(needed: number, own: number): RunError {
   return runError('blocked', `it needs version ${needed} of the code, but its node has version ${own}; ${wayOut}`)
 }
 
+/** For an added call that must be undone after a rollback has removed it. */
+export function lostUndoError({ name }: Entry): RunError {
+  const wayOut = 'deploy code that does, or retry the run with "downgrade" to skip that undo'
+  return runError('blocked', `the added call "${name}" must be undone, but the code does not reach it; ${wayOut}`, name)
+}
+
 /** For an entry that the code no longer reaches. */
 export function disagreement(entry: Entry, { outcome, fresh, thrown: original }: Replay): RunError {
   const thrown = outcome !== null && 'error' in outcome ? outcome.error : null

@@ -26,6 +26,8 @@ export class Calls {
   replay: Replay | null = null
   /** The running attempts, by the number of their entry. */
   readonly attempts: Map<number, Attempt> = new Map()
+  /** The times at which the attempts were due that a retry has started early. Their failures do not count. */
+  readonly hurried: Map<number, number> = new Map()
   readonly #ctx: EntityContext<RunMessages>
   readonly #host: RunHost
   readonly #state: RunState
@@ -166,12 +168,18 @@ export class Calls {
     const fields = { target, id, after, hasUndo, isLate, isAdded: options.added === true, choices }
     const entry = this.history.add(kind, name, ctx.clock.wall(), fields)
     if (kind === 'step') this.schedule(entry)
-    if (child !== null) {
-      const ref = this.#runOf(this.#host.settings.id, ctx.key)
-      const parent = { ref, id: id!, ...(this.blockOnErrors && { blockOnErrors: true as const }) }
-      ctx.tell(child, '$start', { input: input!, parent })
-    }
+    if (child !== null) ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!) })
     return entry
+  }
+
+  #asParentOf(id: string): RunState['parent'] {
+    const { parent } = this.#state
+    return {
+      ref: this.#runOf(this.#host.settings.id, this.#ctx.key),
+      id,
+      ...(this.blockOnErrors && { blockOnErrors: true }),
+      ...(parent !== null && { ancestors: [...new Set([...(parent.ancestors ?? []), parent.ref.type])] }),
+    }
   }
 
   /** After a retry, an undone step needs a new id, or an outside system would ignore it as a duplicate. So does a child with a new input. */
@@ -253,13 +261,13 @@ export class Calls {
     if (!waits || (attempt === undefined && entry.kind !== 'child')) this.end(entry, 'cancelled')
   }
 
-  /** Cancels the failed children that an operator has retried. They no longer have an open entry. */
-  cancelRetriedChildren(): void {
+  /** Ends the failed children that an operator has retried. They no longer have an open entry. @param entries default: all */
+  endRetriedChildren(message: '$cancel' | '$terminate', entries?: Iterable<Entry>): void {
     if (this.#state.hasRetriedChildren !== true) return
-    delete this.#state.hasRetriedChildren
-    for (const { kind, status, target, id } of this.history.calls.values())
+    if (entries === undefined) delete this.#state.hasRetriedChildren
+    for (const { kind, status, target, id } of entries ?? this.history.calls.values())
       if (kind === 'child' && status === 'failed')
-        this.#ctx.tell(this.#runOf(target!, id!), '$cancel', 'the run was cancelled by its parent')
+        this.#ctx.tell(this.#runOf(target!, id!), message, 'the run was ended by its parent')
   }
 
   /** Ends all open entries, undos and children included, without waiting for them. */
@@ -276,5 +284,6 @@ export class Calls {
   unload(): void {
     this.loaded = this.replay = null
     this.attempts.clear()
+    this.hurried.clear()
   }
 }

@@ -321,11 +321,11 @@ export class History {
     this.update(entry, { status: 'running', endedMs: null, failures: 0, order: 0 })
   }
 
-  /** Deletes all entries but the signals that no wait has taken, and replaces the input. Load the history again afterwards. */
-  restart(input: Uint8Array, nowMs: number): void {
+  /** Replaces the input, and deletes all other entries. Load the history again afterwards. @param kept by default the signals that no wait has taken */
+  restart(input: Uint8Array, nowMs: number, kept: ReadonlySet<Entry> = this.signals): void {
     for (const entry of this.entries.values())
       if (entry.kind === 'input') this.update(entry, { value: input, startedMs: nowMs, endedMs: nowMs })
-      else if (!this.signals.has(entry)) this.#rows.delete(entry.number)
+      else if (!kept.has(entry)) this.#rows.delete(entry.number)
   }
 
   /** Deletes a call that has ended without taking a signal. */

@@ -33,6 +33,8 @@ export interface RunInfo {
   readonly isFailing?: true
   /** Present while the function has not started, because of a delay or a limit on concurrent runs. */
   readonly waitsFor?: 'delay' | 'slot'
+  /** Present if a start with `replace` waits for the end of this run. */
+  readonly hasReplacement?: true
   /** The run that has started this one with `ctx.child`. */
   readonly parent?: { readonly workflow: string; readonly id: string }
   readonly group?: string
@@ -53,7 +55,7 @@ export interface Block {
 export interface RunState
   extends Omit<
     { -readonly [K in keyof RunInfo]: RunInfo[K] },
-    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent'
+    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent' | 'hasReplacement'
   > {
   /** Null until the run starts. */
   status: RunStatus | null
@@ -91,8 +93,10 @@ interface Parent {
   readonly ref: EntityRef<RunMessages>
   /** The id of the child. */
   readonly id: string
-  /** The steps and bugs of the child then block too, because its failure would undo the parent. */
+  /** The child inherits it, because its failure would undo the parent. */
   readonly blockOnErrors?: true
+  /** The workflows of the runs above the parent. */
+  readonly ancestors?: readonly string[]
 }
 
 export interface Start {
@@ -113,12 +117,12 @@ export interface StartPlan {
 export interface PlannedStart {
   readonly input: Uint8Array
   readonly plan: StartPlan
-  /** The time of the first start that this one has replaced. */
-  readonly sinceMs?: number
 }
 
-/** `removed`: an ended run had the id, so the caller repeats its request. */
-export type Started = { readonly isNew: boolean; readonly slot: SlotRequest | null } | 'removed'
+export interface Started {
+  readonly isNew: boolean
+  readonly slot: SlotRequest | null
+}
 
 /** The request of a run to a semaphore. */
 export interface SlotRequest {
@@ -222,6 +226,7 @@ export function infoOf(id: string, state: RunState): RunInfo | null {
     ...(progress !== undefined && { progress: decode(progress) }),
     ...(phase === 'failing' && { isFailing: true }),
     ...(phase === 'waiting' && { waitsFor: state.waitsFor! }),
+    ...(state.next !== undefined && { hasReplacement: true }),
     ...(parent !== null && { parent: { workflow: parent.ref.type, id: parent.ref.key } }),
     ...(group !== undefined && { group }),
     ...(attributes !== undefined && { attributes }),

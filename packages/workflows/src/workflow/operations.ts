@@ -2,6 +2,7 @@ import { InvalidOptionError } from '@troupe/core'
 import { copyState } from '@troupe/core/internal'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import type { RunSummary, RunTrouble, RunView } from '../views.ts'
+import type { HistoryEntry } from './history.ts'
 import type { RunHost } from './host.ts'
 import { countRuns, type RunFilter } from './listing.ts'
 import { PHASES, type RunInfo, type RunPhase } from './messages.ts'
@@ -26,7 +27,11 @@ export function workflowsPart(host: RunHost, runs: Workflows<AnyWorkflow>): Oper
   async function viewOf(run: WorkflowRun<AnyWorkflow>, timeoutMs: number): Promise<RunView | null> {
     const [info, history] = await Promise.all([run.status({ timeoutMs }), run.history({ timeoutMs })])
     if (info === null) return null
-    const entries = history.slice(-SHOWN_ENTRIES).map((entry) => ({ ...entry, value: plain(entry.value) }))
+    const statusOf = ({ status, error }: HistoryEntry): string =>
+      info.status === 'blocked' && status === 'running' && error?.reason === 'blocked' ? 'blocked' : status
+    const entries = history
+      .slice(-SHOWN_ENTRIES)
+      .map((entry) => ({ ...entry, status: statusOf(entry), value: plain(entry.value) }))
     const result = info.status === 'completed' ? plain(await run.result({ timeoutMs })) : undefined
     const omitted = history.length - entries.length
     return { ...shown(info), ...(result !== undefined && { result }), entries, omitted, nowMs: system.clock.wall() }

@@ -21,6 +21,12 @@ export function appendOutput(rows: EntityRows<Uint8Array, number>, value: Uint8A
   if (key > KEPT_VALUES) rows.delete(key - KEPT_VALUES)
 }
 
+/** Deletes all values. The keys of later ones continue after theirs. */
+export async function clearOutput(rows: EntityRows<Uint8Array, number>): Promise<void> {
+  const [[first], [last]] = await Promise.all([rows.list({ limit: 1 }), rows.list({ limit: 1, reverse: true })])
+  if (first !== undefined) for (let key = first.key; key <= last!.key; key++) rows.delete(key)
+}
+
 /** The values after a key. The last page of a run that has ended is the mark of its end. */
 export async function outputAfter(
   rows: EntityRows<Uint8Array, number>,

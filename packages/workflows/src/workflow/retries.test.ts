@@ -176,3 +176,55 @@ test('a replay on the real runtime keeps the winners of races with long chains o
   t.true(replays[0].includes('first'))
   t.deepEqual(replays, [replays[0], replays[0]])
 })
+
+test('a child is not retried after its parent has replaced it and completed', async (t) => {
+  const { stage, calls, child } = await family((ctx) => ctx.child('ship', Child, null, { undo: () => {} }))
+  await stage.during(stage.run.retry())
+  await stage.result()
+  t.false(await stage.during(child.retry()))
+  t.is(calls.filter((call) => call === 'ship').length, 1)
+})
+
+test('retry from a child cancels the run of it that an operator has retried', async (t) => {
+  const { stage, calls, child } = await family((ctx) => ctx.child('ship', Child, null).catch(() => ctx.waitFor('go')))
+  await stage.during(child.retry())
+  await stage.during(stage.run.retry({ from: 'ship' }))
+  await stage.result()
+  await stage.world.advance(20_000)
+  t.deepEqual(calls, ['charge', 'ship'])
+})
+
+test('retry from a step of an open run restarts the timeout of its race (W8)', async (t) => {
+  let tookMs = 0
+  const stage = await Stage.start(async (ctx) => {
+    const reserve = ctx.step(
+      'reserve',
+      () => new Promise((resolve) => stage.system.after(tookMs, () => resolve('reserved'))),
+    )
+    const winner = await Promise.race([reserve, ctx.sleep('timeout', 60_000)])
+    await ctx.waitFor('go')
+    return winner
+  })
+  await stage.begin()
+  await stage.world.advance(57_000)
+  tookMs = 10_000
+  await stage.during(stage.run.retry({ from: 'reserve' }))
+  await stage.during(stage.run.signal('go'))
+  t.is(await stage.result(), 'reserved')
+})
+
+test('downgrade skips the undo of an added step that a rollback has removed, and runs the others', async (t) => {
+  const { calls, step } = recorder()
+  const code = (isNew) => async (ctx) => {
+    await step(ctx, 'charge')
+    if (isNew) await ctx.step('hold', () => {}, { added: true, undo: () => {} })
+    await ctx.waitFor('go')
+  }
+  const stage = await begun(code(true))
+  await stage.deploy(code(false))
+  await stage.during(stage.run.cancel())
+  t.regex((await stage.error(t)).message, /the added call "hold" must be undone/)
+  t.true(await stage.during(stage.run.retry({ downgrade: true })))
+  t.is((await stage.error(t)).reason, 'cancelled')
+  t.deepEqual(calls, ['charge', 'undo charge'])
+})

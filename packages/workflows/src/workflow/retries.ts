@@ -5,7 +5,7 @@ import type { Calls } from './calls.ts'
 import { type RunError, runError } from './errors.ts'
 import type { Entry, History } from './history.ts'
 import type { RunMessages, RunState } from './messages.ts'
-import { Replay } from './replay.ts'
+import { isTimer, Replay } from './replay.ts'
 import { type RetriedRun, repeatedAfterEnd, rewindOf, withDependents } from './rewind.ts'
 import type { Run } from './run.ts'
 import { archive } from './timeline.ts'
@@ -56,18 +56,40 @@ export class Retries {
     return (await this.#refusalOfParent()) ?? this.#restart(from)
   }
 
-  /** Continues a run of a newer version with this node's code, if that code reaches all saved calls. */
+  /** Continues a run with older code than it needs: it gets the node's version, and skips the undos that this code lacks. */
   async downgrade(): Promise<RunError | boolean> {
+    if (!this.#run.isActive && !this.#canRestart) return false
+    const refusal = this.#run.program === null ? await this.#takeOwnVersion() : null
+    if (refusal !== null) return refusal
+    const wasBlocked = this.#state.status === 'blocked'
+    await this.#run.turn()
+    await this.#run.turn((history) => this.#skipLostUndos(history))
+    return wasBlocked && !this.#run.isActive ? true : (await this.retry()) || wasBlocked
+  }
+
+  #skipLostUndos(history: History): void {
+    const { undo, label, host } = this.#run
+    for (const entry of history.calls.values()) {
+      const isLost = (entry.isAdded || entry.isLate) && this.#calls.replay?.calls.has(entry.name) === false
+      if (!isLost || !history.needsUndo(entry) || undo?.covers(entry) !== true) continue
+      host.system.log.warn(`${label}: the undo of "${entry.name}" is skipped, so the effect of that call remains`)
+      history.update(entry, { hasUndo: false })
+      const started = history.undos.get(entry.name)
+      if (started !== undefined) this.#calls.end(started, 'cancelled')
+    }
+  }
+
+  /** @returns the error if this node's code does not reach the saved calls */
+  async #takeOwnVersion(): Promise<RunError | null> {
     const { system, settings } = this.#run.host
-    if (this.#run.program !== null || !(this.#run.isActive || this.#canRestart)) return this.retry()
     const program = { system, code: settings.code, key: this.#ctx.key, version: settings.version }
     const replay = new Replay(program, await this.#calls.load(), { passed: Number.POSITIVE_INFINITY })
     await replay.advance()
-    const missing = replay.missing(this.#state.error === null ? null : () => true)
+    const missing = replay.missing(this.#state.error === null ? null : ({ isAdded, isLate }) => !isAdded && !isLate)
     const unreachable = missing && (await replay.unreachable(missing))
     if (unreachable !== undefined) return disagreement(unreachable, replay)
     this.#state.version = settings.version
-    return this.retry()
+    return null
   }
 
   /** Gives each step that blocks the run another attempt, because the code may be fixed. One that crashes would never stop. */
@@ -82,11 +104,10 @@ export class Retries {
     const state = this.#state
     if (state.status === null) return 'has been removed, and may have undone it'
     if (state.error !== null) return 'has undone it; retry that run instead'
-    if (state.status === 'completed') return null
     const { calls } = await this.#calls.load()
     const entry = [...calls.values()].find((one) => one.kind === 'child' && one.id === id)
-    if (entry?.status !== 'failed') return 'has not continued after its failure; retry that run instead'
-    state.hasRetriedChildren = true
+    if (entry?.status !== 'failed') return 'has cancelled or replaced it, or has not handled its failure yet'
+    if (this.#run.isActive) state.hasRetriedChildren = true
     return null
   }
 
@@ -121,7 +142,12 @@ export class Retries {
     const failed = [...open].filter(
       ({ number, failures }) => failures > 0 && !calls.attempts.has(number) && calls.callOf(number) !== undefined,
     )
-    for (const entry of failed) calls.schedule(entry)
+    const alarms = new Map(this.#ctx.alarms().map(({ name, id, atMs }) => [`${name} ${id}`, atMs]))
+    for (const entry of failed) {
+      const dueMs = alarms.get(`$attempt ${entry.number}`)
+      if (dueMs !== undefined && !calls.hurried.has(entry.number)) calls.hurried.set(entry.number, dueMs)
+      calls.schedule(entry)
+    }
     return failed.length > 0
   }
 
@@ -149,9 +175,16 @@ export class Retries {
   async #startRewind(from: Entry): Promise<RunError | boolean> {
     const run = this.#retriedRun
     if (run.program === null) return versionError(this.#state.version, this.#run.host.settings.version)
-    const repeated = await withDependents(run, new Set([from]))
+    const calls = [...(await withDependents(run, new Set([from])))]
+    // A timer that has started together with a repeated call may be its timeout, and must not end early for the repetition.
+    const starts = new Set(calls.map(({ after }) => after))
+    const repeated = new Set([
+      ...calls,
+      ...[...run.history.open].filter((one) => isTimer(one) && starts.has(one.after)),
+    ])
     return this.#run.turn(() => {
       this.#state.rewinding = { from: from.name, numbers: [...repeated].map(({ number }) => number) }
+      this.#calls.endRetriedChildren('$cancel', repeated)
     })
   }
 

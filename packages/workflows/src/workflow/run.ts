@@ -3,7 +3,7 @@ import { warnLimited } from '@troupe/core/internal'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
 import { Admission } from './admission.ts'
 import { ATTEMPTS } from './attempt.ts'
-import { disagreement, functionError, versionError } from './blocks.ts'
+import { disagreement, functionError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
 import { failedCallOf, type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
@@ -183,7 +183,8 @@ export class Run {
     if (!this.isActive) return false
     await this.calls.load()
     this.calls.terminate()
-    this.calls.cancelRetriedChildren()
+    this.calls.endRetriedChildren('$terminate')
+    if (this.state.next !== undefined) delete this.state.next
     Object.assign(this.state, { error: runError('cancelled', reason), isTerminated: true, pending: [] })
     this.#finish('cancelled')
     this.#answerPolls()
@@ -275,7 +276,7 @@ export class Run {
     if (undo === null && state.waitsFor !== undefined) return null
     if (undo !== null)
       for (const entry of history.open) if (!entry.isLate && undo.covers(entry)) calls.stop(entry, true)
-    if (undo?.isWhole) calls.cancelRetriedChildren()
+    if (undo?.isWhole) calls.endRetriedChildren('$cancel')
     if (program === null) return this.#advanceWithoutCode()
     calls.replay ??= new Replay(program, history, { passed: state.passed, onStrayEnd: () => this.#wake() })
     const { replay } = calls
@@ -284,7 +285,8 @@ export class Run {
       const missing = replay.missing(undo?.covers)
       if (missing !== undefined) {
         const entry = await replay.unreachable(missing)
-        if (entry !== undefined) return disagreement(entry, replay)
+        if (entry !== undefined)
+          return undo !== null && entry.isAdded ? lostUndoError(entry) : disagreement(entry, replay)
         continue
       }
       if (undo !== null) return this.#advanceUndo(undo, replay)
@@ -312,9 +314,9 @@ export class Run {
   }
 
   #blocks(fault: Fault): boolean {
-    const { blockOnBugs, blockOnErrors } = this.host.settings
+    const { blockOnErrors } = this.calls
     if (fault === 'undeclared') return blockOnErrors
-    if (fault === 'bug') return blockOnBugs || this.calls.blockOnErrors
+    if (fault === 'bug') return blockOnErrors || this.host.settings.blockOnBugs
     return fault !== 'final'
   }
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Flow, Stage } from '../testing/stage.ts'
+import { Child, Flow, Stage } from '../testing/stage.ts'
 
 /** Each run records its input, and waits for a signal if that starts with "hold". */
 async function stageOf(options = {}) {
@@ -50,13 +50,27 @@ test('replace debounces a start, for at most maxWaitMs, and loses no input', asy
 })
 
 test('a start with replace follows a run that has begun, also after a restart', async (t) => {
-  const { stage, begins, start, finish } = await stageOf()
+  const { stage, begins, start } = await stageOf()
   await start('r', 'hold')
   t.deepEqual([await start('r', 'b', { replace: true }), await start('r', 'c', { replace: true })], [true, false])
   await stage.deploy()
-  await finish('r')
+  t.like(await stage.status(), { hasReplacement: true })
+  await stage.during(stage.run.signal('go'))
+  for (let i = 0; i < 20; i++) t.false(await start('r', 'duplicate'))
+  await stage.world.advance(500)
   t.deepEqual(begins, ['hold', 'c'])
   t.deepEqual(await stage.timeline(), ['step begin completed'])
+})
+
+test('a replacement with another group leaves its line, and joins the other one (W9)', async (t) => {
+  const { begins, start, finish } = await stageOf()
+  for (const group of 'ab') await start(group, `hold ${group}`, { group })
+  await start('r', 'old', { group: 'a' })
+  await start('r', 'new', { group: 'b', replace: true })
+  await finish('a')
+  t.deepEqual(begins, ['hold a', 'hold b'])
+  await finish('b')
+  t.deepEqual(begins, ['hold a', 'hold b', 'new'])
 })
 
 test('runs beyond runConcurrency wait in order, also across a restart, a cancel and a retry (W9)', async (t) => {
@@ -91,9 +105,10 @@ test('a semaphore takes back a slot that no run holds, and then leaves no row', 
   t.is(await stage.during(stage.runs.entities.count({ prefix: semaphore })), 0)
 })
 
-test('a child of the same workflow needs no slot', async (t) => {
-  const code = (ctx, depth) => (depth === 0 ? Promise.resolve('leaf') : ctx.child('inner', Flow, depth - 1))
-  const stage = await (await Stage.start(code, { runConcurrency: 1 })).begin(2)
+test('a descendant of a run of the same workflow needs no slot', async (t) => {
+  const code = (ctx, depth) =>
+    depth === 0 ? Promise.resolve('leaf') : ctx.child('inner', depth === 1 ? Flow : Child, depth - 1)
+  const stage = await (await Stage.start(code, { runConcurrency: 1 }, code)).begin(2)
   t.is(await stage.result(), 'leaf')
 })
 

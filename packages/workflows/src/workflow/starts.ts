@@ -1,7 +1,16 @@
 import { toError, warnLimited } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
-import { decode } from './history.ts'
-import type { PlannedStart, RunMessages, RunState, Start, Started, StartPlan } from './messages.ts'
+import { decode, type History } from './history.ts'
+import {
+  newRunState,
+  type PlannedStart,
+  type RunMessages,
+  type RunState,
+  type Start,
+  type Started,
+  type StartPlan,
+} from './messages.ts'
+import { clearOutput } from './output.ts'
 import type { Run } from './run.ts'
 
 const MAX_ATTRIBUTE_LENGTH = 200
@@ -19,63 +28,93 @@ export class Starts {
   }
 
   async start({ input, parent }: Start): Promise<boolean> {
-    if (this.#state.status !== null) return parent !== null && this.#run.retries.rejoin()
-    this.#state.parent = parent
-    return this.#create({ input, plan: {} })
+    const state = this.#state
+    if (state.status !== null && parent === null) return false
+    state.parent = parent
+    return state.status === null ? this.#create({ input, plan: {} }) : this.#run.retries.rejoin()
   }
 
   async startPlanned(start: PlannedStart): Promise<Started> {
-    const { status, endedMs, next } = this.#state
-    if (start.plan.replace === true && endedMs !== null && next === undefined) {
-      this.#ctx.forget()
-      return 'removed'
-    }
-    const isNew =
-      status === null ? await this.#create(start) : start.plan.replace === true && (await this.#replace(start))
+    let isNew = false
+    if (this.#state.status === null) isNew = await this.#create(start)
+    else if (start.plan.replace === true) isNew = await this.#replace(start)
     return { isNew, slot: this.#run.admission.request }
   }
 
-  /** Replaces the run that has ended with its `next` one. That start replaces nothing, because any other one is newer. */
+  /** Replaces the run that has ended with its `next` one. */
   async startNext(): Promise<void> {
-    const ctx = this.#ctx
     const { next, endedMs } = this.#state
     if (next === undefined || endedMs === null) return
-    const input = (await ctx.rows<Uint8Array, string>('next').get('input'))!
-    ctx.forget()
-    ctx.tell(this.#run.host.runs.get(ctx.key), '$startPlanned', { ...next, input })
+    const input = (await this.#ctx.rows<Uint8Array, string>('next').get('input'))!
+    await this.#renew({ input, plan: next.plan }, next.sinceMs)
   }
 
-  async #create({ input, plan, sinceMs }: PlannedStart): Promise<boolean> {
-    const { host, calls } = this.#run
+  async #create(start: PlannedStart): Promise<boolean> {
     const nowMs = this.#ctx.clock.wall()
+    const history = await this.#run.calls.reload()
+    history.add('input', 'input', nowMs, { status: 'completed', endedMs: nowMs, value: start.input })
+    return this.#begin(start, nowMs)
+  }
+
+  /** Replaces a run that has ended, in one turn, so that no request finds its id free. */
+  async #renew(start: PlannedStart, sinceMs: number): Promise<boolean> {
+    const ctx = this.#ctx
+    const state = this.#state
+    const history = await this.#run.calls.load()
+    history.restart(start.input, ctx.clock.wall(), new Set())
+    await clearOutput(ctx.rows('output'))
+    ctx.rows('signals').delete('taken')
+    ctx.rows('next').delete('input')
+    ctx.cancel('$expire')
+    const { lastNumber } = history
+    const rewind = { lastNumber, obsolete: state.rewind?.obsolete ?? [] }
+    const fresh = { ...newRunState(), rewind, generationStart: lastNumber + 1 }
+    for (const name of Object.keys(state)) if (!Object.hasOwn(fresh, name)) Reflect.deleteProperty(state, name)
+    Object.assign(state, fresh)
+    await this.#run.calls.reload()
+    return this.#begin(start, sinceMs)
+  }
+
+  #begin({ input, plan }: PlannedStart, startedMs: number): Promise<boolean> {
+    const { host } = this.#run
     host.counts.started++
-    const { version } = host.settings
-    Object.assign(this.#state, { status: 'running', uid: host.newUid(), version, startedMs: sinceMs ?? nowMs })
-    const history = await calls.reload()
-    history.add('input', 'input', nowMs, { status: 'completed', endedMs: nowMs, value: input })
+    Object.assign(this.#state, { status: 'running', uid: host.newUid(), version: host.settings.version, startedMs })
     this.#setAttributes(input)
     this.#apply(plan)
     return this.#run.turn()
   }
 
   /** @returns whether the start leads to a further run */
-  async #replace({ input, plan }: PlannedStart): Promise<boolean> {
+  async #replace(start: PlannedStart): Promise<boolean> {
+    const { input, plan } = start
     const state = this.#state
-    const { waitsFor, round, error, next } = state
-    if (waitsFor === undefined || round > 0 || error !== null) {
-      const sinceMs = next?.sinceMs ?? this.#ctx.clock.wall()
-      const { group, deadlineMs } = plan
-      state.next = { sinceMs, plan: { group, deadlineMs, at: this.#dueMsOf(plan, sinceMs) ?? undefined } }
-      this.#ctx.rows('next').put('input', input)
-      return next === undefined
+    const { waitsFor, round, error, next, endedMs } = state
+    const nowMs = this.#ctx.clock.wall()
+    if (endedMs !== null && next === undefined) return this.#renew(start, nowMs)
+    if (waitsFor !== undefined && round === 0 && error === null) {
+      await this.#run.turn((history) => this.#replaceWaiting(start, history))
+      return false
     }
-    await this.#run.turn((history) => {
-      history.update(history.entries.get(1)!, { value: input })
-      this.#setAttributes(input)
-      // A run that waits for a slot keeps its place.
-      if (waitsFor === 'delay') this.#apply(plan)
-    })
-    return false
+    const sinceMs = next?.sinceMs ?? nowMs
+    const { group, deadlineMs } = plan
+    state.next = { sinceMs, plan: { group, deadlineMs, at: this.#dueMsOf(plan, sinceMs) ?? undefined } }
+    this.#ctx.rows('next').put('input', input)
+    return next === undefined
+  }
+
+  /** A run that waits for a slot keeps its place, unless the new options need another one. */
+  #replaceWaiting({ input, plan }: PlannedStart, history: History): void {
+    const state = this.#state
+    history.update(history.entries.get(1)!, { value: input })
+    this.#setAttributes(input)
+    const isDue = (this.#dueMsOf(plan, state.startedMs) ?? 0) <= this.#ctx.clock.wall()
+    if (state.waitsFor === 'slot' && isDue && plan.group === state.group && plan.deadlineMs === state.deadlineMs) return
+    this.#run.admission.leave()
+    // The ticket of its next request contains the uid.
+    state.uid = this.#run.host.newUid()
+    delete state.group
+    delete state.deadlineMs
+    this.#apply(plan)
   }
 
   #apply(plan: StartPlan): void {

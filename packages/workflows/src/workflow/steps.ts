@@ -122,6 +122,8 @@ export class Steps {
     // A retry may have loaded the history again during the attempt.
     const entry = calls.history.entries.get(number)!
     calls.attempts.delete(number)
+    const dueMs = calls.hurried.get(number)
+    calls.hurried.delete(number)
     if ('value' in attempted) {
       const refusal = kind === 'step' ? calls.history.refusalOf(attempted.value) : null
       if (refusal !== null) return void this.#attempted(entry, unsaved(this.#stepHost, name, refusal))
@@ -129,6 +131,10 @@ export class Steps {
       return void calls.end(entry, 'completed', attempted)
     }
     counts.failedAttempts++
+    if (dueMs !== undefined && attempted.isFinal !== true && attempted.isPoison !== true) {
+      calls.history.update(entry, { error: attempted.error })
+      return void this.#ctx.alarm('$attempt', { at: dueMs, id: String(number) }, number)
+    }
     const changes = { failures: entry.failures + 1, error: attempted.error }
     const blocks = calls.blockOnErrors && attempted.isFinal !== true && entry.phase !== 'stopping'
     if (attempted.retryMs === null && blocks)

@@ -41,7 +41,6 @@ import {
   type RunMessages,
   type RunStatus,
   SCHEDULE_PREFIX,
-  type Started,
   type StartPlan,
 } from './messages.ts'
 import { workflowsPart } from './operations.ts'
@@ -95,7 +94,7 @@ export interface StartOptions extends AskOptions {
 interface RetryOptions extends AskOptions {
   /** A call to repeat, with the steps behind it. An open run first undoes those steps, and no others. */
   readonly from?: string | undefined
-  /** Continues a run of a newer `version` with the node's code, if that code reaches its saved calls. Default false. */
+  /** After a rollback, gives the run the node's `version`, and skips the undos of added steps that the code lacks. Default false. */
   readonly downgrade?: boolean | undefined
 }
 
@@ -197,8 +196,7 @@ export class Workflows<P extends WorkflowShape> {
     const bytes = encode('the input', input)
     if (plan === null && this.#host.settings.runConcurrency === Number.POSITIVE_INFINITY)
       return run.ask('$start', { input: bytes, parent: null }, waiting)
-    let started: Started = 'removed'
-    while (started === 'removed') started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {} }, waiting)
+    const started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {} }, waiting)
     // The run has sent the same request, but that of the caller's next run could overtake it.
     if (started.slot !== null)
       await this.#runs
