@@ -1,8 +1,9 @@
 // For the console, the server and workflows: these may change with any version.
 
+export { PERMIT, type Permit } from './entities/activation/permit.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
 export { type Crashes, crashed, holdMs, isPoison, isSuspect, poisonError, RESUMED } from './entities/crashes/poison.ts'
-export { type Restart, restartScheduler } from './entities/crashes/restart-scheduler.ts'
+export { type Restart, restartScheduler, type Work } from './entities/crashes/restart-scheduler.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
 export type {

@@ -92,7 +92,7 @@ for (const hasEngine of [false, true])
         const { desks } = site.node
         const { id } = (await site.during(desks.status())).nodes.find(({ name }) => name === node)
         await site.during(desks.drain(id))
-        await site.world.advance(3_000)
+        await site.until(() => site.starts.at(-1).node !== node, 15_000)
         await site.during(desks.undrain(id))
       } else {
         site.world.network.partition([[node], THREE.filter((other) => other !== node)])
@@ -138,4 +138,48 @@ test('a job restarts without a delay after one crash', async (t) => {
   await site.during(site.world.boot('a'))
   await site.world.advance(1_000)
   t.is(site.starts.length, 2)
+})
+
+for (const [kind, poisonKind] of [
+  ['job', 'job'],
+  ['step', 'step'],
+  ['queue job', 'queue job'],
+  ['step', 'queue job'],
+  ['queue job', 'job'],
+])
+  slowTest(`a healthy ${kind} is not given up while one poison ${poisonKind} after another arrives`, async (t) => {
+    const site = await Site.start({ restarts: true, leaseMs: 5_000 })
+    await site.add(kind, { name: 'healthy', ms: 30_000, attempts: 1 })
+    for (let i = 0; i < 8; i++) {
+      await site.addSurely(poisonKind, { ...POISON, name: `poison ${i}`, attempts: 1 })
+      await site.world.advance(20_000)
+    }
+    await site.until(() => site.finished.length > 0, 20 * MINUTE)
+    t.deepEqual([site.finished, site.givenUp.has('healthy')], [['healthy'], false])
+  })
+
+for (const kind of ['job', 'step', 'queue job'])
+  slowTest(`a poison ${kind} is given up although healthy work never stops arriving`, async (t) => {
+    const site = await Site.start({ restarts: true, leaseMs: 5_000, concurrency: 2 })
+    await site.add(kind, { ...POISON, attempts: 1 })
+    for (let i = 0; i < 60; i++) {
+      await site.addSurely(kind, { name: `${i}`, ms: 3_000, attempts: 1 })
+      await site.world.advance(1_000)
+    }
+    await site.until(() => new Set(site.finished).size === 60, 5 * MINUTE)
+    t.deepEqual([new Set(site.finished).size, site.givenUp.size + (await deadLetters(site))], [60, 1])
+    t.true(site.crashes <= 6, `${site.crashes} crashes`)
+  })
+
+slowTest('new work does not wait for a suspect that the next crash would not give up', async (t) => {
+  const site = await Site.start({ restarts: true })
+  await site.add('job', { name: 'suspect', ms: 1e9, attempts: 1 })
+  for (let starts = 2; starts <= 3; starts++) {
+    site.world.crash('a')
+    await site.during(site.world.boot('a'))
+    await site.until(() => site.starts.length === starts, MINUTE)
+  }
+  for (const kind of ['job', 'step', 'queue job']) await site.add(kind, { name: kind, ms: 1 })
+  await site.world.advance(500)
+  t.is(site.finished.length, 3)
 })

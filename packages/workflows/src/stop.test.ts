@@ -74,6 +74,19 @@ for (const hasEngine of [false, true]) {
   })
 }
 
+slowTest('a stop starts no step that waits for a slot', async (t) => {
+  const site = await Site.start({ concurrency: 2 })
+  await site.add('step', ...Array.from({ length: 12 }, (_, i) => ({ name: `${i}`, ms: 3_000 })))
+  await site.world.advance(500)
+  const sinceMs = site.world.nowMs
+  await stopAll(site, ['a'])
+  t.deepEqual([site.starts.length, site.finished.length, site.log], [2, 2, []])
+  t.true(site.world.nowMs - sinceMs < 3_000)
+  await site.world.start()
+  await site.world.advance(20_000)
+  t.deepEqual([site.starts.length, site.finished.length], [12, 12])
+})
+
 slowTest('a stop aborts a job after stopTimeoutMs, and no number of stops makes it a suspect', async (t) => {
   const site = await Site.start()
   for (const kind of ['job', 'step']) await site.add(kind, { name: kind, ms: 1e9, attempts: 1 })

@@ -73,7 +73,10 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly idleMs?: number
   /** Above this number, the least recently used entities are evicted. Default 100,000. */
   readonly maxActive?: number
-  /** `system.stop` waits this long for the running jobs. It then aborts them, and their next owner starts them again. Default 10,000. */
+  /**
+   * `system.stop` and a planned move of a shard wait this long for the running jobs. The jobs are then aborted, and their next owner
+   * starts them again. Default 10,000.
+   */
   readonly stopTimeoutMs?: number
 }
 
@@ -152,7 +155,7 @@ function build<P>(
     engine === null || space === null
       ? new ReplicatedShards(system, name, { copies, reads, spread, startsWithOneShard, keyspace })
       : new EngineShards(engine, space)
-  const type = new HostedType(types, definition as unknown as Entity<never>, router, storage)
+  const type = new HostedType(types, definition as unknown as Entity<never>, router, storage, stopTimeoutMs)
   const { problem } = router
   router.problem = () => (types.isHeld ? HELD : problem())
   const region = new RegionNode(type, { runsEntities, idleMs, maxActive })
@@ -165,7 +168,7 @@ function build<P>(
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
   system.spawn(gateway(types, router, feeds, fronts), { name: `entities-${name}-gate` })
   const phases = internalsOf(system).stopPhases
-  phases.addOwn('jobs', `jobs of ${name}`, () => residents.stopJobs(stopTimeoutMs), stopTimeoutMs + 2 * SAVE_MS)
+  phases.addOwn('jobs', `jobs of ${name}`, () => residents.stopJobs(), stopTimeoutMs + 2 * SAVE_MS)
   phases.addOwn('tells', `tells to ${name}`, () => router.tells.drain(system))
   system.onStop('actors-stopped', `asks to ${name}`, () => {
     polls.stop()

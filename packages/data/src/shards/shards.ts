@@ -69,6 +69,8 @@ export interface Shards {
   listBacklogMs?(shard: number): number
   /** The error for a request that would add data; null while the storage has room. `write` itself never fails with it. */
   growthRefusal?(): Error | null
+  /** Called when a job starts on this node. A storage that has this need not call `ShardListener.drain` before that. */
+  expectJobs?(): void
 }
 
 export interface ShardListener {
@@ -82,6 +84,12 @@ export interface ShardListener {
   assigned(shard: number, isAssigned: boolean): void
   /** A claim of this node may have ended. A storage calls this where an idle node would not notice otherwise. */
   fenced(shard: number): void
+  /**
+   * Announces a planned move, split or merge, so that the shard starts no more jobs. Repeat it at least every second until the move.
+   *
+   * @returns whether the move can happen now: the running jobs have ended and are saved, or their time is over
+   */
+  drain?(shard: number): boolean
   /** Reports a claim that the storage has published. */
   claimedElsewhere?(shard: number, fence: number, description: string): void
   /** This node cannot use the storage until it is restarted. */

@@ -1,16 +1,26 @@
 import type { ActorSystem } from '@troupe/core'
-import { type Restart, restartScheduler } from '@troupe/data/internal'
+import { renewed } from '@troupe/core/internal'
+import { type Restart, restartScheduler, type Work } from '@troupe/data/internal'
 import type { LeasedJob, Trial } from './messages.ts'
 
+/** A job's place in the `RestartScheduler`. */
+interface Entry {
+  /** Null unless the job has stalled before. */
+  restart: Restart | null
+  /** Null until the job may start. */
+  work: Work | null
+  stopWaiting: (() => void) | null
+}
+
 /**
- * The jobs that a worker has from one partition, and that have stalled before. They start when the `RestartScheduler` admits them. A
- * suspect starts only after the partition has saved that, and whether it runs alone.
+ * The jobs that a worker has from one partition. They start when the `RestartScheduler` admits them. The partition counts no stall for
+ * a job that is reported as waiting, so such a job starts only after the partition has saved that, and whether it runs alone.
  */
 export class Restarts {
   readonly #system: ActorSystem
   readonly #onChange: () => void
   /** By token. */
-  readonly #restarts = new Map<number, Restart>()
+  #entries = new Map<number, Entry>()
   readonly #waiting = new Set<number>()
   #alone: number | null = null
   /** Callbacks that run when the partition has saved the current `trial`. */
@@ -22,31 +32,46 @@ export class Restarts {
     this.#onChange = onChange
   }
 
-  enter({ token, stalls = 0, isSuspect = false }: LeasedJob, start: () => void): void {
-    const save = (isAlone: boolean, saved: () => void): void => {
-      if (isAlone) this.#alone = token
-      else if (this.#alone === token) this.#alone = null
-      this.#waiting.delete(token)
-      this.#unsaved.push(saved)
+  /** Call it for each leased job, and `leave` when its attempt ends. @returns whether the job starts now; otherwise `start` is called later */
+  enter({ token, stalls = 0, isSuspect = false }: LeasedJob, maxStalls: number, start: () => void): boolean {
+    const scheduler = this.#system.extension(restartScheduler)
+    const entry: Entry = { restart: null, work: stalls === 0 ? scheduler.begin(null) : null, stopWaiting: null }
+    this.#entries = renewed(this.#entries).set(token, entry)
+    if (entry.work !== null) return true
+    const begin = (isAlone: boolean): void => {
+      entry.work = scheduler.begin(entry.restart)
+      if (entry.work === null) entry.stopWaiting = scheduler.whenOpen(() => begin(isAlone))
+      else if (this.#waiting.delete(token)) this.#save(token, isAlone, start)
+      else start()
+    }
+    if (isSuspect || stalls === 0) this.#waiting.add(token)
+    if (stalls === 0) {
       this.#onChange()
+      begin(false)
+      return false
     }
-    const restart: Restart = {
-      crashes: stalls,
-      isSuspect,
-      start: (isAlone) => (isSuspect ? save(isAlone, start) : start()),
-      share: (saved) => save(false, saved),
-    }
-    if (isSuspect) this.#waiting.add(token)
-    this.#restarts.set(token, restart)
-    this.#system.extension(restartScheduler).enter(restart)
+    const share = (saved: () => void): void => this.#save(token, false, saved)
+    entry.restart = { crashes: stalls, isSuspect, isDecisive: stalls >= maxStalls, start: begin, share }
+    scheduler.enter(entry.restart)
+    return false
+  }
+
+  #save(token: number, isAlone: boolean, saved: () => void): void {
+    if (isAlone) this.#alone = token
+    else if (this.#alone === token) this.#alone = null
+    this.#unsaved.push(saved)
+    this.#onChange()
   }
 
   leave(token: number): void {
-    const restart = this.#restarts.get(token)
-    if (restart === undefined) return
-    this.#restarts.delete(token)
+    const entry = this.#entries.get(token)
+    if (entry === undefined) return
+    const scheduler = this.#system.extension(restartScheduler)
+    this.#entries.delete(token)
     this.#waiting.delete(token)
-    this.#system.extension(restartScheduler).leave(restart)
+    entry.stopWaiting?.()
+    if (entry.work !== null) scheduler.end(entry.work)
+    if (entry.restart !== null) scheduler.leave(entry.restart)
   }
 
   /** The field of an exchange, and the function to call when that exchange has succeeded. */

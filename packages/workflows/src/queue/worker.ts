@@ -388,9 +388,10 @@ export class Worker {
       link.runs.set(run.job.token, run)
       this.#unstarted.add(run)
     }
-    const isFresh = ({ job }: Run): boolean => job.stalls === undefined || this.#stopping !== null
-    for (const run of runs) if (!isFresh(run)) link.restarts.enter(run.job, () => this.#start([run]))
-    this.#start(runs.filter(isFresh))
+    const { maxStalls } = this.#queue.options.settings
+    const startsNow = (run: Run): boolean =>
+      this.#stopping !== null || link.restarts.enter(run.job, maxStalls, () => this.#start([run]))
+    this.#start(runs.filter(startsNow))
   }
 
   #start(runs: readonly Run[]): void {

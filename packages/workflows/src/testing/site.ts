@@ -1,5 +1,5 @@
 import { type ActorSystem, type Memory, protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { defined, statusParts } from '@troupe/core/internal'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
 import type { SuspectView } from '@troupe/data/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
@@ -48,6 +48,8 @@ export interface SiteOptions {
   /** The nodes that run no entities. */
   readonly fronts?: readonly string[]
   readonly leaseMs?: number
+  /** The limit on concurrent steps. */
+  readonly concurrency?: number
   readonly queue?: (node: string) => QueueOptions
   /** Whether a node that has ended starts again. */
   readonly restarts?: boolean
@@ -125,7 +127,7 @@ export class Site {
     const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
     if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs })
     const desks = entities(system, desk, storage)
-    const flows = workflows(system, flow, storage)
+    const flows = workflows(system, flow, { ...storage, ...defined({ concurrency: options.concurrency }) })
     this.nodes.set(node.name, { system, desks, flows, tasks })
   }
 
@@ -135,12 +137,26 @@ export class Site {
   }
 
   async add(kind: Kind, ...tasks: readonly Task[]): Promise<void> {
-    const { desks, flows, tasks: jobs } = this.node
-    const add = (task: Task): Promise<unknown> => {
-      if (kind === 'step') return flows.start(task.name, task)
-      return kind === 'queue job' ? jobs.add(task, { id: task.name }) : desks.get(task.name).ask(kind, task)
+    await this.during(Promise.all(tasks.map((task) => this.#send(kind, task))))
+  }
+
+  /** Repeats the request until it is acknowledged, because its node may crash. */
+  async addSurely(kind: Kind, task: Task): Promise<void> {
+    let isAdded = false
+    while (!isAdded) {
+      if (this.world.nodes.size > 0)
+        this.#send(kind, task).then(
+          () => (isAdded = true),
+          () => {},
+        )
+      await this.until(() => isAdded, 1_000)
     }
-    await this.during(Promise.all(tasks.map(add)))
+  }
+
+  #send(kind: Kind, task: Task): Promise<unknown> {
+    const { desks, flows, tasks } = this.node
+    if (kind === 'step') return flows.start(task.name, task)
+    return kind === 'queue job' ? tasks.add(task, { id: task.name }) : desks.get(task.name).ask(kind, task)
   }
 
   during<T>(work: Promise<T>): Promise<T> {

@@ -1,6 +1,7 @@
 import { type ActorSystem, extension } from '@troupe/core'
 import { onAbort } from '@troupe/core/internal'
 import type { Entities } from '@troupe/data'
+import type { Permit } from '@troupe/data/internal'
 import { each } from '../bulk.ts'
 import type { WorkflowsView } from '../views.ts'
 import type { RunMessages } from './messages.ts'
@@ -72,17 +73,37 @@ export class RunHost {
     return true
   }
 
-  /** @returns true with a slot; false if one of the signals has aborted */
-  waitForSlot(signals: readonly AbortSignal[]): Promise<boolean> {
+  /**
+   * Waits without the job's permit, so that a stop or a move neither waits for the attempt nor lets it start.
+   *
+   * @returns true with a slot and the permit; false if one of the signals has aborted
+   */
+  async waitForSlot(permit: Permit, signals: readonly AbortSignal[]): Promise<boolean> {
+    permit.release()
+    while (this.takeSlot() || (await this.#nextSlot(signals))) {
+      if (permit.acquire()) return true
+      // Another shard may be able to use the slot.
+      this.freeSlot()
+      if (!(await this.#unlessAborted(signals, (retry) => permit.whenOpen(retry)))) break
+    }
+    return false
+  }
+
+  #nextSlot(signals: readonly AbortSignal[]): Promise<boolean> {
+    return this.#unlessAborted(signals, (grant) => this.#waiting.add(grant))
+  }
+
+  /** @returns true when `subscribe` calls back; false if one of the signals aborts first */
+  #unlessAborted(signals: readonly AbortSignal[], subscribe: (grant: () => void) => void): Promise<boolean> {
     return new Promise((resolve) => {
       const listeners: ((() => void) | null)[] = []
-      const end = (hasSlot: boolean): void => {
+      const end = (isGranted: boolean): void => {
         this.#waiting.delete(grant)
         for (const remove of listeners) remove?.()
-        resolve(hasSlot)
+        resolve(isGranted)
       }
       const grant = (): void => end(true)
-      this.#waiting.add(grant)
+      subscribe(grant)
       for (const signal of signals) listeners.push(onAbort(signal, () => end(false)))
     })
   }

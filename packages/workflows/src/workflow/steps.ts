@@ -1,6 +1,6 @@
 import { Attempt } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
-import { RESUMED } from '@troupe/data/internal'
+import { PERMIT, type Permit, RESUMED } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
 import type { Calls } from './calls.ts'
 import type { Entry } from './history.ts'
@@ -55,7 +55,8 @@ export class Steps {
     const attempt = new Attempt()
     calls.attempts.set(number, attempt)
     const work = entry.kind === 'undo' ? this.#undoOf(call) : call.work!
-    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot([attempt.signal, job.signal]))
+    const permit = Reflect.get(job, PERMIT) as Permit
+    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
     if (!hasSlot) job.signal.throwIfAborted()
     const { clock } = this.#host.system
     const startedMs = clock.now()

@@ -1,6 +1,6 @@
 import type { Cancellable } from '@troupe/core'
 import type { SuspectView } from '../../shards/views.ts'
-import { type Crashes, crashed, holdMs, isSuspect } from '../crashes/poison.ts'
+import { type Crashes, crashed, holdMs, isDecisive, isSuspect } from '../crashes/poison.ts'
 import { type Restart, restartScheduler } from '../crashes/restart-scheduler.ts'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
 import type { Acquittal, Survivor } from '../format/region-protocol.ts'
@@ -147,8 +147,12 @@ export class CrashGuard {
     watch.restart = {
       crashes: record.count,
       isSuspect: isSuspect(record),
+      isDecisive: isDecisive(record),
       start: (isAlone) => this.#start(key, watch, isAlone),
-      share: (saved) => this.#save(key, { phase: 'shared' }, saved),
+      share: (saved) => {
+        if (watch.restart === null) this.#activation.gate.release(saved)
+        else this.#save(key, { phase: 'shared' }, saved)
+      },
     }
     this.#activation.type.system.extension(restartScheduler).enter(watch.restart)
   }
@@ -171,6 +175,11 @@ export class CrashGuard {
     this.#records.set(key, { ...(this.#records.get(key) ?? NO_CRASHES), ...changes })
     this.#activation.gate.saveAgain()
     this.#activation.gate.release(saved)
+  }
+
+  /** Null unless the `RestartScheduler` has started that job. */
+  restartOf(slot: string): Restart | null {
+    return this.#watches.get(slot)?.restart ?? null
   }
 
   /** Saves the name of a running job for reports. @returns null if no crash has interrupted it */
@@ -237,8 +246,9 @@ export class CrashGuard {
   }
 
   #leave(watch: Watch): void {
-    if (watch.restart !== null) this.#activation.type.system.extension(restartScheduler).leave(watch.restart)
+    const { restart } = watch
     watch.restart = null
+    if (restart !== null) this.#activation.type.system.extension(restartScheduler).leave(restart)
   }
 
   /** Called when the claim has ended. @returns the work that may be saved as running */

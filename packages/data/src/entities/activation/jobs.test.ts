@@ -84,7 +84,7 @@ slowTest('a job starts again on another node without a message, and its last tur
   cluster.world.network.heal()
   t.deepEqual([await cluster.during(stale), signal.aborted], ['AbortError', true])
   t.deepEqual(
-    (await logAfter(70_000)).filter((line) => line === 'end a'),
+    (await logAfter(80_000)).filter((line) => line === 'end a'),
     ['end a'],
   )
 })
@@ -102,6 +102,27 @@ slowTest('a restart of its entity aborts a job, and starts it again without coun
       'the job "work" has already finished, or was cancelled or replaced',
     ],
   )
+})
+
+slowTest('a job that keeps making its entity restart repeats with a growing delay', async (t) => {
+  const work = ({ ctx }) => ctx.entity({ id: 'agent' }, 'x').ask('startAndThrow')
+  const { cluster, ask, attempts } = await start({ work }, { idleMs: 60_000 })
+  await ask('start', ['a', { attempts: 3, backoff: { minMs: 500 } }])
+  await cluster.world.advance(10_000)
+  const gaps = gapsOf(attempts.map(({ atMs }) => atMs))
+  t.deepEqual(gaps.slice(1), [500, 1_000, 2_000, 4_000])
+  t.regex(cluster.log.join(), /job "work" of .* is held back for \d+ ms: its entity restarted in its last 2 runs/)
+})
+
+slowTest('a job that has run for a minute starts again immediately after a restart of its entity', async (t) => {
+  const { cluster, ask, attempts } = await start({ work: () => new Promise(() => {}) }, { idleMs: 60_000 })
+  await ask('start', ['a', { backoff: { minMs: 600_000 } }])
+  for (let starts = 2; starts <= 4; starts++) {
+    await cluster.world.advance(61_000)
+    await ask('startAndThrow')
+    await cluster.world.advance(500)
+    t.is(attempts.length, starts)
+  }
 })
 
 test('a restart during a commit, or during the handler of an alarm, is not a failed attempt', async (t) => {

@@ -1,8 +1,8 @@
 import { InvalidOptionError } from '@troupe/core'
 import { Attempt, internalsOf, onAbort, runDetached, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
-import { RESUMED } from '../crashes/poison.ts'
-import { type Alarm, slotOf } from '../format/alarm.ts'
+import { holdMs, PROVEN_MS, RESUMED } from '../crashes/poison.ts'
+import { type Alarm, DEFAULT_RETRY, slotOf } from '../format/alarm.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
@@ -13,6 +13,7 @@ import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import { type Admission, skip } from './mailbox.ts'
+import { PERMIT, Permit } from './permit.ts'
 
 /** A handler that `job` has declared. */
 export type JobHandler = (payload: unknown, context: JobContext) => unknown
@@ -21,6 +22,7 @@ export type JobHandler = (payload: unknown, context: JobContext) => unknown
 interface Run {
   readonly alarm: Alarm
   readonly attempt: Attempt
+  readonly permit: Permit
   /** In ms of the system's clock. */
   readonly sinceMs: number
 }
@@ -31,6 +33,16 @@ interface Settle {
   reject(error: unknown): void
 }
 
+/** The restarts of its entity that have interrupted a job in a row. */
+interface Interruptions {
+  readonly count: number
+  /** The start of the latest interrupted attempt, in ms of the system's clock. */
+  readonly sinceMs: number
+}
+
+/** They outlive the incarnation, and end with the alarm. They are not saved, because a move costs one more attempt anyway. */
+const interruptions = /* @__PURE__ */ new WeakMap<Alarm, Interruptions>()
+
 const ENDED = 'has already finished, or was cancelled or replaced'
 
 /**
@@ -38,6 +50,7 @@ const ENDED = 'has already finished, or was cancelled or replaced'
  *
  * Invariants:
  * - An attempt starts only after its alarm is saved as running, so every later owner of the entity starts another one.
+ * - An attempt starts only with its `Permit`, and holds it until its end is saved.
  * - An attempt can commit only while its alarm is in the row, its incarnation lives, and it has not timed out.
  */
 export class Jobs {
@@ -53,8 +66,10 @@ export class Jobs {
     this.#currentTurn = currentTurn
   }
 
-  get isRunning(): boolean {
-    return this.#running.size > 0
+  /** Whether an attempt has its permit. The others have not started their work. */
+  get isWorking(): boolean {
+    for (const { permit } of this.#running.values()) if (permit.sinceMs !== null) return true
+    return false
   }
 
   /** The jobs that the storage may have as running. */
@@ -88,19 +103,45 @@ export class Jobs {
       startCommit(activation, turn)
     }
     type.eventLoop.tick()
-    const run: Run = { alarm, attempt: new Attempt(), sinceMs: type.clock.now() }
+    const permit = new Permit(activation, due.slot)
+    const run: Run = { alarm, attempt: new Attempt(), permit, sinceMs: type.clock.now() }
     this.#running.set(alarm, run)
     answerWhenSaved(due, null)
-    const begin = (): void => {
-      if (this.runs(alarm)) void this.#run(run, handler)
-    }
-    activation.gate.release(() => runDetached(internalsOf(type.system).runtime.scheduler, begin))
+    const delayMs = this.#delayOf(run)
+    if (delayMs > 0) activation.shard.after(delayMs, () => this.#begin(run, handler))
+    else this.#begin(run, handler)
   }
 
-  async #run({ alarm, attempt }: Run, handler: JobHandler): Promise<void> {
+  /** A job may be the cause of the restarts that interrupt it, so it must not repeat without a pause. */
+  #delayOf({ alarm, sinceMs: nowMs }: Run): number {
+    const last = interruptions.get(alarm)
+    if (last === undefined) return 0
+    const delayMs = Math.ceil(last.sinceMs + holdMs(last.count, (alarm.retry ?? DEFAULT_RETRY).minMs) - nowMs)
+    if (delayMs <= 0) return 0
+    const { type, path } = this.#activation
+    const why = `its entity restarted in its last ${last.count} runs; fix the failing handler, or let it call ctx.replyError`
+    type.warn(`the job "${alarm.name}" of ${path} is held back for ${delayMs} ms: ${why}`, `restarts ${alarm.name}`)
+    return delayMs
+  }
+
+  #begin(run: Run, handler: JobHandler): void {
+    const activation = this.#activation
+    if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
+    const begin = (): void => {
+      if (this.runs(run.alarm)) void this.#run(run, handler)
+    }
+    activation.gate.release(() => runDetached(internalsOf(activation.type.system).runtime.scheduler, begin))
+  }
+
+  async #run({ alarm, attempt, permit }: Run, handler: JobHandler): Promise<void> {
     const activation = this.#activation
     const commit = <T>(work: () => T) => this.#queueTurn(alarm, attempt.signal, work) as Promise<Awaited<T>>
-    const context: JobContext = attempt.contextOf({ id: alarm.id, attempt: alarm.failures + 1, commit })
+    const context: JobContext = attempt.contextOf({
+      id: alarm.id,
+      attempt: alarm.failures + 1,
+      commit,
+      [PERMIT]: permit,
+    })
     const namer = activation.guard?.namer(slotOf(alarm)) ?? null
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
     const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
@@ -141,6 +182,7 @@ export class Jobs {
       if (current.has(alarm)) continue
       this.#running.delete(alarm)
       this.#ending.add(run)
+      if (run.permit.sinceMs === null) run.permit.revoke()
       this.#activation.gate.release(() => {
         this.#ending.delete(run)
         abort(run, ENDED)
@@ -154,11 +196,10 @@ export class Jobs {
     const why = `its node is stopping, and has waited ${waitedMs} ms for it (stopTimeoutMs)`
     for (const [alarm, run] of this.#running) {
       this.#running.delete(alarm)
-      guardOf(activation).suspend(slotOf(alarm), true)
-      activation.type.warn(
-        `the job "${alarm.name}" of ${activation.path} is aborted, and will run again: ${why}`,
-        'stop',
-      )
+      const hasRun = run.permit.sinceMs !== null
+      guardOf(activation).suspend(slotOf(alarm), hasRun)
+      const line = `the job "${alarm.name}" of ${activation.path} is aborted, and will run again: ${why}`
+      if (hasRun) activation.type.warn(line, 'stop')
       abort(run, `was interrupted because ${why}`)
     }
   }
@@ -169,12 +210,23 @@ export class Jobs {
     this.#running.clear()
     // The turns that have ended these attempts are never saved if the entity moves first.
     for (const run of this.#ending) abort(run, ENDED)
-    for (const run of runs) abort(run, 'was interrupted because its entity restarted or moved')
+    for (const run of runs) {
+      this.#countInterruption(run)
+      abort(run, 'was interrupted because its entity restarted or moved')
+    }
+  }
+
+  #countInterruption({ alarm, permit: { sinceMs } }: Run): void {
+    if (sinceMs === null) return
+    const hasRunWell = this.#activation.type.clock.now() - sinceMs >= PROVEN_MS
+    const before = hasRunWell ? 0 : (interruptions.get(alarm)?.count ?? 0)
+    interruptions.set(alarm, { count: before + 1, sinceMs })
   }
 }
 
 /** @param what the end of a sentence about the job */
-function abort({ alarm, attempt }: Run, what: string): void {
+function abort({ alarm, attempt, permit }: Run, what: string): void {
+  permit.revoke()
   attempt.giveUp(() => new DOMException(`the job "${alarm.name}" ${what}`, 'AbortError'))
 }
 

@@ -2,8 +2,8 @@
  * The policy for work that may end its process: entity jobs, workflow steps, queue jobs, alarms and durable messages.
  *
  * A crash interrupts all work of a process, so one crash proves nothing. Work that keeps being interrupted is a suspect. It is held
- * back, and then runs apart from other interrupted work. Only crashes of such solitary runs lead to giving up. Work without a crash
- * never waits. The owner of the work stores the counts.
+ * back, and then runs apart from other interrupted work. Only crashes of such solitary runs lead to giving up. New work may be poison
+ * too, so it waits during the run that decides. The owner of the work stores the counts.
  */
 import { backoffMs } from '@troupe/core/internal'
 
@@ -17,16 +17,19 @@ export interface Crashes {
 /** Work is a suspect from this number of crashes on. */
 export const SUSPECT_CRASHES = 2
 const SOLITARY_CRASHES = 2
+const MIN_TOLERATED = SUSPECT_CRASHES + SOLITARY_CRASHES - 1
 const MIN_HOLD_MS = 2_000
 const MAX_HOLD_MS = 10 * 60_000
+/** Work that has run this long is not blamed for a crash beside a suspect, or for earlier restarts of its entity. */
+export const PROVEN_MS = 60_000
 
 export function crashed({ count, alone }: Crashes, wasAlone: boolean): Crashes {
   return { count: count + 1, alone: wasAlone ? alone + 1 : 0 }
 }
 
-/** The delay before the next start. */
-export function holdMs(count: number): number {
-  return count < SUSPECT_CRASHES ? 0 : backoffMs(MIN_HOLD_MS, MAX_HOLD_MS, count - SUSPECT_CRASHES)
+/** The delay before the next start. @param count the number of interruptions in a row */
+export function holdMs(count: number, minMs: number = MIN_HOLD_MS): number {
+  return count < SUSPECT_CRASHES ? 0 : backoffMs(minMs, MAX_HOLD_MS, count - SUSPECT_CRASHES)
 }
 
 /** Whether to give up. @param tolerated the number of crashes that the work may survive */
@@ -39,9 +42,14 @@ export function isSuspect({ count }: Crashes, tolerated: number = Number.POSITIV
   return count >= (tolerated > SUSPECT_CRASHES ? SUSPECT_CRASHES : 1)
 }
 
+/** Whether one more solitary crash gives up work that has few attempts left. */
+export function isDecisive(crashes: Crashes): boolean {
+  return isPoison(crashed(crashes, true), MIN_TOLERATED)
+}
+
 /** The error that gives up work with a number of remaining attempts; null if it runs again. It always gets its solitary runs. */
 export function poisonError(crashes: Crashes, attempts: number): Error | null {
-  const tolerated = Math.max(attempts, SUSPECT_CRASHES + SOLITARY_CRASHES) - 1
+  const tolerated = Math.max(attempts - 1, MIN_TOLERATED)
   if (!isPoison(crashes, tolerated)) return null
   return new Error(`its process crashed ${crashes.count} times in a row while it ran`)
 }

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
-import { SUSPECT_CRASHES } from './poison.ts'
+import { backoffMs, renewed } from '@troupe/core/internal'
+import { PROVEN_MS, SUSPECT_CRASHES } from './poison.ts'
 
 /** Other suspects wait this long for a running one. It doubles with each crash, until it covers the time that the crash needs. */
 const MIN_PROBATION_MS = 15_000
@@ -14,10 +14,17 @@ const SHARE_MS = 5_000
 export interface Restart {
   readonly crashes: number
   readonly isSuspect: boolean
+  /** Whether a crash of its next solitary run may give it up. */
+  readonly isDecisive: boolean
   /** Saves whether the work runs alone, and then starts it. */
   start(isAlone: boolean): void
-  /** Saves that the work no longer runs alone, and then calls `saved`. */
+  /** Saves that the work no longer runs alone, or has ended, and then calls `saved`. */
   share(saved: () => void): void
+}
+
+/** A job or a step whose code is running, whether or not a crash has interrupted it before. */
+export interface Work {
+  readonly sinceMs: number
 }
 
 interface Running {
@@ -28,7 +35,9 @@ interface Running {
 /**
  * Decides when the interrupted work of one process starts again.
  *
- * Invariant: while work is saved as running alone, no other interrupted work starts.
+ * Invariants:
+ * - While work is saved as running alone, no other interrupted work starts.
+ * - While a decisive run is saved as alone, no work at all begins, and all other work has run for `PROVEN_MS`.
  */
 export class RestartScheduler {
   readonly #system: ActorSystem
@@ -37,11 +46,48 @@ export class RestartScheduler {
   readonly #running = new Map<Restart, Running>()
   /** The most suspects that have waited together, by their number of crashes. */
   readonly #peaks = new Map<number, number>()
+  #working = new Set<Work>()
+  /** The suspect that waits for its decisive run, or has it. */
+  #decisive: Restart | null = null
+  /** The callbacks of the work that waits for the end of that run. */
+  readonly #held = new Set<() => void>()
   #timer: Cancellable | null = null
 
   constructor(system: ActorSystem) {
     this.#system = system
   }
+
+  // All work
+
+  /** Call it before the code of a job or a step starts. @returns null if the work must wait, with `whenOpen` */
+  begin(restart: Restart | null): Work | null {
+    if (this.#decisive !== null && this.#decisive !== restart) return null
+    const work = { sinceMs: this.#system.clock.now() }
+    this.#working = renewed(this.#working).add(work)
+    return work
+  }
+
+  end(work: Work): void {
+    this.#working.delete(work)
+    if (this.#decisive !== null) this.#advanceIn(0)
+  }
+
+  /** Calls `retry` once, when the current decisive run is over. @returns cancels that */
+  whenOpen(retry: () => void): () => void {
+    this.#held.add(retry)
+    if (this.#held.size === 1) this.#advanceIn(0)
+    return () => void this.#held.delete(retry)
+  }
+
+  #open(restart: Restart): void {
+    if (this.#decisive !== restart) return
+    this.#decisive = null
+    const held = [...this.#held]
+    this.#held.clear()
+    for (const retry of held) retry()
+  }
+
+  // Interrupted work
 
   /** Calls `restart.start` later. */
   enter(restart: Restart): void {
@@ -51,7 +97,15 @@ export class RestartScheduler {
 
   /** Called when the work has ended, or no longer waits. */
   leave(restart: Restart): void {
+    const running = this.#running.get(restart)
+    // Until its end is saved, a crash by new work would count as its own.
+    if (running !== undefined && restart === this.#decisive) this.#share(restart, running, () => this.#remove(restart))
+    else this.#remove(restart)
+  }
+
+  #remove(restart: Restart): void {
     if (this.#waiting.delete(restart) || this.#running.delete(restart)) this.#advanceIn(0)
+    this.#open(restart)
   }
 
   /** Called when the owner has lost the work. Its code may ignore the abort, so suspects still wait for the rest of its probation. */
@@ -62,11 +116,13 @@ export class RestartScheduler {
     running.mode = 'shared'
     this.#system.after(Math.max(0, leftMs), () => this.leave(restart))
     this.#advanceIn(0)
+    this.#open(restart)
   }
 
   #advanceIn(delayMs: number): void {
     this.#timer?.cancel()
-    this.#timer = this.#waiting.size === 0 ? null : this.#system.after(delayMs, () => this.#advance())
+    const isIdle = this.#waiting.size + this.#held.size === 0
+    this.#timer = isIdle ? null : this.#system.after(delayMs, () => this.#advance())
     if (this.#waiting.size === 0) this.#peaks.clear()
   }
 
@@ -78,15 +134,26 @@ export class RestartScheduler {
       if (running.mode === 'sharing') return
       const leftMs = running.sinceMs + (hasOthers ? MIN_PROBATION_MS : probationMs(restart)) - nowMs
       if (leftMs > 0) this.#advanceIn(leftMs)
-      else this.#share(restart, running)
+      else this.#share(restart, running, () => this.#open(restart))
       return
     }
+    if (this.#decisive !== null) return void this.#startDecisive(this.#decisive, nowMs)
     for (const restart of [...this.#waiting]) if (!restart.isSuspect) this.#start(restart, false)
+    const [first] = this.#waiting
+    // New work still begins during this wait, so an endless job does not hold it up.
+    const minMs = first?.isDecisive === true ? PROVEN_MS : 0
     let leftMs = 0
     for (const [restart, { sinceMs }] of this.#running)
-      leftMs = Math.max(leftMs, sinceMs + probationMs(restart) - nowMs)
+      leftMs = Math.max(leftMs, sinceMs + Math.max(minMs, probationMs(restart)) - nowMs)
     if (leftMs <= 0) this.#startRound()
     this.#advanceIn(Math.max(0, leftMs))
+  }
+
+  #startDecisive(restart: Restart, nowMs: number): void {
+    let leftMs = 0
+    for (const { sinceMs } of this.#working) leftMs = Math.max(leftMs, sinceMs + PROVEN_MS - nowMs)
+    if (leftMs === 0) this.#start(restart, true)
+    this.#advanceIn(leftMs)
   }
 
   #startRound(): void {
@@ -97,7 +164,8 @@ export class RestartScheduler {
     const group = alike.slice(0, Math.ceil(peak / ROUNDS))
     if (group.length === alike.length) this.#peaks.delete(first.crashes)
     else this.#peaks.set(first.crashes, peak)
-    for (const restart of group) this.#start(restart, group.length === 1)
+    if (group.length === 1 && first.isDecisive) this.#decisive = first
+    else for (const restart of group) this.#start(restart, group.length === 1)
   }
 
   #start(restart: Restart, isAlone: boolean): void {
@@ -106,11 +174,12 @@ export class RestartScheduler {
     restart.start(isAlone)
   }
 
-  #share(restart: Restart, running: Running): void {
+  #share(restart: Restart, running: Running, then: () => void): void {
     const saved = (): void => {
       limit.cancel()
       running.mode = 'shared'
       this.#advanceIn(0)
+      then()
     }
     const limit = this.#system.after(SHARE_MS, saved)
     running.mode = 'sharing'

@@ -75,6 +75,10 @@ export class Claims implements ShardListener, ShardOwner {
     this.#shardOf(number)?.confirm()
   }
 
+  drain(number: number): boolean {
+    return this.#shardOf(number)?.drain.poll() ?? true
+  }
+
   refused(error: Error): void {
     this.#spans.clear()
     this.endAll()

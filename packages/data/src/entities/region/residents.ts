@@ -128,10 +128,11 @@ export class Residents {
   // Stopping
 
   /** Lets the running jobs finish, and leaves longer ones to the next owner, which then does not count a crash. */
-  async stopJobs(timeoutMs: number): Promise<void> {
+  async stopJobs(): Promise<void> {
+    const timeoutMs = this.#type.stopTimeoutMs
     this.#type.startsJobs = false
     const working = [...this.#runners()].map(({ activation }) => activation).filter(({ jobs }) => jobs !== null)
-    const haveEnded = (): boolean => working.every(({ jobs }) => jobs?.isRunning !== true)
+    const haveEnded = (): boolean => working.every(({ jobs }) => jobs?.isWorking !== true)
     await asGrace(internalsOf(this.#type.system).runtime.clock, () => this.#until(timeoutMs, haveEnded))
     for (const { jobs } of working) jobs?.interrupt(timeoutMs)
     // A job that was due meanwhile has saved that it is not running.

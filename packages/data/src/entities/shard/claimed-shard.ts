@@ -8,6 +8,7 @@ import { generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../form
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
 import { Deletions } from './deletions.ts'
+import { Drain } from './drain.ts'
 import { EvictionCache } from './eviction-cache.ts'
 import type { HostedType } from './hosted-type.ts'
 import { Listings, PAGE_ROWS, type Row } from './listings.ts'
@@ -68,6 +69,7 @@ export class ClaimedShard {
   readonly evicted: EvictionCache = new EvictionCache()
   readonly listings: Listings = new Listings(this)
   readonly deletions: Deletions = new Deletions(this, () => this.#wake())
+  readonly drain: Drain = new Drain(this)
   readonly alarms: AlarmClock
   readonly outbox: Outbox
   readonly backlog: Backlog

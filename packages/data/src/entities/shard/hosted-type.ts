@@ -33,6 +33,8 @@ export class HostedType {
   readonly eventLoop: EventLoopWatch
   /** In a rehearsal, entities handle only requests. */
   readonly isRehearsal: boolean
+  /** How long a stop or a planned move waits for the running jobs. */
+  readonly stopTimeoutMs: number
   /** The name of the storage; empty before its first layout. */
   storage = ''
   /** False once the node is stopping. */
@@ -42,10 +44,11 @@ export class HostedType {
   #signal: AbortSignal | null = null
   #fields: readonly string[] = []
 
-  constructor(types: EntityTypes, definition: Entity<never>, router: Router, shards: Shards) {
+  constructor(types: EntityTypes, definition: Entity<never>, router: Router, shards: Shards, stopTimeoutMs: number) {
     this.name = router.type
     this.definition = definition
     this.shards = shards
+    this.stopTimeoutMs = stopTimeoutMs
     this.router = router
     this.types = types
     this.system = types.system
