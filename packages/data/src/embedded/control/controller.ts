@@ -14,6 +14,7 @@ import {
 import type { SlowMove } from '../../shards/status.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
+import { drainShards } from './drains.ts'
 import { isGettingShards, lacksShards } from './first-shards.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
@@ -218,7 +219,8 @@ export class Controller {
     const name = groupName(this.#options.name, map, number)
     // A group that cannot change now must not block the others.
     const joining = copies.filter(({ isJoining, isLeaving }) => isJoining && !isLeaving).map(({ id }) => id)
-    const isSettled = await strategy.settle(this.#system, name, wanted, joining).catch((error) => {
+    const mayMove = (): Promise<boolean> => drainShards(this.#system, this.#options.name, [number])
+    const isSettled = await strategy.settle(this.#system, name, wanted, joining, mayMove).catch((error) => {
       this.#moves.failed(number, error)
       return false
     })

@@ -2,6 +2,7 @@ import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { groupName, isMoving, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
+import { drainShards } from './drains.ts'
 import type { ShardLoad } from './split-merge.ts'
 import { type CpuLoad, SpreadNeed } from './spread-need.ts'
 
@@ -55,6 +56,8 @@ export class LeaderPlacement {
   #holders: readonly Holder[] = []
   /** The times at which nodes were last seen unhealthy, within `RECOVERY_MS`. */
   readonly #unhealthyMs = new Map<string, number>()
+  /** The time at which a move last had to wait for running jobs. */
+  #drainingMs = Number.NEGATIVE_INFINITY
 
   constructor(system: ActorSystem, options: PlacementOptions) {
     this.#system = system
@@ -77,9 +80,9 @@ export class LeaderPlacement {
     for (const [node, atMs] of this.#unhealthyMs) if (nowMs - atMs >= RECOVERY_MS) this.#unhealthyMs.delete(node)
   }
 
-  /** Whether a node is unhealthy, or has been so recently. */
+  /** Whether a node is unhealthy or a move waits for jobs, now or recently. */
   get isWaiting(): boolean {
-    return this.#unhealthyMs.size > 0
+    return this.#unhealthyMs.size > 0 || this.#system.clock.now() - this.#drainingMs < RECOVERY_MS
   }
 
   /** Whether the load has called for spread leaders. */
@@ -184,8 +187,16 @@ export class LeaderPlacement {
   async #move(map: ShardMap, moves: readonly LeadMove[]): Promise<void> {
     const { name, replicate } = this.#options
     await Promise.all(
-      moves.map(({ shard, copy: replica }) => replicate.lead?.(this.#system, groupName(name, map, shard), replica)),
+      moves.map(({ shard, copy: replica }) =>
+        replicate.lead?.(this.#system, groupName(name, map, shard), replica, () => this.#drain(shard)),
+      ),
     )
+  }
+
+  async #drain(shard: number): Promise<boolean> {
+    const isDrained = await drainShards(this.#system, this.#options.name, [shard])
+    if (!isDrained) this.#drainingMs = this.#system.clock.now()
+    return isDrained
   }
 }
 

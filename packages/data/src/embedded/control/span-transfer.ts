@@ -13,6 +13,8 @@ export interface TransferOptions {
    * target.
    */
   readonly onOwned?: () => Promise<void>
+  /** Asked before the source stops serving the span. With false the transfer copies the latest changes, and asks again. */
+  readonly mayFence?: () => Promise<boolean>
   /** Default 200, which keeps each shard busy for about 2 ms per page. */
   readonly pageRows?: number
   /** With a clock, pages grow while the shards answer slowly. Pages of a fixed size would never catch up with a bulk load. */
@@ -40,7 +42,7 @@ export async function transferSpan(
   transfer: Transfer,
   source: ShardClient,
   target: ShardClient,
-  { onOwned, pageRows = 200, clock }: TransferOptions = {},
+  { onOwned, mayFence, pageRows = 200, clock }: TransferOptions = {},
 ): Promise<boolean> {
   const begin = async (): Promise<SourceState> => (await source.write({ kind: 'begin', ...transfer })) as SourceState
   const id = { transfer: transfer.transfer }
@@ -72,8 +74,9 @@ export async function transferSpan(
       if (revision !== null)
         to = (await target.write({ kind: 'own', ...id, after, next, rows, revision })) as TargetState
       else if (next !== after) to = (await target.write({ kind: 'import', ...id, after, next, rows })) as TargetState
-      if (isLast && revision === null) from = (await source.write({ kind: 'fence', ...id })) as SourceState
       if (clock !== undefined) limit = pageRows * growthAfter(clock.now() - startMs)
+      if (isLast && revision === null && (await mayFence?.()) !== false)
+        from = (await source.write({ kind: 'fence', ...id })) as SourceState
     }
   }
   return from === 'moved'

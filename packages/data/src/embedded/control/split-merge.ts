@@ -5,6 +5,7 @@ import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } fr
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
+import { drainShards } from './drains.ts'
 import { type FirstShardsOptions, firstSplits, lacksShards } from './first-shards.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
@@ -17,6 +18,8 @@ type ShardRef = Ref<RowsClient>
 
 /** A merged shard is removed after this time, in which watchers read its last changes. */
 const LAST_CHANGES_MS = 2_000
+/** The pause of a transfer that waits for running jobs. */
+const DRAIN_POLL_MS = 200
 /** A shard that could not be split is tried again when its number of rows has changed by this fraction. */
 const RETRY_CHANGE = 0.25
 
@@ -102,8 +105,14 @@ export class SplitMerge {
 
   async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
     const onOwned = (): Promise<void> => changeMap(control, (latest) => spanMoved(latest, transfer))
+    const mayFence = async (): Promise<boolean> => {
+      // The claims of both shards end.
+      const isDrained = await drainShards(this.#system, this.#options.name, [transfer.source, transfer.target])
+      if (!isDrained) await sleep(this.#system, DRAIN_POLL_MS)
+      return isDrained
+    }
     const isMoved = await this.#with(map, [transfer.source, transfer.target], async ([source, target]) => {
-      if (await transferSpan(transfer, source!, target!, { onOwned, clock: this.#system.clock })) return true
+      if (await transferSpan(transfer, source!, target!, { onOwned, mayFence, clock: this.#system.clock })) return true
       return !(await cancelTransfer(transfer, source!, target!))
     })
     const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)

@@ -89,6 +89,7 @@ export class Consensus implements Replication {
     group: string,
     wanted: readonly string[],
     joining: readonly string[] = [],
+    mayMove?: () => Promise<boolean>,
   ): Promise<boolean> {
     const { members, answers } = await statuses(system, group)
     const known = answers.filter((answer) => answer !== null)
@@ -109,6 +110,7 @@ export class Consensus implements Replication {
     }
     const current = known.filter((member) => isCurrent(system, group, leader, member)).map(({ id }) => id)
     const step = nextStep(leader, wanted, known, current)
+    if (step !== null && deposes(step, leader) && (await mayMove?.()) === false) return false
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)
     else if (step !== null) await ref.ask('change', step)
@@ -119,13 +121,14 @@ export class Consensus implements Replication {
     return isCurrentVoter(system, group, replica)
   }
 
-  async lead(system: ActorSystem, group: string, replica: string): Promise<void> {
+  async lead(system: ActorSystem, group: string, replica: string, mayMove?: () => Promise<boolean>): Promise<void> {
     const { members, answers } = await statuses(system, group)
     const at = answers.findIndex((answer) => answer?.role === 'leader')
     const leader = answers[at]
     const next = members[answers.findIndex((answer) => answer?.id === replica)]
     // The group accepts no writes until the next leader has caught up.
-    if (leader && next && (await isCurrentNow(system, group, leader, next))) await members[at]!.ask('transfer', replica)
+    if (!leader || !next || !(await isCurrentNow(system, group, leader, next))) return
+    if ((await mayMove?.()) !== false) await members[at]!.ask('transfer', replica)
   }
 
   progress(system: ActorSystem, group: string): Promise<ReplicationProgress | null> {
@@ -186,6 +189,10 @@ async function statuses(
     member.ask('status', undefined, { timeoutMs: withLag(member, STATUS_MS) }).catch(() => null),
   )
   return { members, answers: await Promise.all(answers) }
+}
+
+function deposes(step: ConfigurationChange | string, leader: RaftStatus): boolean {
+  return typeof step === 'string' || step.steps.some(({ to, id }) => to === 'removed' && id === leader.id)
 }
 
 /**

@@ -70,13 +70,24 @@ export interface Replication {
    * Reconfigures a group by one step towards the wanted replicas. New replicas get the state before old ones are removed.
    *
    * @param joining those of the wanted replicas that do not count yet
+   * @param mayMove see `lead`
    * @returns whether the group now has exactly these replicas, and the joining ones have the data
    */
-  settle(system: ActorSystem, group: string, wanted: readonly string[], joining?: readonly string[]): Promise<boolean>
+  settle(
+    system: ActorSystem,
+    group: string,
+    wanted: readonly string[],
+    joining?: readonly string[],
+    mayMove?: () => Promise<boolean>,
+  ): Promise<boolean>
   /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
   hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
-  /** Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere. */
-  lead?(system: ActorSystem, group: string, replica: string): Promise<void>
+  /**
+   * Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere.
+   *
+   * @param mayMove asked when nothing else keeps the leadership from moving. With false it stays until a later call
+   */
+  lead?(system: ActorSystem, group: string, replica: string, mayMove?: () => Promise<boolean>): Promise<void>
   /** The progress of the replica on this node; null unless it leads. Absent: no replica ever counts as lagging. */
   progress?(system: ActorSystem, group: string): Promise<ReplicationProgress | null>
   /**

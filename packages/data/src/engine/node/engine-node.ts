@@ -33,7 +33,7 @@ const HEARTBEATS_PER_LEASE = 5
 /** How long a stopping node waits for other nodes to claim its shards. */
 const HAND_OVER_MS = 2_000
 const POLL_MS = 20
-/** The minimum time between the heartbeats of a node whose requests wait for an owner. */
+/** The minimum time between the heartbeats of a node whose requests wait for an owner, or whose moves wait for jobs. */
 const LOOKUP_MS = 200
 
 /** @throws {InvalidOptionError} if one of the options is set */
@@ -199,6 +199,7 @@ export class EngineNode {
       await this.#heartbeat()
       // The next heartbeat comes right after the earliest expiry.
       if (this.#nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(POLL_MS, this.#nextExpiryMs + 1))
+      if (this.#entitySpaces.some(({ isDraining }) => isDraining)) waitMs = Math.min(waitMs, LOOKUP_MS)
     } catch (error) {
       this.#system.log.debug('a heartbeat failed; retrying', error)
       waitMs = Math.min(waitMs, Math.max(POLL_MS, breakers.waitMs('heartbeat'), breakers.waitMs('open')))

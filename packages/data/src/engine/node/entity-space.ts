@@ -24,6 +24,8 @@ export class EntitySpace extends EngineSpace {
   readonly claimed: Map<number, ShardState> = new Map()
   /** The moves that would balance the shards, as of the last heartbeat. */
   moves: readonly Move[] = []
+  /** Whether one of those moves waits for the running jobs of this node. */
+  isDraining = false
   protected listener: ShardListener | null = null
   readonly #runsEntities: boolean
   /** The shards that the table gives to this node. The listener is told of each change. */
@@ -78,12 +80,19 @@ export class EntitySpace extends EngineSpace {
     this.#reportClaims()
     this.#plan()
     // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
-    const moves = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
+    const due = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
+    const moves = due.filter((move) => this.#isDrained(move))
+    this.isDraining = moves.length < due.length
     const given = new Set(moves.map(({ shard }) => shard))
     for (const { shard } of this.ranges)
       this.#assign(shard, this.shards[shard - 1]?.owner === system.uid && !given.has(shard))
     if (moves.length > 0) await breakers.call('assign', (database) => database.assign(this.id, moves))
     return moves.length > 0
+  }
+
+  /** A node that offers nothing is isolated, or has already waited for its jobs in its stop. */
+  #isDrained({ shard, from }: Move): boolean {
+    return from !== this.lease.system.uid || !this.isOffered || this.listener?.drain?.(shard) !== false
   }
 
   #plan(): void {

@@ -1,5 +1,6 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
+import { type Draining, drainingProtocol } from '../../embedded/control/drains.ts'
 import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
 import type { Growth } from '../../embedded/host/growth.ts'
 import { type ConsensusOptions, consensus } from '../../embedded/replication/consensus.ts'
@@ -51,7 +52,8 @@ export class ReplicatedShards implements Shards {
   readonly #pause: WritePause
   readonly #growth: Growth
   /** The parent of the clients; null until it has started. */
-  #ctx: Context<object> | null = null
+  #ctx: Context<Draining> | null = null
+  #expectsJobs = false
   #listener: ShardListener | null = null
   #map: ShardMap | null = null
   #refusal: Error | null = null
@@ -88,9 +90,9 @@ export class ReplicatedShards implements Shards {
       },
     )
     this.#growth = system.extension(localData).keyspaces.get(name)!.options.growth
-    const parent = actor<object>({ id: `entities/${name}/shards` }, (ctx) => {
+    const parent = actor<Draining>({ id: `entities/${name}/shards` }, (ctx) => {
       this.#ctx = ctx
-      return {}
+      return { $drain: (shard) => this.#listener?.drain?.(shard) ?? true }
     })
     system.spawn(parent, { name: `entities-${name}:shards`, supervise: alwaysResume })
   }
@@ -140,6 +142,12 @@ export class ReplicatedShards implements Shards {
 
   growthRefusal(): Error | null {
     return this.#growth.refusal()
+  }
+
+  expectJobs(): void {
+    if (this.#expectsJobs || this.#ctx === null) return
+    this.#expectsJobs = true
+    this.#ctx.register(drainingProtocol(this.#name))
   }
 
   async claim(shard: number): Promise<number> {

@@ -1,0 +1,110 @@
+// "A planned stop or move repeats no job" of docs/operations.md, on virtual time.
+import { protocol } from '@troupe/core'
+import { World } from '@troupe/testkit'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { entities, entity, job, memoryEngine, store } from '../../index.ts'
+
+/** Nodes whose entities run one job after another. `starts` has the name of each job that has started. */
+async function start(names, { hasEngine = false, copies, ...options }) {
+  const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
+  const site = { world, starts: [], hosts: [], log: [], all: null, during: (work) => world.during(work, 300_000) }
+  site.add = (name) =>
+    world.add(name, async (node) => {
+      const engine = hasEngine ? node.outside(memoryEngine) : null
+      const system = await node.createSystem({
+        ...(hasEngine
+          ? { membership: engine.membership }
+          : { seeds: node.others, membership: { minMembers: names.length, foundAfterMs: 100 } }),
+        log: (level, _, line) => void (level === 'warn' && site.log.push(line)),
+      })
+      store(system, hasEngine ? { engine } : { disk: node.disk, ...(copies && { copies }) })
+      const importer = entity(protocol('importer'), (ctx) => {
+        const state = ctx.state({ padding: '' })
+        return {
+          start: (ms) => ctx.job('work', { number: 0, ms }),
+          pad(bytes) {
+            state.padding = 'x'.repeat(bytes)
+          },
+          work: job(async ({ number, ms }) => {
+            site.starts.push(`${ctx.key} ${number}`)
+            site.hosts.push(name)
+            await new Promise((resolve) => system.after(ms, resolve))
+            return () => ctx.job('work', { number: number + 1, ms })
+          }),
+        }
+      })
+      const all = entities(system, importer, options)
+      site.all ??= all
+    })
+  for (const name of names) site.add(name)
+  await world.start()
+  await world.advance(8_000)
+  site.askAll = (message, payloadOf) =>
+    site.during(Promise.all(KEYS.map((key, i) => site.all.get(key).ask(message, payloadOf(i)))))
+  site.drain = async (name) => {
+    const { nodes } = await site.during(site.all.status())
+    await site.during(site.all.drain(nodes.find((node) => node.name === name).id))
+  }
+  return site
+}
+
+const KEYS = [...'abcdefghijkl']
+const lengthOf = (i) => 2_000 + 170 * i
+const repeated = ({ starts }) => starts.filter((name, i) => starts.indexOf(name) !== i)
+const latestHosts = ({ hosts }) => [...new Set(hosts.slice(-2 * KEYS.length))].sort()
+
+for (const hasEngine of [false, true]) {
+  const spread = hasEngine ? { hasEngine, shards: 4 } : { spread: true }
+
+  slowTest(`shards that move to a new node repeat no job, engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b'], spread)
+    await site.askAll('start', lengthOf)
+    site.add('c')
+    await site.during(site.world.boot('c'))
+    await site.world.advance(25_000)
+    t.deepEqual([repeated(site), latestHosts(site)], [[], ['a', 'b', 'c']])
+  })
+
+  slowTest(`the drain of a node repeats no job, engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b', 'c'], { ...spread, copies: 2 })
+    await site.askAll('start', lengthOf)
+    await site.drain('b')
+    await site.world.advance(25_000)
+    t.deepEqual([repeated(site), latestHosts(site)], [[], ['a', 'c']])
+  })
+
+  slowTest(`a move waits for an endless job only for stopTimeoutMs, engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b'], { ...spread, copies: 1, stopTimeoutMs: 4_000 })
+    await site.askAll('start', () => 1e9)
+    await site.drain('b')
+    await site.world.advance(3_000)
+    t.deepEqual(repeated(site), [])
+    await site.world.advance(10_000)
+    t.is(site.hosts.filter((name) => name === 'a').length, KEYS.length)
+    t.regex(site.log.join(), /moves with \d+ running jobs?, .*4000 ms \(stopTimeoutMs\)/)
+  })
+}
+
+slowTest('splits and merges of shards repeat no job', async (t) => {
+  const site = await start(['a'], { shards: 1, maxShardBytes: 40_000 })
+  const shards = async () => (await site.during(site.all.status())).shards
+  await site.askAll('start', lengthOf)
+  await site.askAll('pad', () => 8_000)
+  await site.world.advance(30_000)
+  const most = await shards()
+  await site.askAll('pad', () => 0)
+  await site.world.advance(30_000)
+  t.true(most > 2 && (await shards()) < most)
+  t.deepEqual(repeated(site), [])
+})
+
+slowTest('a shard whose move does not happen starts its jobs again', async (t) => {
+  const site = await start(['a', 'b'], { hasEngine: true, shards: 2 })
+  await site.askAll('start', (i) => (i % 2 === 0 ? 1e9 : 500))
+  await site.drain('b')
+  await site.world.advance(2_000)
+  const { nodes } = await site.during(site.all.status())
+  await site.during(site.all.undrain(nodes.find(({ name }) => name === 'b').id))
+  await site.world.advance(8_000)
+  t.deepEqual([repeated(site), latestHosts(site)], [[], ['a', 'b']])
+})
