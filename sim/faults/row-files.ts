@@ -23,13 +23,24 @@ interface Run {
   readonly machines: Map<string, Machine>
   hasFiles: boolean | null
   lastFaultMs: number
+  isHealed: boolean
 }
 
-const newRun = (clock: Clock): Run => ({ clock, machines: new Map(), hasFiles: null, lastFaultMs: 0 })
+const newRun = (clock: Clock): Run => ({ clock, machines: new Map(), hasFiles: null, lastFaultMs: 0, isHealed: false })
 
 /** The time of the latest fault of a row file. These faults continue after those of the nemesis have ended. */
 export function lastRowFaultMs(node: SimulatedNode): number {
   return node.outside(newRun).lastFaultMs
+}
+
+/** Ends the faults of all row files, also for later processes. */
+export function healRowFiles(node: SimulatedNode): void {
+  const run = node.outside(newRun)
+  run.isHealed = true
+  for (const { rows } of run.machines.values()) {
+    rows.isFull = false
+    rows.failsSyncs = false
+  }
 }
 
 /**
@@ -45,11 +56,12 @@ export function rowFilesOf(node: SimulatedNode, system: ActorSystem): { readonly
   const machine = run.machines.get(node.name) ?? { rows: new SimulatedRows(), earlier: [] }
   run.machines.set(node.name, machine)
   const { rows } = machine
-  harm(machine, [...run.machines.values()], dice)
+  if (!run.isHealed) harm(machine, [...run.machines.values()], dice)
   if (dice.below(12) === 0) return { rows: 'memory' }
   rows.lacksEngine = dice.below(12) === 0
   const inject = (delayMs: number, fault: () => void): void =>
     void system.after(delayMs, () => {
+      if (run.isHealed) return
       run.lastFaultMs = run.clock.now()
       fault()
     })

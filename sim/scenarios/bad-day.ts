@@ -3,7 +3,7 @@ import { dayIn } from '../bad-day/day.ts'
 import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
 import { usePage } from '../bad-day/pages.ts'
 import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
-import { storeScenario } from '../checks/true-status.ts'
+import { workScenario } from '../checks/aftermath.ts'
 import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 
@@ -12,7 +12,7 @@ import { BAD_LINKS, SITE } from '../faults/network.ts'
  * go offline, stops of all nodes, bad links, corrupt files, compactions, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
  * minute after the last fault every request is answered and every page is up to date.
  */
-export const badDay = storeScenario({
+export const badDay = workScenario({
   name: 'bad-day',
   clients: 2,
   realClients: { disconnectGraceMs: PAGE_GRACE_MS },

@@ -1,5 +1,5 @@
+import { workScenario } from '../checks/aftermath.ts'
 import { agree } from '../checks/members.ts'
-import { storeScenario } from '../checks/true-status.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '../workloads/checkouts.ts'
 
@@ -7,7 +7,7 @@ import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '..
  * Workflows on the embedded store or the engine in memory: crashes inside steps and undos, other faults, changed code, bugs and terminations. Each run
  * ends, and its effects agree with its outcome (laws W1 to W8).
  */
-export const workflows = storeScenario({
+export const workflows = workScenario({
   name: 'workflows',
   nodes: { min: 1, max: 4 },
   clients: 2,
