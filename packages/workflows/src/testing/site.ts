@@ -1,5 +1,5 @@
 import { type ActorSystem, type Memory, protocol } from '@troupe/core'
-import { defined, statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
 import type { SuspectView } from '@troupe/data/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
@@ -83,7 +83,7 @@ export class Site {
   }
 
   async #boot(node: SimulatedNode, options: SiteOptions): Promise<void> {
-    const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000 } = options
+    const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000, concurrency } = options
     const engine = hasEngine ? node.outside(memoryEngine) : null
     const system = await node.createSystem({
       ...(engine === null
@@ -127,7 +127,7 @@ export class Site {
     const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
     if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs })
     const desks = entities(system, desk, storage)
-    const flows = workflows(system, flow, { ...storage, ...defined({ concurrency: options.concurrency }) })
+    const flows = workflows(system, flow, { ...storage, ...(concurrency !== undefined && { concurrency }) })
     this.nodes.set(node.name, { system, desks, flows, tasks })
   }
 
