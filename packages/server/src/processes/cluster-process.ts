@@ -53,6 +53,7 @@ export interface Program extends Omit<ChildSettings, 'members'> {
   readonly execArgv: readonly string[]
   readonly timeoutMs: number
   readonly log: (name: string, line: string) => void
+  readonly onCrash: ((error: ProcessError) => void) | undefined
   /** The names of the processes that are not running. */
   readonly ended: () => readonly string[]
 }
@@ -247,7 +248,10 @@ export class ManagedProcess implements ClusterProcess {
     run.ending ??= ending
     if (run.phase === 'started' && !run.isKilled && run.child.exitCode !== 0) {
       this.#program.log(this.name, `the process ${ending}`)
-      this.crashes.push(new ProcessError(this.name, 'ended', ending, run.output.text))
+      const crash = new ProcessError(this.name, 'ended', ending, run.output.text)
+      this.crashes.push(crash)
+      // The waits for this run end first, even if the callback throws.
+      queueMicrotask(() => this.#program.onCrash?.(crash))
     }
     this.#events.emit('change')
   }

@@ -173,7 +173,9 @@ for (const ending of ["process.kill(process.pid, 'SIGKILL')", 'process.exit()'])
   })
 
 test('a process that fails by itself is among the crashes, and a killed one is not', async (t) => {
-  const cluster = await started(t, moduleOf(t, `process.on('SIGUSR2', () => process.exit(3)); ${STAYS}`), 2)
+  const reported = []
+  const module = moduleOf(t, `process.on('SIGUSR2', () => process.exit(3)); ${STAYS}`)
+  const cluster = await started(t, module, 2, { onCrash: (error) => reported.push(error) })
   const [failing, killed] = cluster.processes
 
   process.kill(failing.pid, 'SIGUSR2')
@@ -184,6 +186,7 @@ test('a process that fails by itself is among the crashes, and a killed one is n
     cluster.crashes.map(({ message }) => message),
     ['process n1 has exited with code 3; it has printed nothing'],
   )
+  t.deepEqual(reported, cluster.crashes)
 })
 
 test('a wait finds a prompt without a line end, and the end of megabytes of output', async (t) => {

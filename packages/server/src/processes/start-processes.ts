@@ -29,6 +29,8 @@ export interface ProcessOptions {
   readonly folder?: string | undefined
   /** Whether to print the output of the processes, and the log of `connect`, to the standard error. Default true. */
   readonly log?: boolean
+  /** Called when a process has failed by itself after its start, with the error that `crashes` gets. It may restart that process. */
+  readonly onCrash?: (error: ProcessError) => void
   /** How long a process may take to start, to end, or to print what `waitFor` expects, in ms. Default 90,000. */
   readonly timeoutMs?: number
 }
@@ -94,6 +96,7 @@ export async function startProcesses(
     execArgv: strings,
     folder: is.string,
     log: is.boolean,
+    onCrash: is.function,
     timeoutMs: is.integer(1, 2 ** 31 - 1),
   })
   const all = namesOf(names)
@@ -130,7 +133,7 @@ class Cluster implements ProcessCluster {
     this.#isLogging = log
     const print = (name: string, line: string): void => console.error('%s', `[${name}] ${line}`)
     const ended = (): readonly string[] => this.#processes.filter(({ pid }) => pid === null).map(({ name }) => name)
-    this.#program = { module, args, execArgv, timeoutMs, log: log ? print : () => {}, ended }
+    this.#program = { module, args, execArgv, timeoutMs, log: log ? print : () => {}, ended, onCrash: options.onCrash }
     const inherited = Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name))
     this.#env = { ...Object.fromEntries(inherited), ...env }
     process.once('exit', this.#abandon)
