@@ -3,12 +3,11 @@
  * [quick]`. Both run in this process, on one server with its default settings, and take turns. It also prints the effects of a graceful
  * stop and of a kill on a cluster of three.
  */
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ActorSystem, createSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { startProcesses } from '@troupe/server'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
 import { PostgresServer } from '../../scripts/testing/postgres-server.ts'
@@ -31,10 +30,8 @@ const counter = entity(protocol<Counter>('counter'), (ctx) => {
 })
 
 const [mode, url, lease] = process.argv.slice(2)
-if (mode === 'node') {
-  process.on('disconnect', () => process.exit())
-  await member(url!, Number(lease))
-} else console.log(JSON.stringify(await measure(mode === 'quick')))
+if (mode === 'node') await member(url!, Number(lease))
+else console.log(JSON.stringify(await measure(mode === 'quick')))
 
 async function measure(quick: boolean): Promise<Readonly<Record<string, readonly number[]>>> {
   const server = await PostgresServer.start()
@@ -112,7 +109,7 @@ async function member(connectionString: string, leaseMs: number): Promise<readon
 /** This process and two others run the entities. One of those stops gracefully and one is killed, each with 64 requests in flight. */
 async function failovers(connectionString: string, leaseMs: number): Promise<Readonly<Record<string, number>>> {
   const [system, counters] = await member(connectionString, leaseMs)
-  const others = [0, 1].map(() => fork(process.argv[1]!, ['node', connectionString, `${leaseMs}`]))
+  const others = await startProcesses(process.argv[1]!, 2, { args: ['node', connectionString, `${leaseMs}`] })
   const through = async (signal: NodeJS.Signals, nodes: number): Promise<{ failed: number; longestMs: number }> => {
     for (const endMs = performance.now() + 60_000; ; await sleep(20)) {
       const status = await counters.status()
@@ -135,9 +132,7 @@ async function failovers(connectionString: string, leaseMs: number): Promise<Rea
     const callers = Array.from({ length: 64 }, (_, i) => caller(`${i}`))
     await sleep(leaseMs / 5)
     result.longestMs = 0
-    const child = others[nodes - 2]!
-    child.kill(signal)
-    await once(child, 'exit')
+    await others.processes[nodes - 2]!.kill(signal)
     isOver = true
     await Promise.all(callers)
     return result
@@ -153,7 +148,7 @@ async function failovers(connectionString: string, leaseMs: number): Promise<Rea
       engineLeaseMs: leaseMs,
     }
   } finally {
-    for (const child of others) child.kill('SIGKILL')
+    await others.stop()
     await system.stop()
   }
 }

@@ -1,12 +1,14 @@
-/** One node of the bench `nodes`: `node-main.js NAME DATABASE_URL`. It answers each command of its parent with one message. */
+/** One node of the bench `nodes`: `node-main.js DATABASE_URL`, under `startProcesses`. */
 import { createSystem, type Link, type Transport } from '@troupe/core'
 import { entities, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
+import { serveCommands } from '../../scripts/testing/commands.ts'
 import { type Commands, counterOn, KEYS, Queries } from './work.ts'
 
-const [name, connectionString] = process.argv.slice(2) as [string, string]
+const name = process.env.NAME!
+const [connectionString] = process.argv.slice(2)
 const PATIENT = { timeoutMs: 120_000 }
 
 const queries = new Queries()
@@ -32,9 +34,7 @@ const commands: Commands = {
     return counts
   },
 }
-process.on('message', async (command: keyof Commands) => process.send!(await commands[command]()))
-process.on('disconnect', () => process.exit())
-process.send!('started')
+await serveCommands(commands)
 
 function counted(transport: Transport): Transport {
   const count = (link: Link): Link => {

@@ -1,8 +1,11 @@
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type ClusterProcess, type ProcessCluster, startProcesses } from '@troupe/server'
+import { commandRunner } from '../../scripts/testing/commands.ts'
 import { PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { type Commands, type Figures, IDLE_MS, SETTLE_MS, sum } from './work.ts'
+
+const START_MS = 600_000
+const run = commandRunner<Commands>()
 
 /**
  * Runs the steps of `simulate` with real processes, WebSockets and PostgreSQL, and without a singleton.
@@ -13,17 +16,8 @@ import { type Commands, type Figures, IDLE_MS, SETTLE_MS, sum } from './work.ts'
  */
 export async function runProcesses(program: string, size: number, quick: boolean): Promise<Figures> {
   const server = await PostgresServer.start()
-  const running = new Map<string, ChildProcess>()
-  const start = async (name: string): Promise<void> => {
-    const child = fork(program, [name, server.url], { execArgv: [] })
-    running.set(name, child)
-    await answerOf(child)
-  }
-  const run = <C extends keyof Commands>(child: ChildProcess, command: C): ReturnType<Commands[C]> => {
-    child.send(command)
-    return answerOf(child) as ReturnType<Commands[C]>
-  }
-  const everyone = (): readonly ChildProcess[] => [...running.values()]
+  let cluster: ProcessCluster | null = null
+  const everyone = (): readonly ClusterProcess[] => cluster!.processes.filter(({ pid }) => pid !== null)
   let added = 0
   const timedAdd = async (): Promise<number> => {
     const startMs = performance.now()
@@ -32,7 +26,7 @@ export async function runProcesses(program: string, size: number, quick: boolean
     return performance.now() - startMs
   }
   try {
-    await Promise.all(Array.from({ length: size }, (_, i) => start(`n${i}`)))
+    cluster = await startProcesses(program, size, { args: [server.url], execArgv: [], timeoutMs: START_MS })
     const startMs = await timedAdd()
     await sleep(quick ? 1_000 : SETTLE_MS)
     await Promise.all(everyone().map((child) => run(child, 'counts')))
@@ -42,15 +36,13 @@ export async function runProcesses(program: string, size: number, quick: boolean
     const rate = (field: keyof (typeof counts)[0]): number => sum(counts.map((one) => one[field])) / size / seconds
 
     const hosts = new Set(await run(everyone()[0]!, 'where'))
-    const victims = [...hosts].slice(0, Math.ceil(size / 10))
-    for (const name of victims) {
-      running.get(name)!.kill('SIGKILL')
-      running.delete(name)
-    }
+    const victims = [...hosts].slice(0, Math.ceil(size / 10)).map((name) => cluster!.get(name))
+    await Promise.all(victims.map((victim) => victim.kill()))
     const failoverMs = await timedAdd()
-    await Promise.all(victims.map(start))
+    await Promise.all(victims.map((victim) => victim.restart()))
     const joinMs = await timedAdd()
 
+    if (cluster.crashes.length > 0) throw cluster.crashes[0]
     const last = everyone().at(-1)!
     const total = sum(await run(last, 'get'))
     if (total !== added) throw new Error(`${added} increments were acknowledged, but the counters have ${total}`)
@@ -70,14 +62,7 @@ export async function runProcesses(program: string, size: number, quick: boolean
       joinMs,
     }
   } finally {
-    for (const child of running.values()) child.kill('SIGKILL')
+    await cluster?.stop()
     await server.stop()
   }
-}
-
-async function answerOf(child: ChildProcess): Promise<unknown> {
-  const abort = new AbortController()
-  const ended = once(child, 'exit', abort).then(() => Promise.reject(new Error('a node has ended')))
-  const [answer] = await Promise.race([once(child, 'message', abort), ended]).finally(() => abort.abort())
-  return answer
 }

@@ -1,4 +1,4 @@
-/** One node of the bench `values`: `node-main.js INDEX PORT,PORT,PORT FOLDER_OR_DATABASE_URL`. It answers each command with one message. */
+/** One node of the bench `values`: `node-main.js [DATABASE_URL]`, under `startProcesses`. */
 import { randomFillSync } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, type LogSink, protocol } from '@troupe/core'
@@ -7,6 +7,7 @@ import { entities, entity, keyspace, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
+import { serveCommands } from '../../scripts/testing/commands.ts'
 
 export type Kind = 'keyspace' | 'entities'
 
@@ -19,7 +20,8 @@ export interface Commands {
   write(kind: Kind, count: number): Promise<readonly number[]>
 }
 
-const [index, ports, place] = process.argv.slice(2) as [string, string, string]
+const { NAME, NODE_PORT, SEEDS, DATA_FOLDER } = process.env
+const [connectionString] = process.argv.slice(2)
 const PATIENT = { timeoutMs: 60_000 }
 /** The length of a byte string takes 5 bytes. */
 const LARGE_BYTES = 15 * 1024 * 1024 - 5
@@ -31,15 +33,15 @@ const log: LogSink = (level, path, text) => {
   if (text.startsWith('leader in term ')) elections++
   if (level === 'error') console.error(path, text)
 }
-const engine = place.startsWith('postgres') ? postgres(new pg.Pool({ connectionString: place })) : null
+const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }))
 const system = await createSystem({
-  name: `node-${index}`,
-  transport: webSocketTransport({ port: Number(ports.split(',')[Number(index)]) }),
-  seeds: engine === null ? ports.split(',').map((port) => `ws://127.0.0.1:${port}`) : [],
+  name: NAME!,
+  transport: webSocketTransport({ port: Number(NODE_PORT) }),
+  seeds: engine === null ? SEEDS!.split(',') : [],
   membership: engine?.membership ?? { minMembers: 3, foundAfterMs: 100 },
   log,
 })
-store(system, engine === null ? { disk: nodeDisk(place) } : { engine })
+store(system, engine === null ? { disk: nodeDisk(DATA_FOLDER!) } : { engine })
 // With one shard, all keys share a Raft log. That is the worst case.
 const options = engine === null ? { shards: 1 } : {}
 const rows = keyspace<Uint8Array>(system, 'rows', options)
@@ -67,7 +69,7 @@ let probed: Promise<number[]> = Promise.resolve([])
 async function probe(kind: Kind): Promise<number[]> {
   const latenciesMs: number[] = []
   for (let i = 0; isProbing; i++) {
-    const key = `small ${index} ${(i >> 1) % SMALL_KEYS}`
+    const key = `small ${NAME} ${(i >> 1) % SMALL_KEYS}`
     const startMs = performance.now()
     await (i % 2 === 0 ? stores[kind].put(key, new Uint8Array(100)) : stores[kind].get(key))
     latenciesMs.push(performance.now() - startMs)
@@ -101,9 +103,5 @@ const commands: Commands = {
     return durationsMs
   },
 }
-process.on('message', async ([command, kind, count]: [keyof Commands, Kind, number]) =>
-  process.send!(await commands[command](kind, count)),
-)
-process.on('disconnect', () => process.exit())
+await serveCommands(commands)
 await system.ready({ members: 3 })
-process.send!('started')

@@ -1,10 +1,7 @@
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../scripts/testing/free-port.ts'
+import { type ProcessCluster, startProcesses } from '@troupe/server'
+import { commandRunner } from '../../scripts/testing/commands.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import type { Bench, Report, RunOptions } from '../bench.ts'
 import { bundle } from '../bundle.ts'
@@ -50,6 +47,8 @@ export const values: Bench = {
   },
 }
 
+const run = commandRunner<Commands>()
+
 const HEADS = ['', '', 'write ms', 'idle p50', 'p99', 'max', 'busy p50', 'p99', 'max', 'elections']
 
 function rowOf({ store, kind, writeMs, idle, busy, elections }: Figures): readonly string[] {
@@ -57,12 +56,23 @@ function rowOf({ store, kind, writeMs, idle, busy, elections }: Figures): readon
 }
 
 async function measure(program: string, store: string, rounds: number, quick: boolean): Promise<Figures[]> {
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-values-'))
   const server = store === 'postgres' ? await PostgresServer.start() : null
-  const ports = [await freePort(), await freePort(), await freePort()]
-  const start = (i: number): ChildProcess =>
-    fork(program, [String(i), ports.join(), server?.url ?? join(folder, String(i))], { execArgv: [] })
-  const nodes = ports.map((_, i) => start(i))
+  let cluster: ProcessCluster | null = null
+  try {
+    cluster = await startProcesses(program, 3, { args: server === null ? [] : [server.url], execArgv: [] })
+    return await measureOn(cluster, store, rounds, quick)
+  } finally {
+    await cluster?.stop()
+    await server?.stop()
+  }
+}
+
+async function measureOn(
+  { processes: nodes }: ProcessCluster,
+  store: string,
+  rounds: number,
+  quick: boolean,
+): Promise<Figures[]> {
   /** All nodes send small requests during `work`. */
   const probed = async <T>(kind: Kind, work: () => Promise<T>) => {
     await Promise.all(nodes.map((node) => run(node, 'probe', kind)))
@@ -71,50 +81,23 @@ async function measure(program: string, store: string, rounds: number, quick: bo
     const elections = reports.reduce((sum, report) => sum + report.elections, 0)
     return { result, latenciesMs: reports.flatMap(({ latenciesMs }) => latenciesMs), elections }
   }
-  try {
-    await Promise.all(nodes.map(answerOf))
-    const figures: Figures[] = []
-    for (const kind of quick ? (['keyspace'] as const) : (['keyspace', 'entities'] as const)) {
-      // The first pass lets the shards settle.
-      if (!quick) await probed(kind, () => sleep(5_000))
-      const idle = await probed(kind, () => sleep(quick ? 200 : 3_000))
-      const busy = await probed(kind, () => run(nodes[1]!, 'write', kind, quick ? 1 : rounds))
-      figures.push({
-        store,
-        kind,
-        writeMs: latenciesOf(busy.result)[0],
-        idle: latenciesOf(idle.latenciesMs),
-        busy: latenciesOf(busy.latenciesMs),
-        requests: busy.latenciesMs.length,
-        elections: busy.elections,
-      })
-    }
-    return figures
-  } finally {
-    const running = nodes.filter((node) => node.exitCode === null && node.signalCode === null)
-    await Promise.all(running.map((node) => node.kill('SIGKILL') && once(node, 'exit')))
-    await server?.stop()
-    rmSync(folder, { recursive: true })
-  }
-}
-
-function run<C extends keyof Commands>(
-  node: ChildProcess,
-  command: C,
-  ...args: Parameters<Commands[C]>
-): ReturnType<Commands[C]> {
-  node.send([command, ...args])
-  return answerOf(node) as ReturnType<Commands[C]>
-}
-
-function answerOf(node: ChildProcess): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const exited = (): void => reject(new Error('a node has ended; see its output above'))
-    node.once('exit', exited).once('message', (answer) => {
-      node.off('exit', exited)
-      resolve(answer)
+  const figures: Figures[] = []
+  for (const kind of quick ? (['keyspace'] as const) : (['keyspace', 'entities'] as const)) {
+    // The first pass lets the shards settle.
+    if (!quick) await probed(kind, () => sleep(5_000))
+    const idle = await probed(kind, () => sleep(quick ? 200 : 3_000))
+    const busy = await probed(kind, () => run(nodes[1]!, 'write', kind, quick ? 1 : rounds))
+    figures.push({
+      store,
+      kind,
+      writeMs: latenciesOf(busy.result)[0],
+      idle: latenciesOf(idle.latenciesMs),
+      busy: latenciesOf(busy.latenciesMs),
+      requests: busy.latenciesMs.length,
+      elections: busy.elections,
     })
-  })
+  }
+  return figures
 }
 
 function latenciesOf(allMs: readonly number[]): Latencies {

@@ -1,12 +1,5 @@
 // [real time]
-import {
-  type ChildProcess,
-  type ChildProcessWithoutNullStreams,
-  execFile,
-  fork,
-  spawn,
-  spawnSync,
-} from 'node:child_process'
+import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
@@ -724,18 +717,6 @@ slowTest('the port opens when all nodes are up, so the first client can write', 
 
   t.deepEqual(new Set(written), new Set(['+OK\r\n']))
   client.socket.destroy()
-})
-
-slowTest('a node exits if its parent has exited before it is up', async (t) => {
-  const programs = await bundled(t)
-  const args = ['0', 'ws://127.0.0.1:1', String(LEAST_BYTES)]
-  const env = { ...process.env, CACHE_SECRET: 'x'.repeat(64) }
-  const node = fork(programs.path('node-process.ts'), args, { env, stdio: 'ignore' })
-  t.teardown(() => node.kill('SIGKILL'))
-
-  node.disconnect()
-
-  t.deepEqual(await once(node, 'exit'), [0, null])
 })
 
 slowTest('a killed node loses its keys only, and is replaced', async (t) => {

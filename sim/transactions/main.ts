@@ -1,7 +1,5 @@
 /** `npm run transactions`: transactions add jobs and send messages, while real nodes are killed and their database restarts. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,12 +7,13 @@ import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { protocol } from '@troupe/core'
 import { outbox, schemaSql } from '@troupe/data/postgres'
-import type { QueueStatus } from '@troupe/workflows'
 import pg from 'pg'
+import { type ClusterProcess, type ProcessCluster, startProcesses } from '../../packages/server/src/index.ts'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { commandRunner } from '../../scripts/testing/commands.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { RELEASE, releasedProgram } from '../../scripts/testing/released-program.ts'
-import type { Customer } from './node.ts'
+import type { Commands, Customer } from './node.ts'
 
 const USAGE = `usage: npm run transactions -- [--count 1000] [--rolling] [--verbose]
 
@@ -27,42 +26,9 @@ const CLIENTS = 8
 const PAUSE_MS = 20
 const PATIENT_MS = 120_000
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
-
-/** A machine, whose process can be killed and started again. */
-class Machine {
-  readonly #env: Readonly<Record<string, string>>
-  readonly #isVerbose: boolean
-  #process: ChildProcess | null = null
-
-  constructor(name: string, url: string, isVerbose: boolean) {
-    this.#env = { NAME: name, DATABASE_URL: url }
-    this.#isVerbose = isVerbose
-  }
-
-  /** Resolves when the node serves. */
-  async start(program: string, isReleased = false): Promise<void> {
-    const output = this.#isVerbose ? 'inherit' : 'ignore'
-    const env = { ...this.#env, ...(isReleased && { IS_RELEASED: 'yes' }) }
-    this.#process = spawn(process.execPath, [program], { env, stdio: ['ignore', output, output, 'ipc'] })
-    await this.#answer()
-  }
-
-  async kill(): Promise<void> {
-    const child = this.#process
-    this.#process = null
-    if (child?.kill('SIGKILL')) await once(child, 'exit')
-  }
-
-  async counts(): Promise<QueueStatus['counts'] | null> {
-    this.#process!.send('counts')
-    return (await this.#answer()) as QueueStatus['counts'] | null
-  }
-
-  async #answer(): Promise<unknown> {
-    const [answer] = await once(this.#process!, 'message', { signal: AbortSignal.timeout(PATIENT_MS) })
-    return answer
-  }
-}
+/** The module of the processes. A restart can change their version through the environment. */
+const LAUNCHER = "await import(process.env.IS_RELEASED === 'yes' ? process.env.RELEASED : process.env.CURRENT)"
+const runCommand = commandRunner<Commands>()
 
 /** Inserts an order, adds a job and tells the customer. Each third order is rolled back. */
 async function order(pool: pg.Pool, id: number): Promise<void> {
@@ -125,7 +91,7 @@ async function runOrders(pool: pg.Pool, count: number, faults: readonly (() => P
 }
 
 /** Waits until all calls and jobs have ended, and prints the comparison. @returns whether everything agrees */
-async function audit(pool: pg.Pool, machine: Machine): Promise<boolean> {
+async function audit(pool: pg.Pool, machine: ClusterProcess): Promise<boolean> {
   const column = async <T>(text: string): Promise<T[]> =>
     (await pool.query({ text, rowMode: 'array' })).rows.map(([value]) => value)
   await until(
@@ -134,7 +100,7 @@ async function audit(pool: pg.Pool, machine: Machine): Promise<boolean> {
   )
   let completed = 0
   await until('the jobs', async () => {
-    const counts = await machine.counts()
+    const counts = await runCommand(machine, 'counts').catch(() => null)
     completed = counts?.completed ?? 0
     return counts !== null && counts.waiting + counts.delayed + counts.active === 0
   })
@@ -161,18 +127,23 @@ async function run(count: number, isRolling: boolean, isVerbose: boolean): Promi
   const [server, programs] = await Promise.all([PostgresServer.start(), bundlePrograms([NODE])])
   // A restart of the database closes the idle connections.
   const pool = new pg.Pool({ connectionString: server.url, max: CLIENTS }).on('error', () => {})
-  const machines = ['a', 'b', 'c'].map((name) => new Machine(name, server.url, isVerbose))
+  let cluster: ProcessCluster | null = null
   try {
-    const program = programs.path(NODE)
-    const first = isRolling ? await releasedProgram(NODE, folder) : program
+    const launcher = join(folder, 'launcher.mjs')
+    writeFileSync(launcher, LAUNCHER)
+    const released = isRolling && { IS_RELEASED: 'yes', RELEASED: await releasedProgram(NODE, folder) }
+    const env = { DATABASE_URL: server.url, CURRENT: programs.path(NODE), ...released }
     await pool.query('CREATE TABLE orders (id integer PRIMARY KEY); CREATE TABLE mails (id integer PRIMARY KEY)')
-    await Promise.all(machines.map((machine) => machine.start(first, isRolling)))
+    cluster = await startProcesses(launcher, ['a', 'b', 'c'], {
+      env,
+      execArgv: [],
+      log: isVerbose,
+      timeoutMs: PATIENT_MS,
+    })
+    const machines = cluster.processes
     if (isRolling) await pool.query(schemaSql({ outbox: true, views: true }))
 
-    const restart = async (machine: Machine): Promise<void> => {
-      await machine.kill()
-      await machine.start(program)
-    }
+    const restart = (machine: ClusterProcess): Promise<void> => machine.restart({ IS_RELEASED: 'no' })
     const restartDatabase = async (): Promise<void> => {
       await server.crash()
       await server.resume()
@@ -186,7 +157,7 @@ async function run(count: number, isRolling: boolean, isVerbose: boolean): Promi
     )
     return await audit(pool, machines[0]!)
   } finally {
-    await Promise.all(machines.map((machine) => machine.kill()))
+    await cluster?.stop()
     await pool.end()
     await server.stop()
     programs.remove()

@@ -3,18 +3,23 @@ import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { queue } from '@troupe/workflows'
+import { type QueueStatus, queue } from '@troupe/workflows'
 import pg from 'pg'
+import { serveCommands } from '../../scripts/testing/commands.ts'
 
 export interface Customer {
   ordered: (order: number) => void
+}
+
+export interface Commands {
+  counts(): Promise<QueueStatus['counts']>
 }
 
 const { NAME, DATABASE_URL, IS_RELEASED } = process.env
 const pool = new pg.Pool({ connectionString: DATABASE_URL, max: 5 })
 // A restart of the database fails the next query, and with it the attempt of a job.
 const own = new pg.Pool({ connectionString: DATABASE_URL, max: 2 }).on('error', () => {})
-const engine = postgres(pool, { leaseMs: 1_500, ...(IS_RELEASED === undefined && { outbox: true, views: true }) })
+const engine = postgres(pool, { leaseMs: 1_500, ...(IS_RELEASED !== 'yes' && { outbox: true, views: true }) })
 const system = await createSystem({
   name: NAME!,
   transport: webSocketTransport({ port: 0 }),
@@ -35,12 +40,5 @@ mails.work((order) => own.query('INSERT INTO mails VALUES ($1) ON CONFLICT DO NO
   leaseMs: 1_500,
 })
 
-process.on('disconnect', () => process.exit())
-process.on('message', () =>
-  mails.status().then(
-    ({ counts }) => process.send!(counts),
-    () => process.send!(null),
-  ),
-)
+await serveCommands<Commands>({ counts: async () => (await mails.status()).counts })
 await mails.status({ timeoutMs: 600_000 })
-process.send!('ready')
