@@ -653,7 +653,7 @@ async function leased(seed: number): Promise<{
 const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-answer-is-kept', 'backups-not-waited-for']
 /** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
 const FIRST_SEEDS = {
-  'old-fence': 42,
+  'old-fence': 54,
   'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 52,
   'sorted-indexes-are-not-saved': 11,
