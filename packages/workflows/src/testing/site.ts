@@ -48,6 +48,8 @@ export interface SiteOptions {
   /** The nodes that run no entities. */
   readonly fronts?: readonly string[]
   readonly leaseMs?: number
+  /** The limit on concurrent steps. */
+  readonly concurrency?: number
   readonly queue?: (node: string) => QueueOptions
   /** Whether a node that has ended starts again. */
   readonly restarts?: boolean
@@ -81,7 +83,7 @@ export class Site {
   }
 
   async #boot(node: SimulatedNode, options: SiteOptions): Promise<void> {
-    const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000 } = options
+    const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000, concurrency } = options
     const engine = hasEngine ? node.outside(memoryEngine) : null
     const system = await node.createSystem({
       ...(engine === null
@@ -125,7 +127,7 @@ export class Site {
     const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
     if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs })
     const desks = entities(system, desk, storage)
-    const flows = workflows(system, flow, storage)
+    const flows = workflows(system, flow, { ...storage, ...(concurrency !== undefined && { concurrency }) })
     this.nodes.set(node.name, { system, desks, flows, tasks })
   }
 
@@ -135,12 +137,26 @@ export class Site {
   }
 
   async add(kind: Kind, ...tasks: readonly Task[]): Promise<void> {
-    const { desks, flows, tasks: jobs } = this.node
-    const add = (task: Task): Promise<unknown> => {
-      if (kind === 'step') return flows.start(task.name, task)
-      return kind === 'queue job' ? jobs.add(task, { id: task.name }) : desks.get(task.name).ask(kind, task)
+    await this.during(Promise.all(tasks.map((task) => this.#send(kind, task))))
+  }
+
+  /** Repeats the request until it is acknowledged, because its node may crash. */
+  async addSurely(kind: Kind, task: Task): Promise<void> {
+    let isAdded = false
+    while (!isAdded) {
+      if (this.world.nodes.size > 0)
+        this.#send(kind, task).then(
+          () => (isAdded = true),
+          () => {},
+        )
+      await this.until(() => isAdded, 1_000)
     }
-    await this.during(Promise.all(tasks.map(add)))
+  }
+
+  #send(kind: Kind, task: Task): Promise<unknown> {
+    const { desks, flows, tasks } = this.node
+    if (kind === 'step') return flows.start(task.name, task)
+    return kind === 'queue job' ? tasks.add(task, { id: task.name }) : desks.get(task.name).ask(kind, task)
   }
 
   during<T>(work: Promise<T>): Promise<T> {
