@@ -340,13 +340,14 @@ export class Worker {
     sent.saved()
   }
 
-  /** Starts new runs. Those that have stalled before wait for their turn. */
+  /** Starts new runs. After crashes, some wait for their turn. */
   #admit(runs: readonly Run[]): void {
     this.#unstarted = renewed(this.#unstarted)
     for (const run of runs) this.#unstarted.add(run)
-    const isFresh = ({ job }: Run): boolean => job.stalls === undefined || this.#stopping !== null
-    for (const run of runs) if (!isFresh(run)) run.link.restarts.enter(run.job, () => this.#start([run]))
-    this.#start(runs.filter(isFresh))
+    const { maxStalls } = this.#queue.options.settings
+    const startsNow = (run: Run): boolean =>
+      this.#stopping !== null || run.link.restarts.enter(run.job, maxStalls, () => this.#start([run]))
+    this.#start(runs.filter(startsNow))
   }
 
   #start(runs: readonly Run[]): void {

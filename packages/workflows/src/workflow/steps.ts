@@ -1,6 +1,6 @@
 import { Attempt } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
-import { RESUMED } from '@troupe/data/internal'
+import { PERMIT, type Permit, RESUMED } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
 import { stepError } from './blocks.ts'
 import type { Calls } from './calls.ts'
@@ -57,7 +57,8 @@ export class Steps {
     const attempt = new Attempt()
     calls.attempts.set(number, attempt)
     const work = entry.kind === 'undo' ? this.#undoOf(call) : call.work!
-    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot([attempt.signal, job.signal]))
+    const permit = Reflect.get(job, PERMIT) as Permit
+    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
     if (!hasSlot) job.signal.throwIfAborted()
     const { clock } = this.#host.system
     const startedMs = clock.now()
@@ -122,6 +123,8 @@ export class Steps {
     // A retry may have loaded the history again during the attempt.
     const entry = calls.history.entries.get(number)!
     calls.attempts.delete(number)
+    const dueMs = calls.hurried.get(number)
+    calls.hurried.delete(number)
     if ('value' in attempted) {
       const refusal = kind === 'step' ? calls.history.refusalOf(attempted.value) : null
       if (refusal !== null) return void this.#attempted(entry, unsaved(this.#stepHost, name, refusal))
@@ -129,6 +132,10 @@ export class Steps {
       return void calls.end(entry, 'completed', attempted)
     }
     counts.failedAttempts++
+    if (dueMs !== undefined && attempted.isFinal !== true && attempted.isPoison !== true) {
+      calls.history.update(entry, { error: attempted.error })
+      return void this.#ctx.alarm('$attempt', { at: dueMs, id: String(number) }, number)
+    }
     const changes = { failures: entry.failures + 1, error: attempted.error }
     const blocks = calls.blockOnErrors && attempted.isFinal !== true && entry.phase !== 'stopping'
     if (attempted.retryMs === null && blocks)
