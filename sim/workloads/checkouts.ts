@@ -140,7 +140,9 @@ function program(node: SimulatedNode) {
       const seen: Record<string, Receipt> = {}
       if (version !== 1 && version !== 8) seen.audit = await step(ctx, plan, 'audit', seen)
       seen.reserve = await step(ctx, plan, 'reserve', seen)
-      seen.quote = await Promise.race([step(ctx, plan, 'quote a', seen), step(ctx, plan, 'quote b', seen)])
+      // So many parallel steps share a job.
+      const quotes = [...(plan.sleepMs % 7 === 0 ? 'cdefghijkab' : 'ab')]
+      seen.quote = await Promise.race(quotes.map((letter) => step(ctx, plan, `quote ${letter}`, seen)))
       ctx.publish('quoted')
       if (version === 4 && plan.sleepMs % 3 === 0) JSON.parse('a bug')
       const unpack = undoOptions(ledger.runs.get(plan.key)!, 'pack', ({ id, result }) => result?.id ?? id)

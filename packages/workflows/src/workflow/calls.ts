@@ -6,10 +6,13 @@ import { awaits, type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
 import type { Outcome, RunMessages, RunState } from './messages.ts'
 import { type Call, isTimer, type Replay } from './replay.ts'
+import { SharedJob } from './shared-job.ts'
 
 /** Each open step has a job, and an entity has at most 1,000 jobs and alarms. */
 const MAX_OPEN_WORK = 500
 const MAX_ALARMS = 990
+/** With more open calls, further steps share one job. */
+const MAX_OWN_JOBS = 8
 /** With more open calls, further sleeps and waits share one alarm. */
 const MAX_OWN_TIMERS = 400
 /** Beyond this size, further calls start in the next turn, so that each turn is within the limits of entities. */
@@ -28,6 +31,8 @@ export class Calls {
   readonly attempts: Map<number, Attempt> = new Map()
   /** The times at which the attempts were due that a retry has started early. Their failures do not count. */
   readonly hurried: Map<number, number> = new Map()
+  /** Created by the first step that needs it. */
+  shared: SharedJob | null = null
   readonly #ctx: EntityContext<RunMessages>
   readonly #host: RunHost
   readonly #state: RunState
@@ -96,8 +101,10 @@ export class Calls {
   endTurn(): void {
     if (this.loaded === null) return
     const { open, timers } = this.history
-    for (const entry of open)
-      if (entry.phase === 'parked' && this.callOf(entry.number) && !this.isExhausted(entry)) this.schedule(entry)
+    for (const entry of open) {
+      const needsJob = entry.phase === 'parked' && this.shared?.numbers.has(entry.number) !== true
+      if (needsJob && this.callOf(entry.number) && !this.isExhausted(entry)) this.schedule(entry)
+    }
     if (timers.size > 0)
       this.#ctx.alarm('$advance', { at: Math.min(...[...timers].map(({ dueMs }) => dueMs!)), id: 'timers' })
   }
@@ -166,8 +173,12 @@ export class Calls {
     const id = isTimer(call) ? null : this.#idOf(call)
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
     const fields = { target, id, after, hasUndo, isLate, isAdded: options.added === true, choices }
-    const entry = this.history.add(kind, name, ctx.clock.wall(), fields)
-    if (kind === 'step') this.schedule(entry)
+    const isShared = kind === 'step' && this.history.open.size >= MAX_OWN_JOBS
+    const entry = this.history.add(kind, name, ctx.clock.wall(), isShared ? { ...fields, phase: 'parked' } : fields)
+    if (isShared) {
+      this.shared ??= new SharedJob(ctx)
+      this.shared.add(entry.number)
+    } else if (kind === 'step') this.schedule(entry)
     if (child !== null) ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!) })
     return entry
   }
@@ -285,5 +296,7 @@ export class Calls {
     this.loaded = this.replay = null
     this.attempts.clear()
     this.hurried.clear()
+    this.shared?.cancel()
+    this.shared = null
   }
 }

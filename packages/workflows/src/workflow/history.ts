@@ -45,7 +45,7 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isR
   /** The number of the signal that a wait took. */
   signal: number | null
   /**
-   * - `parked`: a step has no job, because the code has not called it, or because it blocks the run. Its `error` then has that reason.
+   * - `parked`: a step has no job of its own. It shares one, the code has not called it, or its `error` blocks the run.
    * - `stopping`: the code does not get the result.
    */
   phase: 'parked' | 'stopping' | null

@@ -10,6 +10,7 @@ import type { RunMessages } from './messages.ts'
 import { encodePublished } from './output.ts'
 import type { Call } from './replay.ts'
 import type { Run } from './run.ts'
+import { SHARED } from './shared-job.ts'
 import type { StepContext } from './workflow.ts'
 
 /** A step that takes this long may have blocked its process until the shard moved. */
@@ -48,17 +49,27 @@ export class Steps {
   /** The job of an attempt. @returns its last turn */
   async attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
     const calls = this.#calls
+    if (number === SHARED)
+      return calls.shared?.isScheduled
+        ? calls.shared.run(job, (...call) => this.#perform(...call))
+        : () => this.#run.turn()
     if (calls.callOf(number) === undefined) await this.#resume(number, job)
     const failure = RESUMED in job ? await this.#poisoned(number, job) : null
     if (failure !== null) return () => this.#run.turn(({ entries }) => this.#attempted(entries.get(number)!, failure))
+    return this.#perform(number, job, Reflect.get(job, PERMIT) as Permit)
+  }
+
+  async #perform(number: number, job: JobContext, permit: Permit): Promise<(() => unknown) | undefined> {
+    const calls = this.#calls
     const call = calls.callOf(number)
     if (call === undefined) return undefined
     const entry = calls.history.entries.get(number)!
     const attempt = new Attempt()
     calls.attempts.set(number, attempt)
     const work = entry.kind === 'undo' ? this.#undoOf(call) : call.work!
-    const permit = Reflect.get(job, PERMIT) as Permit
-    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
+    const hasSlot =
+      (permit.acquire() && this.#host.takeSlot()) ||
+      (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
     if (!hasSlot) job.signal.throwIfAborted()
     const { clock } = this.#host.system
     const startedMs = clock.now()
@@ -88,7 +99,7 @@ export class Steps {
   /** Takes a result that was handed in. An attempt that is running here saves its own result, because an undo must wait for it. */
   async handedIn(id: string, value: Uint8Array): Promise<void> {
     const entry = [...this.#calls.history.open].find((one) => one.kind === 'step' && one.id === id)
-    if (entry === undefined || entry.phase !== null || this.#calls.attempts.has(entry.number)) return
+    if (entry === undefined || entry.phase === 'stopping' || this.#calls.attempts.has(entry.number)) return
     await this.#run.turn(() => {
       this.#ctx.cancel('$attempt', String(entry.number))
       this.#attempted(entry, { value })
@@ -123,6 +134,8 @@ export class Steps {
     // A retry may have loaded the history again during the attempt.
     const entry = calls.history.entries.get(number)!
     calls.attempts.delete(number)
+    // The next attempt has a job of its own.
+    if (entry.phase === 'parked') entry.phase = null
     const dueMs = calls.hurried.get(number)
     calls.hurried.delete(number)
     if ('value' in attempted) {

@@ -13,15 +13,29 @@ export class Permit {
   readonly #slot: string
   #phase: 'free' | Work | 'revoked' = 'free'
   #stopWaiting: (() => void) | null = null
+  readonly #parent: Permit | null
+  #shares: Set<Permit> | null = null
 
-  constructor(activation: Activation, slot: string) {
+  constructor(activation: Activation, slot: string, parent: Permit | null = null) {
     this.#activation = activation
     this.#slot = slot
+    this.#parent = parent
   }
 
-  /** The time since which it is held, in ms of the system's clock; null if it is not held. */
+  /** A further permit, for one of several pieces of work in this attempt. Revoke it when that piece has ended. */
+  share(): Permit {
+    const share = new Permit(this.#activation, this.#slot, this)
+    this.#shares ??= new Set()
+    this.#shares.add(share)
+    if (this.#phase === 'revoked') share.revoke()
+    return share
+  }
+
+  /** The time since which it or one of its shares is held, in ms of the system's clock; null if none is held. */
   get sinceMs(): number | null {
-    return typeof this.#phase === 'string' ? null : this.#phase.sinceMs
+    if (typeof this.#phase !== 'string') return this.#phase.sinceMs
+    for (const { sinceMs } of this.#shares ?? []) if (sinceMs !== null) return sinceMs
+    return null
   }
 
   /** @returns false if the attempt must wait, with `whenOpen` */
@@ -58,5 +72,7 @@ export class Permit {
     this.release()
     this.#phase = 'revoked'
     this.#stopWaiting?.()
+    if (this.#parent !== null) this.#parent.#shares!.delete(this)
+    for (const share of this.#shares ?? []) share.revoke()
   }
 }
