@@ -3,6 +3,7 @@ import { count, duration } from './format.js'
 import { html } from './html.js'
 import { fetched, typeTabs } from './parts.js'
 import { showSoon } from './request.js'
+import { schedulesOf } from './schedules.js'
 import { table } from './signals.js'
 
 /** @import { JobDetails, JobInfo, QueueTotals } from '@troupe/workflows/internal' */
@@ -58,6 +59,7 @@ export function queuesPage(view, search, draw) {
     ${id === null ? null : detail(part, place, id, draw)}
     ${fetched('queue', part, draw, jobs)}
     ${fetched('causes', { ...part, show: 'causes' }, draw, causes)}
+    ${schedulesOf(part, draw)}
     <section><h2>Workers</h2>${nodes}<p class="dim">Each node counts from its start.</p></section>
   `
 }

@@ -1,6 +1,6 @@
 // The options that workflows and queues have in common.
 
-import { type ActorSystem, checkOptions, is, type OptionCheck, type Random } from '@troupe/core'
+import { type ActorSystem, checkOptions, InvalidOptionError, is, type OptionCheck, type Random } from '@troupe/core'
 import { backoffMs } from '@troupe/core/internal'
 import { type EntitiesOptions, store } from '@troupe/data'
 
@@ -56,4 +56,26 @@ export function patientMs(system: ActorSystem): number {
 export function isText(maxLength: number): OptionCheck {
   const expected = `a string of 1 to ${maxLength} characters`
   return (value) => (is.string(value) === null && String(value).length <= maxLength ? null : expected)
+}
+
+/** The options that say when a job or a run begins. */
+interface Timing {
+  readonly delayMs?: number | undefined
+  readonly at?: Date | number | undefined
+  readonly replace?: boolean | undefined
+  readonly debounceMs?: number | undefined
+  readonly maxWaitMs?: number | undefined
+}
+
+/** Expresses `debounceMs` by the options that it stands for. @throws {InvalidOptionError} */
+export function withoutDebounce<T extends Timing>(where: string, options: T): T {
+  const { debounceMs, maxWaitMs } = options
+  if (debounceMs === undefined) {
+    if (maxWaitMs === undefined) return options
+    throw new InvalidOptionError(where, 'debounceMs', 'set, because "maxWaitMs" is', undefined)
+  }
+  for (const name of ['delayMs', 'at', 'replace'] as const)
+    if (options[name] !== undefined)
+      throw new InvalidOptionError(where, name, 'left out with "debounceMs"', options[name])
+  return { ...options, delayMs: debounceMs, replace: true }
 }

@@ -34,7 +34,7 @@ export function queuePart<T>(queue: Queue<T>, { system, entities }: LocalQueue):
     async inspect(query, timeoutMs) {
       const { show, id, group } = query
       if (id !== undefined) {
-        const job = await queue.get({ id, group })
+        const job = await queue.get(group === undefined ? id : { id, group })
         if (job === null) return null
         const shown = (value: unknown): unknown => (value === undefined ? value : copyState(value, {}, system.clock))
         return { ...job, payload: shown(job.payload), progress: shown(job.progress), result: shown(job.result) }

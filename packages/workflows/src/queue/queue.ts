@@ -15,7 +15,15 @@ import { type Entities, type EntitiesOptions, type EntityRef, entities, Keyspace
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { withSchedules } from '../operations.ts'
-import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
+import {
+  type Backoff,
+  checkBackoff,
+  isText,
+  MAX_DELAY_MS,
+  patientMs,
+  STORAGE_OPTIONS,
+  withoutDebounce,
+} from '../options.ts'
 import {
   type Overlap,
   SCHEDULE_ID,
@@ -250,7 +258,9 @@ export class Queue<T> {
    */
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
-    let job = this.#jobOf('add', payload, withoutDebounce(options))
+    if (options.debounceMs !== undefined && options.id === undefined)
+      throw new InvalidOptionError('add', 'id', 'set, because "debounceMs" is', undefined)
+    let job = this.#jobOf('add', payload, withoutDebounce('add', options))
     if (this.#isUnreachable) await this.#checkWorker('add')
     this.#local.options.use()
     let added = await this.#send(job)
@@ -390,14 +400,14 @@ export class Queue<T> {
   }
 
   /**
-   * Finds a job. Without a `group`, it prefers a job that has none, and otherwise searches all groups.
+   * Finds a job by its name, or by its id alone. For an id it prefers a job without a group, and otherwise searches all groups.
    *
    * @returns null if there is no such job
    */
   async get(job: JobAddress | string): Promise<JobDetails<T> | null> {
     const address = typeof job === 'string' ? { id: job } : job
     const found = await this.#inOrder('get', address, (partition, name) => partition.ask('get', name))
-    if (found !== null || address.group !== undefined) return found && detailsOf(found)
+    if (found !== null || typeof job !== 'string') return found && detailsOf(found)
     const search = { id: address.id, group: null, inAnyGroup: true } as const
     const all = await this.#onAll((partition) => partition.ask('get', search))
     const first = all.find((one) => one !== null)
@@ -559,20 +569,6 @@ export class Queue<T> {
     const pause = { ...(isPaused && { isPaused }), ...(pausedUntilMs > 0 && { pausedUntilMs }) }
     return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...pause }
   }
-}
-
-/** Expresses `debounceMs` by the options that it stands for. @throws {InvalidOptionError} */
-function withoutDebounce(options: AddOptions): AddOptions {
-  const { debounceMs, maxWaitMs } = options
-  if (debounceMs === undefined) {
-    if (maxWaitMs === undefined) return options
-    throw new InvalidOptionError('add', 'debounceMs', 'set, because "maxWaitMs" is', undefined)
-  }
-  for (const name of ['delayMs', 'at', 'replace'] as const)
-    if (options[name] !== undefined)
-      throw new InvalidOptionError('add', name, 'left out with "debounceMs"', options[name])
-  if (options.id === undefined) throw new InvalidOptionError('add', 'id', 'set, because "debounceMs" is', undefined)
-  return { ...options, delayMs: debounceMs, replace: true }
 }
 
 /** @throws {InvalidOptionError} */

@@ -101,8 +101,8 @@ test('get returns the latest progress, and finds a job of a group by its id', as
   for (const percent of [10, 20]) context.publish({ percent })
   await runtime.advance(300)
 
-  t.like(await done(jobs.get({ id: 'one' })), { group: 'ada', status: 'active', progress: { percent: 20 } })
-  t.deepEqual([await done(jobs.get({ id: 'one', group: null })), await done(jobs.get('on'))], [null, null])
+  t.like(await done(jobs.get('one')), { group: 'ada', status: 'active', progress: { percent: 20 } })
+  t.deepEqual([await done(jobs.get({ id: 'one' })), await done(jobs.get('on'))], [null, null])
   t.throws(() => context.publish('x'.repeat(5_000)), { code: 'KEYSPACE_LIMIT' })
 })
 
@@ -220,4 +220,15 @@ test('a console lists waiting and delayed jobs in the order of their starts, in 
   t.deepEqual(await shown({ status: 'waiting' }), ['urgent', 'first', 'second', 'blocked'])
   t.deepEqual(await shown({ status: 'waiting', skip: '1', limit: '2' }), ['first', 'second'])
   t.deepEqual(await shown({ status: 'delayed' }), ['soon', 'late'])
+})
+
+test('a schedule with overlap "skip" adds no job while its previous one is open', async (t) => {
+  const { runtime, jobs, done, all } = await start()
+  await done(jobs.schedule('poll', 'news', { everyMs: 10_000, overlap: 'skip' }))
+  await runtime.advance(35_000)
+  t.like(await all(jobs.schedules()), [{ skipped: 2 }])
+  let count = 0
+  jobs.work(() => void count++)
+  await runtime.advance(20_000)
+  t.is(count, 3)
 })

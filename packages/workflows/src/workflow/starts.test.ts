@@ -37,11 +37,11 @@ test('a cancel ends a run that waits, and starts no step', async (t) => {
   t.deepEqual(begins, [])
 })
 
-test('replace debounces a start, for at most maxWaitMs, and loses no input', async (t) => {
+test('debounceMs merges starts, for at most maxWaitMs, and loses no input', async (t) => {
   const { begins, start, advance } = await stageOf()
   const answers = []
   for (let i = 0; i < 6; i++) {
-    answers.push(await start('r', i, { replace: true, delayMs: 3_000, maxWaitMs: 7_000 }))
+    answers.push(await start('r', i, { debounceMs: 3_000, maxWaitMs: 7_000 }))
     await advance(2_000)
   }
   await advance(3_000)

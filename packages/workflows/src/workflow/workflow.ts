@@ -75,20 +75,23 @@ export interface WaitOptions extends CallOptions {
   readonly name?: string
 }
 
-export interface StepContext {
+interface StepFields {
   /** An idempotency key for outside systems, of at most 120 characters. All attempts and the undo of a step get the same one. */
   readonly id: string
   /** Starts at 1. A restart or a move repeats an attempt with the same number. */
   readonly attempt: number
   /** Aborts on a timeout, when the run fails or is cancelled, and when it moves to another node. */
   readonly signal: AbortSignal
-  /**
-   * `(value: unknown) => Promise<void>`: like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved.
-   * Every step gets it, but a context that a test makes by hand may leave it out.
-   */
-  // biome-ignore lint/suspicious/noExplicitAny: no other type can be left out, and also be called without a check
-  readonly publish?: any
+  /** Like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved. */
+  publish(value: unknown): Promise<void>
 }
+
+/** The argument of a step. A unit test that makes one by hand may leave out `publish`, and a step still calls it without `?.`. */
+export type StepContext = Omit<StepFields, 'publish'> &
+  Partial<StepFields> & {
+    // biome-ignore lint/suspicious/noExplicitAny: no other type lets a field be optional for writers, and defined for readers
+    readonly publish?: any
+  }
 
 export interface StepOptions<T> extends CallOptions {
   /** The step blocks its run, or fails without `blockOnErrors`, after this many failed attempts. It may be `Infinity`. Default 5. */

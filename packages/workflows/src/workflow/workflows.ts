@@ -19,7 +19,7 @@ import {
 } from '@troupe/data'
 import { type EachOptions, each, type Progress } from '../bulk.ts'
 import { withSchedules } from '../operations.ts'
-import { isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
+import { isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS, withoutDebounce } from '../options.ts'
 import {
   type Overlap,
   SCHEDULE_ID,
@@ -65,6 +65,7 @@ const PLAN = {
   delayMs: is.number(0, MAX_DELAY_MS),
   at: is.number(0, 8.64e15),
   replace: is.boolean,
+  debounceMs: is.number(0, MAX_DELAY_MS),
   maxWaitMs: is.number(0, MAX_DELAY_MS),
   deadlineMs: isDeadline,
 }
@@ -85,7 +86,9 @@ export interface StartOptions extends AskOptions {
   readonly at?: Date | number | undefined
   /** Replaces the run with the same id, instead of counting as a duplicate. A run that has begun ends first. Default false. */
   readonly replace?: boolean | undefined
-  /** Replacements delay the run by at most this long after the first of them. Default: no limit. */
+  /** The run begins when it has not been started again for this long. It stands for `delayMs` with `replace`. */
+  readonly debounceMs?: number | undefined
+  /** With `debounceMs`: the run begins at the latest this long after the first of the starts that it replaces. Default: no limit. */
   readonly maxWaitMs?: number | undefined
   /** The run is cancelled if it has not ended this long after its delay. Default: that of the workflow. */
   readonly deadlineMs?: number | undefined
@@ -207,7 +210,10 @@ export class Workflows<P extends WorkflowShape> {
   }
 
   /** Starts a run like `start`, and waits for its result. `timeoutMs` applies to each of the two. */
-  async run(id: string, ...start: StartArguments<P, Omit<StartOptions, 'replace' | 'maxWaitMs'>>): Promise<Result<P>> {
+  async run(
+    id: string,
+    ...start: StartArguments<P, Omit<StartOptions, 'replace' | 'debounceMs' | 'maxWaitMs'>>
+  ): Promise<Result<P>> {
     const { plan, waiting } = planOf(start[1] as StartOptions | undefined)
     if (plan?.replace === true)
       throw new InvalidOptionError(
@@ -295,14 +301,23 @@ function planOf(options: StartOptions | undefined): {
   readonly waiting: AskOptions | undefined
 } {
   if (typeof options !== 'object' || options === null) return { plan: null, waiting: options }
-  const { group, delayMs, at, replace, maxWaitMs, deadlineMs, ...waiting } = options
-  const plan = { group, delayMs, at: at instanceof Date ? at.getTime() : at, replace, maxWaitMs, deadlineMs }
+  const { group, delayMs, at, replace, debounceMs, maxWaitMs, deadlineMs, ...waiting } = options
+  const plan = {
+    group,
+    delayMs,
+    at: at instanceof Date ? at.getTime() : at,
+    replace,
+    debounceMs,
+    maxWaitMs,
+    deadlineMs,
+  }
   checkOptions('start', plan, PLAN)
   if (at !== undefined && delayMs !== undefined)
     throw new InvalidOptionError('start', 'at', 'left out if you pass "delayMs"', at)
-  if (maxWaitMs !== undefined && replace !== true)
-    throw new InvalidOptionError('start', 'maxWaitMs', 'left out unless you pass "replace"', maxWaitMs)
-  return { plan: Object.values(plan).some((value) => value !== undefined) ? plan : null, waiting }
+  return {
+    plan: Object.values(plan).some((value) => value !== undefined) ? withoutDebounce('start', plan) : null,
+    waiting,
+  }
 }
 
 /** A handle to one run, which works on any node. */

@@ -64,6 +64,7 @@ void outbox.start(Cart, 'ada')
 const handMade: StepContext = { id: 'a', attempt: 1, signal: new AbortController().signal }
 const report = ({ publish }: StepContext): Promise<void> => publish('half')
 void report(handMade)
+void report({ ...handMade, publish: async (value) => void String(value) })
 const untyped: WorkflowOptions = { version: 2 }
 const Reported = protocol<{ run: (order: { customer: string }) => void }>('reported')
 workflow(Reported, (ctx) => ctx.step('report', report), untyped)
