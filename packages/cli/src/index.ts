@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { Argument, Command, CommanderError, Option } from 'commander'
+import { Argument, Command, CommanderError, InvalidArgumentError, Option } from 'commander'
 import { type ActionOptions, ask, compact, drain, moveReplicas, remove, tell } from './commands/actions.ts'
 import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.ts'
 import type { BackupCommandOptions } from './commands/backup.ts'
@@ -148,7 +148,10 @@ export async function run(
   ])
     .option('--prefix <text>', 'filter: the start of the id')
     .option('--code-version <n>', 'filter: the version that the run started with')
-    .option('--attribute <name=value>', 'filter: an attribute of the run')
+    .option('--attribute <name=value>', 'filter: an attribute of the run', (value, earlier) => {
+      if (earlier !== undefined) throw new InvalidArgumentError('Pass only one.')
+      return value
+    })
     .option('--before <cursor>', 'for list: continue after the previous page')
     .option('--from <name>', 'for retry: a call to repeat, with the steps behind it')
     .option('--downgrade', "for retry: continue a run of a newer version with the node's code")

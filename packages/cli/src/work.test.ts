@@ -166,6 +166,8 @@ test('the command pages runs, finds them by attribute, and pauses schedules [rea
   t.regex(await troupe(`workflows checkout list --before ${cursor}`), /^0 ID [^\n]*\na +completed[^\n]*$/)
   t.regex(await troupe('workflows checkout list --attribute customer=ada'), /\nc +completed.*\na +completed[^\n]*$/)
   t.regex(await troupe('workflows checkout remove --attribute colour=red --yes'), /^1 .*"attributes" must be/)
+  t.regex(await troupe('workflows checkout list --attribute a=b --attribute c=d'), /^2 .*Pass only one/)
+  t.regex(await troupe('workflows checkout cancel a --from x'), /^1 cancel ignores --from/)
   t.regex(await troupe('workflows checkout get b'), /^result: "for bob"$/m)
   t.regex(await troupe('workflows checkout pause-schedule yearly'), /^0 pause-schedule: 1 changed/)
   t.regex(await troupe('workflows checkout schedules'), /\nyearly +0 0 1 1 \* \(UTC\) +allow +yes/)

@@ -17,6 +17,9 @@ let latest = null
  */
 export function actionButton(title, request, prepare, draw) {
   const onClick = () => {
+    // A browser reports half a date as an empty field, which would select everything.
+    const unfinished = /** @type {HTMLInputElement | null} */ (document.querySelector('main input:invalid'))
+    if (request.filter !== undefined && unfinished !== null) return void unfinished.reportValidity()
     const fields = prepare()
     if (fields !== null) void perform(title, { ...request, ...fields }, draw)
   }

@@ -55,7 +55,7 @@ export function queuesPage(view, search, draw) {
   /** @param {QueueTotals} status */
   const jobs = (status) => html`${listing(part, place, status.counts, draw)}${latestFailures(status)}`
   return html`
-    <section>${tabs}${fetched('queue', part, draw, (/** @type {QueueTotals} */ status) => html`${totals(status)}${buttons(part, status, draw)}`)}</section>
+    <section>${tabs}${fetched('queue', part, draw, (/** @type {QueueTotals} */ status) => html`${totals(status)}${buttons(part, place, status, draw)}`)}</section>
     ${id === null ? null : detail(part, place, id, draw)}
     ${fetched('queue', part, draw, jobs)}
     ${fetched('causes', { ...part, show: 'causes' }, draw, causes)}
@@ -70,14 +70,25 @@ function link(search) {
   return `#queues?${new URLSearchParams(fields)}`
 }
 
-/** @param {Part} part @param {QueueTotals} status @param {() => void} draw */
-function buttons(part, { counts, isPaused, pausedUntilMs }, draw) {
+/** @param {Record<string, string>} place the fields of the address */
+function searchOf({ error, since, until }) {
+  return {
+    ...(error && { error }),
+    ...(since && { sinceMs: Date.parse(since) }),
+    ...(until && { untilMs: Date.parse(until) }),
+  }
+}
+
+/** @param {Part} part @param {Record<string, string>} place @param {QueueTotals} status @param {() => void} draw */
+function buttons(part, place, { counts, isPaused, pausedUntilMs }, draw) {
   const isHeld = isPaused || pausedUntilMs !== undefined
   const until = isPaused || pausedUntilMs === undefined ? '' : ` until ${new Date(pausedUntilMs).toLocaleString()}`
   const backlog = counts.waiting + counts.delayed
-  const dead = `${counts.dead.toLocaleString()} dead letters`
-  const allDead = { ...part, filter: { status: 'dead' } }
-  const purge = confirmed(`Remove ${backlog.toLocaleString()} waiting and delayed jobs permanently?`)
+  const search = searchOf(place)
+  const isSearching = Object.keys(search).length > 0
+  const dead = isSearching ? 'the dead letters that match the search' : `${counts.dead.toLocaleString()} dead letters`
+  const allDead = { ...part, filter: { status: 'dead', ...search } }
+  const purge = confirmed(`Remove all ${backlog.toLocaleString()} waiting and delayed jobs permanently?`)
   return html`${isHeld ? html`<p class="error">The queue is paused${until}.</p>` : null}
     <p class="tools">
       ${isHeld ? actionButton('Resume', { ...part, action: 'resume' }, () => ({}), draw) : null}
@@ -111,12 +122,9 @@ function listing(part, place, counts, draw) {
   const status = statuses.find((one) => one === place.status) ?? (counts.dead > 0 ? 'dead' : 'waiting')
   const here = { ...place, status }
   const skip = Math.max(0, Math.floor(Number(place.skip)) || 0)
-  const { error, since, until } = place
   const filter = {
     status,
-    ...(error && { error }),
-    ...(since && { sinceMs: String(Date.parse(since)) }),
-    ...(until && { untilMs: String(Date.parse(until)) }),
+    ...Object.fromEntries(Object.entries(searchOf(place)).map(([name, value]) => [name, `${value}`])),
   }
   // One more job says whether there is another page.
   const query = { ...part, ...filter, show: 'jobs', skip: String(skip), limit: String(SHOWN_JOBS + 1) }

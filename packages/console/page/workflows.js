@@ -54,7 +54,7 @@ export function workflowsPage(view, search, draw) {
           </section>`
     }
     <section>
-      ${status === null ? null : buttons({ ...part, filter }, status, selection(status), draw)}
+      ${status === null || !STATUSES.includes(status) ? null : buttons({ ...part, filter }, status, selection(status), draw)}
       ${fetched('runs', query, draw, (/** @type {RunRow[]} */ runs) => html`${runTable(runs, place, id)}${order === null ? html`<p class="dim">The first ids, at most ${SHOWN_RUNS}.</p>` : pages(runs, place)}`)}
     </section>
     ${schedulesOf(part, draw)}
@@ -70,7 +70,7 @@ function counts(name, chosen, summary) {
     return html`<a href=${link({ name, status })} aria-current=${status === chosen}>
       <b class=${isTrouble ? 'error' : ''}>${runs.toLocaleString()}${runs === summary.maxCount ? '+' : ''}</b> ${status}</a>`
   })
-  return html`<nav class="sorts counts" aria-label="Status">
+  return html`<nav class="sorts statuses" aria-label="Status">
     <a href=${link({ name })} aria-current=${chosen === null}>all</a>${links}
   </nav>`
 }

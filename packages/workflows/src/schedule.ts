@@ -70,7 +70,8 @@ interface ScheduleHandlers<T> {
 }
 
 /** The context of an entity with alarms of these names. */
-interface ScheduleContext<Name extends string> extends Pick<EntityContext<unknown>, 'state' | 'clock' | 'forget'> {
+interface ScheduleContext<Name extends string>
+  extends Pick<EntityContext<unknown>, 'state' | 'clock' | 'forget' | 'log'> {
   alarm(name: Name, time: { readonly at: number } | Pick<Schedule, 'cron' | 'timeZone'>): void
   cancel(name: Name): unknown
   alarms(): readonly { readonly atMs: number }[]
@@ -117,6 +118,8 @@ export function scheduleHandlers<T, Name extends string>(
   target: ScheduleTarget<T>,
 ): ScheduleHandlers<T> {
   const state = ctx.state<ScheduleState<T>>({ schedule: null })
+  /** The suffix for which a skip was logged. */
+  let reported: string | undefined
   /** It also checks the pattern of a paused schedule. */
   const arm = ({ cron, timeZone, everyMs }: StoredSchedule<T>): void => {
     if (everyMs === undefined) ctx.alarm(alarms.cron, { cron, timeZone })
@@ -153,9 +156,12 @@ export function scheduleHandlers<T, Name extends string>(
       const schedule = state.schedule!
       const suffix = `@${new Date(ctx.alarms()[0]!.atMs).toISOString()}`
       const skips = schedule.overlap === 'skip'
-      if (skips && state.last !== undefined && (await target.isOpen(schedule, state.last)))
+      if (skips && state.last !== undefined && (await target.isOpen(schedule, state.last))) {
         state.skipped = (state.skipped ?? 0) + 1
-      else {
+        if (reported !== state.last)
+          ctx.log.warn(`the schedule skips its times until "${state.last}" has ended (overlap)`)
+        reported = state.last
+      } else {
         target.fire(schedule, suffix)
         if (skips) state.last = suffix
       }

@@ -56,10 +56,22 @@ const TARGETS: Readonly<Record<string, string>> = {
   'workflows cancel': 'a run that is running or blocked',
   'workflows terminate': 'a run that has not ended',
   'workflows remove': 'a run that has ended',
+  'workflows pause-schedule': 'a schedule that is not paused',
+  'workflows resume-schedule': 'a paused schedule',
+  'queue pause-schedule': 'a schedule that is not paused',
+  'queue resume-schedule': 'a paused schedule',
   'queue retry': 'a dead letter, with its --group if it has one',
   'queue cancel': 'a job that is waiting, delayed or active, with its --group if it has one',
   'queue remove': 'a job that is not active, with its --group if it has one',
 }
+/** The actions that use an option. */
+const USERS = {
+  from: ['retry'],
+  downgrade: ['retry'],
+  reason: ['cancel', 'terminate'],
+  signal: ['signal'],
+  payload: ['signal'],
+} as const
 const SCHEDULE_ACTIONS: readonly string[] = ['pause-schedule', 'resume-schedule']
 const QUEUE_ACTIONS: readonly string[] = ['pause', 'resume', 'purge']
 /** Counting reads every run. */
@@ -118,11 +130,16 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
   const { signalId = randomUUID() } = options
   const request = await requestOf(client, { ...part, action, id }, options, terminal)
   const again = action === 'signal' ? `Run it again with --signal-id ${signalId}.` : 'Run it again.'
+  // Ctrl-C ends the command before it can print anything.
+  if (action === 'signal' && id === undefined && options.signalId === undefined)
+    terminal.err(`If this is interrupted, run it again with --signal-id ${signalId}.`)
   const progress = await perform(client, { ...request, signalId }, again, terminal)
   print(progress, () => `${action}: ${progressText(progress)}`)
   const target = TARGETS[`${kind} ${action}`]
   if (id !== undefined && progress.changed + progress.failed === 0 && target !== undefined)
-    terminal.err(`${action} needs the id of ${target}. See its status with "get".`)
+    terminal.err(
+      `${action} needs the id of ${target}. See its status with "${SCHEDULE_ACTIONS.includes(action) ? 'schedules' : 'get'}".`,
+    )
   return progress.failed > 0 || (id !== undefined && progress.changed === 0) ? FAILED : DONE
 }
 
@@ -220,15 +237,24 @@ async function requestOf(
   const perSecond = rate === undefined ? undefined : Number(rate)
   const payload = payloadOf(options.payload)
   const isMany = id === undefined && !isWhole
-  if (!options.yes && (isMany || Object.hasOwn(DESTRUCTIVE, action))) {
+  for (const [name, users] of Object.entries<readonly string[]>(USERS))
+    if (options[name as keyof typeof USERS] !== undefined && !users.includes(action))
+      terminal.err(`${action} ignores --${name}, which is for ${users.join(' and ')}.`)
+  const undoes = action === 'retry' && from !== undefined && (isMany || (await isOpen(client, { ...part, id: id! })))
+  if (!options.yes && (isMany || undoes || Object.hasOwn(DESTRUCTIVE, action))) {
     const subject = id === undefined ? await subjectOf(client, part, action, filter) : JSON.stringify(id)
     const isJob = part.kind === 'queue' && action === 'cancel'
     const consequence = isJob ? 'They are aborted, and cannot be restored.' : (DESTRUCTIVE[action] ?? '')
-    const question = `${action} ${subject} of ${part.name}? ${consequence}`.trimEnd()
+    const undo = undoes ? 'An open run first undoes the steps that it repeats.' : ''
+    const question = `${action} ${subject} of ${part.name}? ${consequence}${undo}`.trimEnd()
     if (!(await confirms(question, terminal)))
       throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
   }
   return { ...part, action, id, group, from, downgrade, reason, signal, payload, perSecond, ...(isMany && { filter }) }
+}
+
+async function isOpen(client: ConsoleClient, run: Filter): Promise<boolean> {
+  return ((await read(client, run)) as RunView).endedMs === null
 }
 
 /** Describes the items that an action selects. */
@@ -330,7 +356,7 @@ function runText(run: RunView): string {
   const { id, status, error, progress, result, parent, attributes, waitsFor, entries, omitted } = run
   const rows = entries.map((entry) => [
     entry.kind,
-    plain(entry.name),
+    plain(entry.kind === 'child' ? `${entry.name} (${entry.target} ${entry.id})` : entry.name),
     entry.isRetried ? `${entry.status}, retried` : entry.status,
     new Date(entry.startedMs).toISOString(),
     brief(

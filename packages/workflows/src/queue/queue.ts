@@ -495,8 +495,10 @@ export class Queue<T> {
    *
    * @param options `forMs` ends the pause after that time, unless a longer one applies. Default: until `resume`
    */
-  async pause(options: { readonly forMs?: number | undefined } = {}): Promise<void> {
+  async pause(options: { readonly forMs?: number } = {}): Promise<void> {
     checkOptions('pause', options, { forMs: DELAY })
+    // A 429 without a time must not pause the queue permanently.
+    if ('forMs' in options) requireOptions('pause', options, { forMs: DELAY })
     const { forMs } = options
     const patient = { timeoutMs: this.#timeoutMs }
     await this.#onAll((one) =>

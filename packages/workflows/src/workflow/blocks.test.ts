@@ -141,3 +141,13 @@ test('an attempt that a retry has started early does not count, and keeps the ti
   t.false(await stage.result())
   t.deepEqual(calls, ['charge'])
 })
+
+test('terminating a child blocks its parent, which a retry from that call continues (W7)', async (t) => {
+  const child = (ctx) => ctx.waitFor('go', { timeoutMs: 5_000 })
+  const { stage, calls } = await checkout((ctx) => ctx.child('ship', Child, null), SAFE, child)
+  await stage.during(stage.children.each({}, (run) => run.terminate()))
+  t.regex((await stage.error(t)).message, /terminated; retry the run from "ship"/)
+  await stage.during(stage.run.retry({ from: 'ship' }))
+  t.is(await stage.result(), null)
+  t.deepEqual(calls, ['charge'])
+})

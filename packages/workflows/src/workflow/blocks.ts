@@ -11,8 +11,10 @@ const CRASHED = 'CRASHED'
 /** For an error that has ended the function. */
 export function functionError(error: RunError, fault: Fault): RunError {
   const kind = error.cause === null || error.cause.name === 'Error' ? '' : `${error.cause.name}: `
-  const fix = error.reason === 'limit' ? 'fix the code and retry the run' : 'deploy a fix or roll back'
-  const onPurpose = fault === 'undeclared' ? '; to fail a run on purpose, throw a FinalError' : ''
+  const isOfCall = fault === 'undeclared' && error.step !== null
+  const codeFix = error.reason === 'limit' ? 'fix the code and retry the run' : 'deploy a fix or roll back'
+  const fix = isOfCall ? `retry the run from "${error.step}"` : codeFix
+  const onPurpose = fault === 'undeclared' && !isOfCall ? '; to fail a run on purpose, throw a FinalError' : ''
   const { message } = runError('blocked', `${kind}${error.message}; ${fix}, or cancel the run to undo it${onPurpose}`)
   return { ...error, reason: 'blocked', message }
 }

@@ -237,13 +237,15 @@ export class Calls {
     this.end(entry, entry.kind === 'wait' ? 'timed-out' : 'completed')
   }
 
-  childEnded({ id, result, error }: Outcome & { id: string }): void {
+  childEnded({ id, result, error, isTerminated }: Outcome & { id: string }): void {
     const entry = [...this.history.open].find((one) => one.kind === 'child' && one.id === id)
     if (entry === undefined) return
     const failure = error === null ? this.history.refusalOf(result!) : new WorkflowError(error)
     if (failure === null) return void this.end(entry, 'completed', { value: result })
     const status = entry.phase === 'stopping' ? 'cancelled' : 'failed'
-    this.end(entry, status, { error: thrownError(failure, `child "${entry.name}" failed: `, entry.name) })
+    const saved = thrownError(failure, `child "${entry.name}" failed: `, entry.name)
+    // `terminate` undoes nothing, so its error is not final.
+    this.end(entry, status, { error: isTerminated && this.blockOnErrors ? { ...saved, reason: 'blocked' } : saved })
   }
 
   end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {

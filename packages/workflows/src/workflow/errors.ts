@@ -58,7 +58,7 @@ export function failedCallOf({ step, cause }: RunError): string | null {
 /** Whether the function has ended on purpose: with a `FinalError`, or with the failure of a call, which may be wrapped as a `cause`. */
 export function isFinal(thrown: unknown, depth = 0): boolean {
   if (thrown instanceof FinalError) return true
-  if (thrown instanceof WorkflowError) return thrown.reason !== 'limit'
+  if (thrown instanceof WorkflowError) return thrown.reason !== 'limit' && thrown.reason !== 'blocked'
   if (!(thrown instanceof Error) || depth === MAX_WRAPPERS) return false
   const inner: readonly unknown[] = thrown instanceof AggregateError ? thrown.errors : [thrown.cause]
   return inner.length > 0 && inner.every((one) => isFinal(one, depth + 1))

@@ -138,7 +138,7 @@ export interface OutputRow {
   readonly value: Uint8Array | null
 }
 
-export type Outcome = Pick<RunState, 'status' | 'result' | 'error'>
+export type Outcome = Pick<RunState, 'status' | 'result' | 'error' | 'isTerminated'>
 
 /** The protocol of a workflow's entities. The key decides which messages an entity handles. */
 export interface RunMessages {

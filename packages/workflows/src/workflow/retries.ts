@@ -56,18 +56,22 @@ export class Retries {
     return (await this.#refusalOfParent()) ?? this.#restart(from)
   }
 
-  /** Continues a run with older code than it needs: it gets the node's version, and skips the undos that this code lacks. */
+  /** Continues an open run with older code than it needs: it gets the node's version, and skips the undos that this code lacks. */
   async downgrade(): Promise<RunError | boolean> {
-    if (!this.#run.isActive && !this.#canRestart) return false
-    const refusal = this.#run.program === null ? await this.#takeOwnVersion() : null
+    if (!this.#run.isActive) return false
+    let hasChanged = this.#run.program === null
+    const refusal = hasChanged ? await this.#takeOwnVersion() : null
     if (refusal !== null) return refusal
-    const wasBlocked = this.#state.status === 'blocked'
     await this.#run.turn()
-    await this.#run.turn((history) => this.#skipLostUndos(history))
-    return wasBlocked && !this.#run.isActive ? true : (await this.retry()) || wasBlocked
+    await this.#run.turn((history) => {
+      if (this.#skipLostUndos(history)) hasChanged = true
+    })
+    return hasChanged
   }
 
-  #skipLostUndos(history: History): void {
+  /** @returns whether there were any */
+  #skipLostUndos(history: History): boolean {
+    let hasSkipped = false
     const { undo, label, host } = this.#run
     for (const entry of history.calls.values()) {
       const isLost = (entry.isAdded || entry.isLate) && this.#calls.replay?.calls.has(entry.name) === false
@@ -76,7 +80,9 @@ export class Retries {
       history.update(entry, { hasUndo: false })
       const started = history.undos.get(entry.name)
       if (started !== undefined) this.#calls.end(started, 'cancelled')
+      hasSkipped = true
     }
+    return hasSkipped
   }
 
   /** @returns the error if this node's code does not reach the saved calls */

@@ -107,8 +107,8 @@ export class Run {
   }
 
   get #outcome(): Outcome {
-    const { status, result, block, error } = this.state
-    return { status, result, error: block?.error ?? error }
+    const { status, result, block, error, isTerminated } = this.state
+    return { status, result, error: block?.error ?? error, ...(isTerminated && { isTerminated }) }
   }
 
   get isActive(): boolean {

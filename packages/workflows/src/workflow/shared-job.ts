@@ -6,13 +6,13 @@ import type { RunMessages } from './messages.ts'
 export const SHARED = 0
 
 /** Runs an attempt. @returns its last turn */
-type Perform = (number: number, job: JobContext, permit: Permit) => Promise<(() => unknown) | undefined>
+type Perform = (number: number, permit: Permit) => Promise<() => unknown>
 
 /**
  * One job for the first attempts of many parallel steps, because each write of an entity repeats all of its jobs.
  *
  * These steps are saved as `parked`. After a crash or a move, the job only starts a turn, which gives each of them a job of its own, also
- * on a node of 0.1.0. So crashes are still counted for each step.
+ * on a node of 0.1.0. So further crashes are counted for each step.
  */
 export class SharedJob {
   /** The entries whose attempts it has taken, and not ended. */
@@ -54,10 +54,10 @@ export class SharedJob {
       const own = permit.share()
       running++
       try {
-        const lastTurn = await perform(number, job, own)
+        const lastTurn = await perform(number, own)
         await job.commit(async () => {
           this.numbers.delete(number)
-          await lastTurn?.()
+          await lastTurn()
         })
       } catch (error) {
         // A failed turn restarts the entity, which aborts the job.

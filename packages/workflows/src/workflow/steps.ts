@@ -49,14 +49,19 @@ export class Steps {
   /** The job of an attempt. @returns its last turn */
   async attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
     const calls = this.#calls
-    if (number === SHARED)
-      return calls.shared?.isScheduled
-        ? calls.shared.run(job, (...call) => this.#perform(...call))
-        : () => this.#run.turn()
+    if (number === SHARED) return this.#shared(job)
     if (calls.callOf(number) === undefined) await this.#resume(number, job)
     const failure = RESUMED in job ? await this.#poisoned(number, job) : null
     if (failure !== null) return () => this.#run.turn(({ entries }) => this.#attempted(entries.get(number)!, failure))
     return this.#perform(number, job, Reflect.get(job, PERMIT) as Permit)
+  }
+
+  /** A turn gives a job of its own to each step that the shared one has left. */
+  async #shared(job: JobContext): Promise<() => unknown> {
+    const { shared } = this.#calls
+    const turn = (): unknown => this.#run.turn()
+    if (shared?.isScheduled !== true) return turn
+    return shared.run(job, async (number, permit) => (await this.#perform(number, job, permit)) ?? turn)
   }
 
   async #perform(number: number, job: JobContext, permit: Permit): Promise<(() => unknown) | undefined> {
