@@ -232,3 +232,20 @@ test('a schedule with overlap "skip" adds no job while its previous one is open'
   await runtime.advance(20_000)
   t.is(count, 3)
 })
+
+test('the delay of a debounced job counts from its add, also while the job with its id is active', async (t) => {
+  const { runtime, jobs, done } = await start()
+  const started = []
+  let finish = () => {}
+  jobs.work((n) => started.push(n) === 1 && new Promise((resolve) => (finish = resolve)))
+  await done(jobs.add(1, { id: 'x' }))
+  await runtime.advance(100)
+  await done(jobs.add(2, { id: 'x', debounceMs: 3_000 }))
+  await runtime.advance(2_000)
+  finish()
+  await runtime.advance(900)
+  t.deepEqual(started, [1])
+
+  await runtime.advance(200)
+  t.deepEqual(started, [1, 2])
+})

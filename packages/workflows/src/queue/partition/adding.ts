@@ -55,7 +55,9 @@ async function replace(parts: Parts, job: NewJob): Promise<Added> {
   await history.delete(keyOf(job))
   if (leased !== undefined) {
     const waiting = leased.isReplaced ? await jobs.replacementOf(leased) : undefined
-    jobs.replaceLater(leased, arrivalOf(parts, job, waiting?.sinceMs))
+    // The delay counts from now, and not from the end of the lease.
+    const timed = job.delayMs === 0 ? job : { atMs: parts.ctx.clock.wall() + job.delayMs, ...job }
+    jobs.replaceLater(leased, arrivalOf(parts, timed, waiting?.sinceMs))
     return 'new'
   }
   const sinceMs = old !== undefined && isUnstarted(old) ? old.extras?.sinceMs : undefined
