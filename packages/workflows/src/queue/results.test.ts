@@ -249,3 +249,15 @@ test('the delay of a debounced job counts from its add, also while the job with 
   await runtime.advance(200)
   t.deepEqual(started, [1, 2])
 })
+
+test('get finds a completed job by its id, also if one with that id was cancelled in another group', async (t) => {
+  const { jobs, done } = await start({ keepMs: 60_000, keepIdsMs: 0 })
+  const groups = range(40).map((i) => `g${10 + i}`)
+  const last = groups.pop()
+  jobs.work((n) => n)
+  await done(Promise.all(groups.map((group) => jobs.add(1, { id: 'x', group, delayMs: 9_000 }))))
+  await done(Promise.all(groups.map((group) => jobs.cancel({ id: 'x', group }))))
+  await done(jobs.add(2, { id: 'x', group: last }).then((job) => jobs.result(job)))
+
+  t.like(await done(jobs.get('x')), { group: last, result: 2 })
+})

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import type { EntityRows } from '@troupe/data'
 import type { State, StoredJob } from '../format.ts'
 import {
+  BATCH_BYTES,
   BATCH_JOBS,
   type Ending,
   type FoundJob,
@@ -112,8 +113,10 @@ export class History {
 
   /** The completed job with an id, in the first group that has one. */
   async find(id: string): Promise<FoundJob | null> {
-    const [row] = this.isEmpty ? [] : await this.#kept.list({ prefix: prefixOf(id), limit: 1 })
-    return this.#found(row?.value)
+    if (this.isEmpty) return null
+    // Cancelled jobs with that id may come first.
+    const rows = await this.#kept.list({ prefix: prefixOf(id), limit: BATCH_JOBS, maxBytes: BATCH_BYTES })
+    return this.#found(rows.find(({ value }) => value.ending.status === 'completed')?.value)
   }
 
   async #found(kept: Kept | undefined): Promise<FoundJob | null> {
