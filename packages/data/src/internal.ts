@@ -2,7 +2,16 @@
 
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
-export { type Crashes, crashed, holdMs, isPoison, isSuspect, poisonError, RESUMED } from './entities/crashes/poison.ts'
+export {
+  type Crashes,
+  crashed,
+  FORGET_MS,
+  holdMs,
+  isPoison,
+  isSuspect,
+  poisonError,
+  RESUMED,
+} from './entities/crashes/poison.ts'
 export { type Restart, restartScheduler, type Work } from './entities/crashes/restart-scheduler.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'

@@ -144,3 +144,17 @@ slowTest('a job that is postponed between crashes is no suspect, and counts all 
     seen.map((_, i) => i + 1),
   )
 })
+
+slowTest('a job that runs for an hour between crashes is not given up', async (t) => {
+  const options = { timeoutMs: Number.POSITIVE_INFINITY, leaseMs: 600_000 }
+  const { world, queues, during, counts } = await start((jobs) => jobs.work(() => new Promise(() => {}), options))
+  await during(queues.a.add('endless'))
+  for (const _ of range(4)) {
+    await world.advance(80 * 60_000)
+    world.crash('a')
+    await during(world.boot('a'))
+  }
+  await world.advance(15 * 60_000)
+
+  t.deepEqual(await counts(), { ...NONE, active: 1 })
+})

@@ -183,6 +183,8 @@ export class Link {
     const version = options.stored?.version ?? 0
     let request: Exchange = { worker, leaseMs, outcomes, held, wanted, priority, trial, version }
     if (this.#version < version) request = { ...request, options: options.stored! }
+    const cleared = this.restarts.cleared()
+    if (cleared.length > 0) request = { ...request, cleared }
     if (this.#progress.size > 0)
       request = { ...request, progress: Array.from(this.#progress, ([token, value]) => ({ token, value })) }
     this.#progress.clear()

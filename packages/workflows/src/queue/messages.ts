@@ -206,6 +206,8 @@ export interface Exchange {
   readonly priority: number
   /** Absent from an older worker, which runs no job alone. */
   readonly trial?: Trial
+  /** The leases of jobs that have stalled before, and have now run long enough to be no suspects. */
+  readonly cleared?: readonly number[]
   /** The version of the options that the worker knows, and those options if the partition may lack them. */
   readonly version?: number
   readonly options?: StoredOptions

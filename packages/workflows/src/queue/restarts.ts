@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { renewed } from '@troupe/core/internal'
-import { type Restart, restartScheduler, type Work } from '@troupe/data/internal'
+import { FORGET_MS, type Restart, restartScheduler, type Work } from '@troupe/data/internal'
 import type { LeasedJob, Trial } from './messages.ts'
 
 /** A job's place in the `RestartScheduler`. */
@@ -72,6 +72,15 @@ export class Restarts {
     entry.stopWaiting?.()
     if (entry.work !== null) scheduler.end(entry.work)
     if (entry.restart !== null) scheduler.leave(entry.restart)
+  }
+
+  /** The tokens of the jobs that have stalled before, and have now run for `FORGET_MS`. */
+  cleared(): number[] {
+    const latestMs = this.#system.clock.now() - FORGET_MS
+    const tokens: number[] = []
+    for (const [token, { restart, work }] of this.#entries)
+      if (restart !== null && work !== null && work.sinceMs <= latestMs) tokens.push(token)
+    return tokens
   }
 
   /** The field of an exchange, and the function to call when that exchange has succeeded. */

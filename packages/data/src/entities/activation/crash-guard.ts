@@ -1,6 +1,6 @@
 import type { Cancellable } from '@troupe/core'
 import type { SuspectView } from '../../shards/views.ts'
-import { type Crashes, crashed, holdMs, isDecisive, isSuspect } from '../crashes/poison.ts'
+import { type Crashes, crashed, FORGET_MS, holdMs, isDecisive, isSuspect } from '../crashes/poison.ts'
 import { type Restart, restartScheduler } from '../crashes/restart-scheduler.ts'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
 import type { Acquittal, Survivor } from '../format/region-protocol.ts'
@@ -9,8 +9,6 @@ import type { Activation } from './activation.ts'
 import type { Admission } from './mailbox.ts'
 
 const NO_CRASHES: CrashRecord = { count: 0, alone: 0, blocks: 0, phase: 'idle', untilMs: 0, title: null }
-/** A job that has run this long is in no crash loop. Otherwise an endless job would add up the crashes of years. */
-const FORGET_MS = 3_600_000
 /** The record of a message whose sender has lost its data is dropped after this time. */
 const KEPT_MS = 24 * 3_600_000
 /** A job is held back once its process was blocked more often, because it may be the cause. */

@@ -22,6 +22,8 @@ const MIN_HOLD_MS = 2_000
 const MAX_HOLD_MS = 10 * 60_000
 /** Work that has run this long is not blamed for a crash beside a suspect, or for earlier restarts of its entity. */
 export const PROVEN_MS = 60_000
+/** A job that has run this long is in no crash loop. Otherwise an endless job would add up the crashes of years. */
+export const FORGET_MS = 3_600_000
 
 export function crashed({ count, alone }: Crashes, wasAlone: boolean): Crashes {
   return { count: count + 1, alone: wasAlone ? alone + 1 : 0 }

@@ -25,10 +25,11 @@ export async function exchange(
   parts: Parts,
   request: Exchange,
 ): Promise<Pick<Exchanged, 'jobs' | 'lost' | 'cancelled'>> {
-  const { worker, leaseMs, held, wanted, priority, progress } = request
+  const { worker, leaseMs, held, wanted, priority, progress, cleared } = request
   const holder = parts.leases.holderOf(worker, leaseMs)
   const leases = [...holder.leases]
   if (progress !== undefined) saveProgress(parts, leases, progress)
+  if (cleared !== undefined) clearSuspects(parts, leases, new Set(cleared))
   const cancelled = leases.flatMap(({ token, job }) => {
     const reason = job.extras?.cancelled
     return reason === undefined ? [] : { token, reason }
@@ -71,6 +72,21 @@ function saveProgress({ jobs }: Parts, leases: readonly Lease[], progress: NonNu
     job.extras = { ...job.extras, progress: value }
     jobs.save(job)
   }
+}
+
+function clearSuspects({ jobs, failures }: Parts, leases: readonly Lease[], tokens: ReadonlySet<number>): void {
+  for (const { token, job } of leases) {
+    if (job.stalls === 0 || !tokens.has(token)) continue
+    failures.clearSuspect(job)
+    forgetStalls(job)
+    jobs.save(job)
+  }
+}
+
+function forgetStalls(job: StoredJob): void {
+  job.otherStarts += job.stalls
+  job.stalls = 0
+  job.alone = 0
 }
 
 async function take(parts: Parts, holder: Holder, wanted: number, priority: number): Promise<readonly LeasedJob[]> {
@@ -138,9 +154,7 @@ function settle(parts: Parts, job: StoredJob, outcome: Outcome | undefined, wasA
   parts.failures.clearSuspect(job)
   if (outcome.kind === 'stalled') return void stall(parts, job, wasAlone)
   // The attempt has ended without a crash, so the job is no longer a suspect.
-  job.otherStarts += job.stalls
-  job.stalls = 0
-  job.alone = 0
+  forgetStalls(job)
   if (outcome.kind === 'completed') complete(parts, job)
   else if (outcome.kind === 'failed') fail(parts, job, outcome)
   else postpone(parts, job, outcome.delayMs)
