@@ -158,3 +158,21 @@ slowTest('a job that runs for an hour between crashes is not given up', async (t
 
   t.deepEqual(await counts(), { ...NONE, active: 1 })
 })
+
+slowTest('new jobs do not wait for a suspect that its next crash cannot give up', async (t) => {
+  const handler = (isEndless, { starts }) => (isEndless || starts < 3) && new Promise(() => {})
+  const boot = (jobs) => jobs.work((job, own) => job !== null && handler(job, own), { concurrency: 3, leaseMs: 5_000 })
+  const { world, queues, during, counts } = await start(boot, ['a'], { groupConcurrency: 2 })
+  // The second suspect runs beside the endless one, which therefore has not crashed alone.
+  await during(Promise.all([true, false].map((isEndless) => queues.a.add(isEndless, { group: 'g' }))))
+  for (const waitMs of [1_000, 20_000, 60_000]) {
+    await world.advance(waitMs)
+    world.crash('a')
+    await during(world.boot('a'))
+  }
+  await world.advance(20_000)
+  await during(queues.a.add(null))
+  await world.advance(1_000)
+
+  t.deepEqual(await counts(), { ...NONE, active: 1, completed: 2 })
+})

@@ -172,6 +172,8 @@ export interface LeasedJob extends JobName {
   /** Both absent for a job that has never stalled. */
   readonly stalls?: number
   readonly isSuspect?: boolean
+  /** Whether one more solitary stall makes it a dead letter. Also absent from a node of 0.1.0. */
+  readonly isDecisive?: boolean
   readonly priority?: number
   readonly starts?: number
   /** Whether a failure makes it a dead letter. */

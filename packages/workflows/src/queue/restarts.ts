@@ -33,7 +33,8 @@ export class Restarts {
   }
 
   /** Call it for each leased job, and `leave` when its attempt ends. @returns whether the job starts now; otherwise `start` is called later */
-  enter({ token, stalls = 0, isSuspect = false }: LeasedJob, maxStalls: number, start: () => void): boolean {
+  enter(job: LeasedJob, maxStalls: number, start: () => void): boolean {
+    const { token, stalls = 0, isSuspect = false, isDecisive = stalls >= maxStalls } = job
     const scheduler = this.#system.extension(restartScheduler)
     const entry: Entry = { restart: null, work: stalls === 0 ? scheduler.begin(null) : null, stopWaiting: null }
     this.#entries = renewed(this.#entries).set(token, entry)
@@ -51,7 +52,7 @@ export class Restarts {
       return false
     }
     const share = (saved: () => void): void => this.#save(token, false, saved)
-    entry.restart = { crashes: stalls, isSuspect, isDecisive: stalls >= maxStalls, start: begin, share }
+    entry.restart = { crashes: stalls, isSuspect, isDecisive, start: begin, share }
     scheduler.enter(entry.restart)
     return false
   }

@@ -109,7 +109,9 @@ async function leasedJob({ jobs, settings }: Parts, { token, job }: Lease): Prom
   let leased: LeasedJob = { token, id, group, priority, attempt, starts, isLast, payload }
   if (settings.keepMs !== undefined) leased = { ...leased, keepsResult: true }
   if (stalls === 0) return leased
-  return { ...leased, stalls, isSuspect: isSuspect({ count: stalls, alone }, settings.maxStalls) }
+  const crashes = { count: stalls, alone }
+  const isDecisive = isPoison(crashed(crashes, true), settings.maxStalls)
+  return { ...leased, stalls, isSuspect: isSuspect(crashes, settings.maxStalls), isDecisive }
 }
 
 async function end(parts: Parts, holder: Holder, ended: readonly Lease[], outcomes: readonly Outcome[]): Promise<void> {
