@@ -24,6 +24,8 @@ export interface Attempt {
 }
 
 interface Pause {
+  /** The wall time at which it was acknowledged. */
+  readonly sinceWallMs: number
   readonly untilMs: number
   readonly resumes: number
 }
@@ -98,13 +100,19 @@ export class Ledger {
       cancellation: 'none',
       job: null,
       crashes: 0,
-      pause: this.#pause,
+      pause: this.#pauseAtAdd(name),
       mayBeDropped: this.#purges > 0,
       passed: new Set(),
       attempts: [],
     }
     this.entries.set(name, entry)
     return entry
+  }
+
+  /** The job of a schedule gets its entry only when it starts, but its name has the time at which it was added. */
+  #pauseAtAdd(name: string): Pause | null {
+    const [, time] = name.split('@')
+    return time === undefined || Date.parse(time) > (this.#pause?.sinceWallMs ?? 0) ? this.#pause : null
   }
 
   /** A purge may remove every job that is added before its end. */
@@ -119,7 +127,7 @@ export class Ledger {
     const untilMs = this.clock.now() + forMs
     const { ended } = this.#resumes
     await pause()
-    this.#pause = { untilMs, resumes: ended }
+    this.#pause = { sinceWallMs: this.clock.wall(), untilMs, resumes: ended }
   }
 
   async resuming(resume: () => Promise<void>): Promise<void> {
