@@ -117,7 +117,9 @@ export class Progress {
 
   /** Called by the thread before it posts a log line. It blocks until there is room. */
   reserveLog(): void {
-    Atomics.wait(this.#shared, PENDING_LOGS, MAX_PENDING_LOGS)
+    // The notification of an earlier release may arrive when its room is taken again.
+    while (Atomics.load(this.#shared, PENDING_LOGS) >= MAX_PENDING_LOGS)
+      Atomics.wait(this.#shared, PENDING_LOGS, MAX_PENDING_LOGS)
     Atomics.add(this.#shared, PENDING_LOGS, 1)
   }
 

@@ -10,6 +10,7 @@ import { fragile, impatient, small, twins, worker } from '../testing/threads/wor
 import { watchEnds } from '../testing/world.ts'
 import { manualRuntime } from '../testing.ts'
 import { threaded, transfer } from '../threads.ts'
+import { Progress } from './messages.ts'
 
 async function start(t, options = {}) {
   const lines = []
@@ -122,6 +123,22 @@ test('a thread that logs in an endless loop does not hold up the timers that end
   await ref.ask('where')
   t.is(await ending(ref.ask('chatter', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
   t.deepEqual([await ref.ask('echo', 1), failures()], [1, ['HANDLER_OVERDUE']])
+})
+
+test('a thread that is woken without room for its log line waits again', async (t) => {
+  const { system } = await start(t)
+  const buffer = Progress.bufferFor(1)
+  const shared = new Int32Array(buffer)
+  let isDone = false
+  const reserved = system
+    .spawn(worker)
+    .ask('reserveLogs', buffer)
+    .finally(() => (isDone = true))
+  for (let wakes = 0; wakes < 2 && !isDone; await new Promise((resolve) => setTimeout(resolve, 5)))
+    for (const index of shared.keys()) wakes += Atomics.notify(shared, index)
+  t.false(isDone)
+  new Progress(buffer).releaseLog()
+  await reserved
 })
 
 test('a thread holds at most maxQueued messages, and is restarted when it runs out of memory', async (t) => {

@@ -1,6 +1,7 @@
 // The actor of threads.test.ts.
 import { isMainThread, threadId } from 'node:worker_threads'
 import { actor, protocol, stopOnFailure } from '../../index.ts'
+import { MAX_PENDING_LOGS, Progress } from '../../threads/messages.ts'
 import { threaded, transfer } from '../../threads.ts'
 
 type Messages = Record<string, (payload?: never) => unknown>
@@ -27,6 +28,10 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
         },
         chatter() {
           for (;;) ctx.log.debug('retrying')
+        },
+        reserveLogs(buffer) {
+          const progress = new Progress(buffer!)
+          for (let i = 0; i <= MAX_PENDING_LOGS; i++) progress.reserveLog()
         },
         exitLater: () => ctx.sleep(200).then(() => process.exit(3)),
         never: () => ctx.reply(),
