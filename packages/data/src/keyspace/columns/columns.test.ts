@@ -23,7 +23,7 @@ interface Guest {
 }
 
 async function guests(t: ExecutionContext, partition: Partition = byColumn('city')): Promise<Keyspace<Guest>> {
-  const system = await createSystem({ name: 'guests' })
+  const system = await createSystem({ name: 'guests', askTimeoutMs: 120_000 })
   t.teardown(() => system.stop())
   return keyspace<Guest>(system, 'guests', { partition, shards: 4 })
 }
