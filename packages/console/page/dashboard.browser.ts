@@ -191,7 +191,7 @@ test.serial('a blocked run is announced, and its timeline fits on a phone with t
   const page = await open(t, `${url}/#workflows`, 360)
   const overflowOf = (selector: string) => page.locator(selector).evaluate((one) => one.scrollWidth - one.clientWidth)
 
-  for (const name of ['1 run is blocked', 'iii']) await page.getByRole('link', { name }).click(PATIENCE)
+  for (const name of ['1 blocked', 'iii']) await page.getByRole('link', { name }).click(PATIENCE)
   await page.getByRole('row', { name: /undo running/ }).waitFor(PATIENCE)
   t.deepEqual([await overflowOf('html'), await overflowOf('.scroll:has(.timeline)')], [0, 0])
   t.true((await page.locator('.timeline').boundingBox())!.height < 800)
