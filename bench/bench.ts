@@ -92,6 +92,38 @@ export function median(list: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
 
+/** The largest sample minus the smallest, divided by their median. */
+export function spreadOf(list: readonly number[]): number {
+  const width = Math.max(...list) - Math.min(...list)
+  return width === 0 ? 0 : width / median(list)
+}
+
+/** The samples of each figure, by its name. */
+export type Samples = Readonly<Record<string, readonly number[]>>
+
+/** Reports the median of each figure, and its spread if it has several samples. */
+export function samplesReport(samples: Samples): Report {
+  const figures = Object.entries(samples)
+  const spreads = Object.fromEntries(
+    figures.flatMap(([name, list]) => (list.length > 1 ? [[name, spreadOf(list)]] : [])),
+  )
+  const line = (value: string, spread: string, name: string): string =>
+    `${value.padStart(8)}${spread.padStart(8)}  ${name}`.trimEnd()
+  const lines = figures.map(([name, list]) => {
+    const value = median(list)
+    return line(value.toFixed(value < 100 ? 2 : 0), spreads[name]?.toFixed(2) ?? '', name)
+  })
+  return {
+    json: { ...Object.fromEntries(figures.map(([name, list]) => [name, median(list)])), spreads },
+    text: [line('median', 'spread', ''), ...lines].join('\n'),
+  }
+}
+
+/** Divides the sample of each round by that of another variant in the same round. */
+export function ratiosOf(own: readonly number[], other: readonly number[]): number[] {
+  return own.map((sample, round) => sample / other[round]!)
+}
+
 /** Rotates the list, so that each column is first once: the first one after a pause finds a cooler machine. */
 export function rotated<T>(list: readonly T[], by: number): T[] {
   return list.map((_, i) => list[(i + by) % list.length]!)

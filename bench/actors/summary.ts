@@ -1,4 +1,4 @@
-import { median } from '../bench.ts'
+import { median, spreadOf } from '../bench.ts'
 import type { Measured } from './sample.ts'
 import type { WorkloadName } from './workloads.ts'
 
@@ -23,7 +23,7 @@ export function figure(samples: readonly Measured[]): Figure {
   const opsPerCpuSecond = median(rates)
   return {
     opsPerCpuSecond,
-    spread: (Math.max(...rates) - Math.min(...rates)) / opsPerCpuSecond,
+    spread: spreadOf(rates),
     opsPerSecond: median(samples.map(({ operations, seconds }) => operations / seconds)),
     samples: rates,
   }

@@ -35,13 +35,13 @@ export const cache: Bench = {
 
 function speedTable(speeds: readonly Speed[]): string {
   const names = Object.keys(speeds[0]!.nsPerRequest)
-  const lines = speeds.map(({ entries, nsPerRequest, missPercent, timesLruCache }) => {
+  const lines = speeds.map(({ entries, nsPerRequest, missPercent, timesLruCache, spread }) => {
     const cells = names.map((name) =>
       `${nsPerRequest[name]!.toFixed(0)} (${missPercent[name]!.toFixed(1)} %)`.padStart(16),
     )
-    return `${String(entries).padStart(8)}${cells.join('')}${timesLruCache.toFixed(2).padStart(18)}`
+    return `${String(entries).padStart(8)}${cells.join('')}${timesLruCache.toFixed(2).padStart(18)}${spread.toFixed(2).padStart(8)}`
   })
-  const head = `${'entries'.padStart(8)}${names.map((name) => name.padStart(16)).join('')}${'default is faster'.padStart(18)}`
+  const head = `${'entries'.padStart(8)}${names.map((name) => name.padStart(16)).join('')}${'default is faster'.padStart(18)}  spread`
   return ['ns of CPU for a get and the set that may follow (misses)', head, ...lines].join('\n')
 }
 

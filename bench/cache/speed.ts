@@ -1,5 +1,5 @@
 import { SeededRandom } from '@troupe/core'
-import { median } from '../bench.ts'
+import { median, ratiosOf, spreadOf } from '../bench.ts'
 import { contenders } from './contenders.ts'
 
 export interface Speed {
@@ -9,6 +9,8 @@ export interface Speed {
   readonly missPercent: Readonly<Record<string, number>>
   /** Speed of the default cache over that of lru-cache: median of the ratios of all rounds. */
   readonly timesLruCache: number
+  /** The spread of those ratios. */
+  readonly spread: number
 }
 
 /** Measures the same requests on each cache in turn, round after round. There are ten times as many keys as entries. */
@@ -30,11 +32,13 @@ export function measureSpeed(entries: number, requests: number, rounds: number):
     }
   }
   const [peer, own] = running
+  const ratios = ratiosOf(peer!.ns, own!.ns)
   return {
     entries,
     nsPerRequest: Object.fromEntries(running.map(({ name, ns }) => [name, median(ns)])),
     missPercent: Object.fromEntries(running.map(({ name, hits }) => [name, 100 - (100 * hits) / requests])),
-    timesLruCache: median(peer!.ns.map((ns, round) => ns / own!.ns[round]!)),
+    timesLruCache: median(ratios),
+    spread: spreadOf(ratios),
   }
 }
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Bench, chosen, listOf, median, type Report, type RunOptions, rotated } from '../bench.ts'
+import { type Bench, chosen, listOf, median, type Report, type RunOptions, rotated, spreadOf } from '../bench.ts'
 import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import type { Load } from '../replication/load.ts'
 import { besideWorkerd, manyRows, throughHandler } from './over-http.ts'
@@ -201,7 +201,7 @@ export const entities: Bench = {
     const { rounds, quick, extra } = options
     const bundles: Bundle[] = []
     const variants: Variant[] = []
-    const samples: Samples = new Map()
+    const samples: Recorded = new Map()
     let postgres: Postgres | null | undefined
     try {
       for (const name of ['now', 'spread', 'before'] as const) {
@@ -278,9 +278,9 @@ async function load(
 type Column = VariantName | 'postgres' | 'workerd'
 
 /** The samples of each figure, by variant. */
-type Samples = Map<string, Partial<Record<Column, number[]>>>
+type Recorded = Map<string, Partial<Record<Column, number[]>>>
 
-function record(samples: Samples, variant: Column, sample: Sample): void {
+function record(samples: Recorded, variant: Column, sample: Sample): void {
   for (const [figure, values] of Object.entries(sample)) {
     const known = samples.get(figure)
     samples.set(figure, { ...known, [variant]: (known?.[variant] ?? []).concat(values) })
@@ -288,7 +288,7 @@ function record(samples: Samples, variant: Column, sample: Sample): void {
 }
 
 /** The figures of this checkout are at the top level of the JSON, those of the other variants under their names. */
-function report(samples: Samples, variants: readonly Variant[]): Report {
+function report(samples: Recorded, variants: readonly Variant[]): Report {
   const figuresOf = ({ name }: { readonly name: Column }): Readonly<Record<string, number>> =>
     Object.fromEntries(
       [...samples].flatMap(([figure, { [name]: values }]) => {
@@ -300,12 +300,18 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
   const [now = {}, spread = {}, before] = variants.map(figuresOf)
   const postgres = figuresOf({ name: 'postgres' })
   const workerd = figuresOf({ name: 'workerd' })
+  const spreads = Object.fromEntries(
+    [...samples].flatMap(([figure, { now = [] }]) =>
+      now.length > 1 ? [[figure === 'outageMs' ? 'outageMedianMs' : figure, spreadOf(now)]] : [],
+    ),
+  )
   const line = (head: string, cells: readonly string[]): string =>
     (head.padEnd(24) + cells.map((cell) => cell.padStart(15)).join('')).trimEnd()
   const lines = Object.entries(now).map(([figure, value]) => {
     const old = before?.[figure]
     const cells = [
       value,
+      spreads[figure],
       spread[figure],
       postgres[figure],
       postgres[figure] === undefined ? undefined : value / postgres[figure],
@@ -320,11 +326,12 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
   })
   const heads = [
     'now',
+    'its spread',
     'spread: true',
     'PostgreSQL',
     'now / that',
     'workerd',
     ...(before === undefined ? [] : ['before', 'now / before']),
   ]
-  return { json: { ...now, spread, postgres, workerd, before }, text: [line('', heads), ...lines].join('\n') }
+  return { json: { ...now, spreads, spread, postgres, workerd, before }, text: [line('', heads), ...lines].join('\n') }
 }

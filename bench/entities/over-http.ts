@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -69,6 +70,7 @@ function handlerRounds({ rounds, quick }: RunOptions, beforePort: number | null)
           ...(beforePort === null ? [] : [{ name: `${name}Before`, port: beforePort, pathOf }]),
         ]
       }),
+      { name: 'keyed', port, pathOf: (key: string) => `/troupe/entities/document/${key}/add` },
       ...(workerd === null ? [] : [{ name: 'workerd', port: workerd, pathOf: (key: string) => `/add/${key}/1` }]),
     ]
     const figures: Record<'now' | 'workerd' | 'before', Figures> = { now: {}, workerd: {}, before: {} }
@@ -81,7 +83,13 @@ function handlerRounds({ rounds, quick }: RunOptions, beforePort: number | null)
           i < IN_FLIGHT || performance.now() < endMs ? pathOf(`small-${i % 256}`) : null
         // A GET costs a server less than a POST with a token and a body.
         const isGet = name === 'bareGet' || name === 'workerd'
-        rates[name] = await load(port, IN_FLIGHT, WORKLOADS.add, next, isGet ? getOf : postOf)
+        rates[name] = await load(
+          port,
+          IN_FLIGHT,
+          WORKLOADS.add,
+          next,
+          isGet ? getOf : name === 'keyed' ? keyedPostOf : postOf,
+        )
       }
       if (round < 0) continue
       for (const name of ['bareGet', 'bare']) add(figures.now, `${name}PerSecond`, rates[name]!)
@@ -92,6 +100,8 @@ function handlerRounds({ rounds, quick }: RunOptions, beforePort: number | null)
         add(figures.now, `${name}VsBareGet`, rates[name]! / rates.bareGet!)
         if (workerd !== null) add(figures.now, `${name}VsWorkerd`, rates[name]! / rates.workerd!)
       }
+      add(figures.now, 'keyedPerSecond', rates.keyed!)
+      add(figures.now, 'keyedVsBare', rates.keyed! / rates.bare!)
       if (workerd !== null) add(figures.workerd, 'handlerPerSecond', rates.workerd!)
     }
     return figures
@@ -191,9 +201,14 @@ function getOf(path: string): string {
   return `GET ${path} HTTP/1.1\r\nHost: bench\r\n\r\n`
 }
 
-function postOf(path: string): string {
+function postOf(path: string, moreHeaders = ''): string {
   const headers = 'Host: bench\r\nAuthorization: Bearer bench\r\nContent-Type: application/json\r\nContent-Length: 1'
-  return `POST ${path} HTTP/1.1\r\n${headers}\r\n\r\n1`
+  return `POST ${path} HTTP/1.1\r\n${headers}\r\n${moreHeaders}\r\n1`
+}
+
+/** A request as the typed client sends it. */
+function keyedPostOf(path: string): string {
+  return postOf(path, `Idempotency-Key: "troupe-auto-${randomUUID()}"\r\n`)
 }
 
 /**

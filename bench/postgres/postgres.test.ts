@@ -15,6 +15,6 @@ else
     t.is(await main(['postgres', '--quick', '--rounds=1'], { log: print, error: print }), 0)
     t.regex(
       lines.join('\n'),
-      /\d {2}direct: ms from a commit.*\d {2}ms to find it with the index.*\d {2}saves a second if materialized/s,
+      /\d +direct: ms from a commit.*\d +ms to find it with the index.*\d +saves a second if materialized/s,
     )
   })

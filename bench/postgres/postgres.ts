@@ -5,7 +5,17 @@ import { outbox, type PostgresOptions, postgres } from '@troupe/data/postgres'
 import { type Queue, queue } from '@troupe/workflows'
 import pg from 'pg'
 import { noPgBouncer, PostgresServer } from '../../scripts/testing/postgres-server.ts'
-import { type Bench, chosen, interleave, listOf, median, type Report, type RunOptions } from '../bench.ts'
+import {
+  type Bench,
+  chosen,
+  interleave,
+  listOf,
+  median,
+  type Report,
+  type RunOptions,
+  ratiosOf,
+  samplesReport,
+} from '../bench.ts'
 
 interface Order {
   place: (total: number) => void
@@ -15,7 +25,7 @@ interface Cart {
   touch: (status: string) => void
 }
 
-type Figures = readonly (readonly [name: string, value: number])[]
+type Figures = readonly (readonly [name: string, samples: readonly number[]])[]
 
 const PARTS = ['outbox', 'views', 'report'] as const
 /** The limits of the time from a commit until its job starts. */
@@ -74,10 +84,10 @@ export const postgresBench: Bench = {
           const { delaysMs, perSecond } = await measureOutbox(url, way, quick)
           const p99Ms = delaysMs[Math.ceil(0.99 * delaysMs.length) - 1]!
           figures.push(
-            [`${way}: ms from a commit to its job, median`, median(delaysMs)],
-            [`${way}: the same, p99`, p99Ms],
-            [`${way}: the same, most`, delaysMs.at(-1)!],
-            [`${way}: jobs a second from a backlog`, perSecond],
+            [`${way}: ms from a commit to its job, median`, [median(delaysMs)]],
+            [`${way}: the same, p99`, [p99Ms]],
+            [`${way}: the same, most`, [delaysMs.at(-1)!]],
+            [`${way}: jobs a second from a backlog`, [perSecond]],
           )
           if (p99Ms > LIMITS_MS[way]) missed.push(`${way}: the p99 exceeds ${LIMITS_MS[way]} ms`)
         }
@@ -93,8 +103,7 @@ export const postgresBench: Bench = {
       await server.stop()
     }
     return {
-      json: Object.fromEntries(figures),
-      text: figures.map(([name, value]) => `${value.toFixed(value < 10 ? 2 : 0).padStart(8)}  ${name}`).join('\n'),
+      ...samplesReport(Object.fromEntries(figures)),
       ...(!quick && missed.length > 0 && { failed: missed.join('; ') }),
     }
   },
@@ -173,7 +182,7 @@ async function measureViews(url: string, rounds: number, quick: boolean): Promis
     const saveAll = ({ orders }: Node): Promise<void> =>
       forEachKey(count, IN_FLIGHT, (key) => orders.get(`order-${key}`).ask('place', key + 1))
     const saves = nodes.map((node, i) => ({ name: schemas[i]!, count, run: () => saveAll(node) }))
-    const [plainMs, viewedMs, indexedMs] = (await interleave(saves, rounds)).map(median) as [number, number, number]
+    const [plainMs, viewedMs, indexedMs] = (await interleave(saves, rounds)) as [number[], number[], number[]]
 
     await pool.query('VACUUM ANALYZE')
     const select = (text: string, expected: number) => ({
@@ -190,13 +199,11 @@ async function measureViews(url: string, rounds: number, quick: boolean): Promis
         7 * (rounds + 1),
       )
     const scan = select("SELECT count(*) AS n FROM viewed.troupe_entities WHERE state ->> 'status' = 'open'", count)
-    const [scanMs, keyMs, indexedKeyMs] = (await interleave([scan, lookUp('viewed'), lookUp('indexed')], rounds)).map(
-      median,
-    )
+    const [scanMs, keyMs, indexedKeyMs] = await interleave([scan, lookUp('viewed'), lookUp('indexed')], rounds)
     return [
-      ['saves a second without views', 1_000 / plainMs],
-      ['with views, as a ratio', plainMs / viewedMs],
-      ['with views and an index of the keys, as a ratio', plainMs / indexedMs],
+      ['saves a second without views', ratesOf(plainMs)],
+      ['with views, as a ratio', ratiosOf(plainMs, viewedMs)],
+      ['with views and an index of the keys, as a ratio', ratiosOf(plainMs, indexedMs)],
       [`ms to filter ${count} states of 200 bytes`, scanMs!],
       ['ms to find one of them by its key', keyMs!],
       ['ms to find it with the index', indexedKeyMs!],
@@ -221,14 +228,14 @@ async function measureReport(
     const types = nodes.map(({ system }) => entities(system, cart))
     for (const carts of types) await carts.get('cart-0').ask('touch', 'open')
     await pool.query("SELECT materialized.troupe_materialize('cart')")
-    const saveMs = async (keys: number, callers: number): Promise<[number, number]> => {
+    const saveMs = async (keys: number, callers: number): Promise<[number[], number[]]> => {
       const saves = types.map((carts, i) => ({
         name: schemas[i]!,
         count: keys,
         run: () =>
           forEachKey(keys, callers, (key) => carts.get(`cart-${key}`).ask('touch', key % 100 ? 'paid' : 'open')),
       }))
-      return (await interleave(saves, rounds)).map(median) as [number, number]
+      return (await interleave(saves, rounds)) as [number[], number[]]
     }
     const [busyMs, busyMaterializedMs] = await saveMs(count, IN_FLIGHT)
     const [singleMs, singleMaterializedMs] = await saveMs(count / 50, 1)
@@ -244,24 +251,28 @@ async function measureReport(
         if (rowCount !== count / 100) throw new Error(`${text} has returned ${rowCount} rows`)
       },
     })
-    const [decodedMs] = (await interleave([report('decoded.troupe_entities')], 1)).map(median)
+    const [decodedMs] = await interleave([report('decoded.troupe_entities')], rounds)
     const reports = [report('materialized.troupe_entities'), report('public.carts')]
-    const [materializedMs, jsonbMs] = (await interleave(reports, 5 * rounds)).map(median) as [number, number]
-    const ratio = materializedMs / jsonbMs
+    const [materializedMs, jsonbMs] = (await interleave(reports, 5 * rounds)) as [number[], number[]]
+    const ratios = ratiosOf(materializedMs, jsonbMs)
     const figures: Figures = [
       [`ms for a report on ${count} states of 1 kB`, decodedMs!],
       ['ms if their type is materialized', materializedMs],
       ['ms on a table of jsonb', jsonbMs],
-      ['materialized against jsonb, as a ratio', ratio],
+      ['materialized against jsonb, as a ratio', ratios],
       ['ms for one save of 1 kB', singleMs],
       ['ms for one save if materialized', singleMaterializedMs],
-      [`saves a second by ${IN_FLIGHT} callers`, 1_000 / busyMs],
-      ['saves a second if materialized', 1_000 / busyMaterializedMs],
+      [`saves a second by ${IN_FLIGHT} callers`, ratesOf(busyMs)],
+      ['saves a second if materialized', ratesOf(busyMaterializedMs)],
     ]
-    return { figures, ratio }
+    return { figures, ratio: median(ratios) }
   } finally {
     await Promise.all(nodes.map(({ system }) => system.stop()))
   }
+}
+
+function ratesOf(timesMs: readonly number[]): number[] {
+  return timesMs.map((ms) => 1_000 / ms)
 }
 
 async function forEachKey(count: number, callers: number, call: (key: number) => Promise<void>): Promise<void> {

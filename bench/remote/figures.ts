@@ -1,4 +1,4 @@
-import { median } from '../bench.ts'
+import { median, spreadOf } from '../bench.ts'
 import type { IdleFigures } from './pairs.ts'
 import type { Measured } from './sample.ts'
 import { WORKLOADS, type WorkloadName } from './workloads.ts'
@@ -44,7 +44,7 @@ export function figureOf(samples: readonly Measured[]): Figure {
   return {
     perSecond,
     perCpuSecond: median(samples.map(({ operations, cpuSeconds }) => operations / cpuSeconds)),
-    spread: (Math.max(...rates) - Math.min(...rates)) / perSecond,
+    spread: spreadOf(rates),
     bytesPerMessage: medianOf(samples.map(({ bytes, operations }) => (bytes === null ? null : bytes / operations))),
     p50Micros: medianOf(samples.map(({ p50Ms }) => (p50Ms === null ? null : p50Ms * 1e3))),
     p99Micros: medianOf(samples.map(({ p99Ms }) => (p99Ms === null ? null : p99Ms * 1e3))),

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathOf } from '../../scripts/testing/postgres-server.ts'
-import { median } from '../bench.ts'
+import { median, spreadOf } from '../bench.ts'
 import { type Bundle, bundle } from '../bundle.ts'
 import { CONTESTANTS, type ContestantName } from './contestants/index.ts'
 import type { Load, Sample } from './load.ts'
@@ -120,10 +120,9 @@ export class Results {
     const samples = this.#samples.get(`${kind}/${inFlight}/${column}`)
     if (samples === undefined) return null
     const of = (name: keyof Sample): number => median(samples.map((sample) => sample[name]))
-    const rates = samples.map(({ perSecond }) => perSecond)
     return {
       perSecond: of('perSecond'),
-      spread: (Math.max(...rates) - Math.min(...rates)) / of('perSecond'),
+      spread: spreadOf(samples.map(({ perSecond }) => perSecond)),
       p50Ms: of('p50Ms'),
       p99Ms: of('p99Ms'),
       clientCores: of('clientCores'),
@@ -153,13 +152,20 @@ export class Results {
   get table(): string {
     const [first, ...others] = this.columns as [Column, ...Column[]]
     const ratios = others.map((other) => `${first}/${other}`)
-    const head = ['in flight', ...this.columns, ...ratios, ...this.columns.map((column) => `${column} p99`)]
+    const head = [
+      'in flight',
+      ...this.columns,
+      `${first} spread`,
+      ...ratios,
+      ...this.columns.map((column) => `${column} p99`),
+    ]
     const blocks = this.kinds.map((kind) => {
       const lines = this.inFlight.map((inFlight) => {
         const figures = this.columns.map((column) => this.figure(kind, inFlight, column)!)
         return [
           String(inFlight),
           ...figures.map(({ perSecond }) => perSecond.toFixed(0)),
+          figures[0]!.spread.toFixed(2),
           ...others.map((other) => this.ratio(kind, inFlight, first, other)!.toFixed(2)),
           ...figures.map(({ p99Ms }) => `${p99Ms.toFixed(1)} ms`),
         ]

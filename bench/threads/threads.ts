@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { createSystem } from '@troupe/core'
 import { transfer } from '@troupe/core/threads'
 import { LeastConnections, pool } from '@troupe/strategies/balancing'
-import { type Bench, median, type Report, type RunOptions, rotated } from '../bench.ts'
+import { type Bench, type Report, type RunOptions, rotated, samplesReport } from '../bench.ts'
 import { closedLoop } from '../types/loads.ts'
 import { type Input, worker } from './troupe-worker.ts'
 
@@ -86,24 +86,9 @@ async function peerPools(): Promise<Pool[]> {
 }
 
 function reportOf(samples: ReadonlyMap<Pool, readonly Sample[]>): Report {
-  const columns = [...samples].map(([{ name }, all]) => {
-    const figures = Object.keys(all[0]!).map((figure) => [figure, median(all.map((sample) => sample[figure]!))])
-    return { name, figures: Object.fromEntries(figures) as Sample }
-  })
-  const line = (head: string, cells: readonly string[]): string =>
-    head.padEnd(20) + cells.map((cell) => cell.padStart(12)).join('')
-  const head = line(
-    '',
-    columns.map(({ name }) => name),
+  const [own] = samples.values()
+  const figures = Object.keys(own![0]!).flatMap((figure) =>
+    Array.from(samples, ([{ name }, all]) => [`${name}: ${figure}`, all.map((sample) => sample[figure]!)]),
   )
-  const lines = Object.keys(columns[0]!.figures).map((figure) =>
-    line(
-      figure,
-      columns.map(({ figures }) => figures[figure]!.toFixed(2)),
-    ),
-  )
-  return {
-    json: Object.fromEntries(columns.map(({ name, figures }) => [name, figures])),
-    text: [head, ...lines].join('\n'),
-  }
+  return samplesReport(Object.fromEntries(figures))
 }

@@ -4,7 +4,17 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../scripts/testing/free-port.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
-import { type Bench, chosen, listOf, median, type RunOptions, rotated } from '../bench.ts'
+import {
+  type Bench,
+  chosen,
+  listOf,
+  median,
+  type RunOptions,
+  ratiosOf,
+  rotated,
+  type Samples,
+  samplesReport,
+} from '../bench.ts'
 import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import { answerOf, killAll, start } from '../replication/processes.ts'
 import { PEERS, type PeerName, startPeer } from './peers.ts'
@@ -96,11 +106,8 @@ export const workflows: Bench = {
       for (const name of names) await contest.start(name)
       const { rates, ratios, missed } = await contest.measureRates()
       const others = { ...(await contest.countQueries()), ...(await contest.measureWakes()) }
-      const figures = Object.entries({ ...rates, ...ratios, ...idle, ...others })
-      const width = Math.max(0, ...figures.map(([name]) => name.length))
       return {
-        json: Object.fromEntries(figures),
-        text: figures.map(([name, value]) => `${name.padEnd(width)}  ${value.toFixed(value < 100 ? 2 : 0)}`).join('\n'),
+        ...samplesReport({ ...rates, ...ratios, ...idle, ...others }),
         ...(missed.length > 0 && !options.quick && { failed: missed.join('\n') }),
       }
     } finally {
@@ -189,7 +196,7 @@ class Contest {
   }
 
   /** Measures the single nodes at the same time, before the other columns start. */
-  async measureIdle(chosen: readonly Column[]): Promise<Record<string, number>> {
+  async measureIdle(chosen: readonly Column[]): Promise<Samples> {
     const { quick } = this.#options
     const names = chosen.filter((name) => /^(troupe|sleeping|waiting|blocked)/.test(name))
     if (names.every((name) => name.startsWith('troupe'))) return {}
@@ -199,14 +206,14 @@ class Contest {
       const windows = []
       for (let i = 0; i < IDLE_WINDOWS; i++) windows.push(await this.#ask(name, 'idle', quick ? 20 : IDLE_WINDOW_MS))
       return [
-        [`${name}IdleCpuMs`, median(windows.map(({ cpuMs }) => cpuMs))],
-        [`${name}MiB`, windows.at(-1)!.rssBytes / 2 ** 20],
+        [`${name}IdleCpuMs`, windows.map(({ cpuMs }) => cpuMs)],
+        [`${name}MiB`, [windows.at(-1)!.rssBytes / 2 ** 20]],
       ] as const
     })
     return Object.fromEntries((await Promise.all(figures)).flat())
   }
 
-  async measureRates(): Promise<{ rates: Record<string, number>; ratios: Record<string, number>; missed: string[] }> {
+  async measureRates(): Promise<{ rates: Samples; ratios: Samples; missed: string[] }> {
     const { rounds, quick } = this.#options
     const rows = [...this.#columns.keys()].flatMap((name) =>
       (COLUMNS[name] as readonly Load[]).map((load) => ({
@@ -224,21 +231,21 @@ class Contest {
         // All samples of a load take about the same time.
         row.count = Math.ceil(isLone(row.load) ? rate : Math.max(4 * IN_FLIGHT, (rate * SAMPLE_MS) / 1_000))
       }
-    const rates = rows.map(({ name, load, rates }) => [`${name}${LOADS[load]}PerSecond`, median(rates)])
-    const ratios: Record<string, number> = {}
+    const rates = rows.map(({ name, load, rates }) => [`${name}${LOADS[load]}PerSecond`, rates])
+    const ratios: Record<string, number[]> = {}
     const missed: string[] = []
     for (const [figure, load, of, to, least] of RATIOS) {
       const [own, other] = [of, to].map((name) => rows.find((row) => row.name === name && row.load === load)?.rates)
       if (own === undefined || other === undefined) continue
-      ratios[figure] = median(own.map((rate, i) => rate / other[i]!))
-      if (ratios[figure] < least)
-        missed.push(`${figure} is ${ratios[figure].toFixed(2)}, and should be at least ${least}`)
+      ratios[figure] = ratiosOf(own, other)
+      const ratio = median(ratios[figure])
+      if (ratio < least) missed.push(`${figure} is ${ratio.toFixed(2)}, and should be at least ${least}`)
     }
     return { rates: Object.fromEntries(rates), ratios, missed }
   }
 
   /** The round trips to PostgreSQL for a run and for a job, when nothing else is in flight. */
-  async countQueries(): Promise<Record<string, number>> {
+  async countQueries(): Promise<Samples> {
     if (!this.#columns.has('postgres')) return {}
     const count = this.#options.quick ? 10 : 400
     const queriesOf = async (load: Load): Promise<number> => {
@@ -246,10 +253,10 @@ class Contest {
       await this.#ask('postgres', load, count)
       return ((await this.#ask('postgres', 'queries', 0)) - before) / count
     }
-    return { queriesPerRun: await queriesOf('loneWorkflows'), queriesPerJob: await queriesOf('loneJobs') }
+    return { queriesPerRun: [await queriesOf('loneWorkflows')], queriesPerJob: [await queriesOf('loneJobs')] }
   }
 
-  async measureWakes(): Promise<Record<string, number>> {
+  async measureWakes(): Promise<Samples> {
     if (!this.#columns.has('long')) return {}
     const { rounds, quick } = this.#options
     const [few, many] = quick ? [10, 100] : WOKEN_STEPS
@@ -264,10 +271,10 @@ class Contest {
       if (round >= 0) samples.push(sample)
     }
     return {
-      shortWakeMs: median(samples.map(({ shortMs }) => shortMs)),
-      longWakeMs: median(samples.map(({ longMs }) => longMs)),
-      longWakeVsShort: median(samples.map(({ shortMs, longMs }) => longMs / shortMs)),
-      ...(hasBefore && { longWakeVsBefore: median(samples.map(({ longMs, beforeMs }) => longMs / beforeMs)) }),
+      shortWakeMs: samples.map(({ shortMs }) => shortMs),
+      longWakeMs: samples.map(({ longMs }) => longMs),
+      longWakeVsShort: samples.map(({ shortMs, longMs }) => longMs / shortMs),
+      ...(hasBefore && { longWakeVsBefore: samples.map(({ longMs, beforeMs }) => longMs / beforeMs) }),
     }
   }
 
