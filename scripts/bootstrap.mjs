@@ -1,4 +1,4 @@
-// Installs what package.json and the lockfile ask for, once. Runs before every npm command of the root, so it has no
+// Installs what package.json and the lockfile ask for, once. task.mjs loads this for each npm command, so it has no
 // dependencies and leaves at once when a stamp in node_modules says that nothing has changed since the last install.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'

@@ -1,6 +1,6 @@
 // [real time]
 import { execFile } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -76,6 +76,31 @@ test('anyOf passes at the first measurement below the limit, and fails after fiv
   t.is(attempt.errors[0].message, 'no measurement is below 5: 5, 5, 5, 5, 5')
 })
 
+test('task.mjs installs, builds, and runs a program as the main module, with its arguments and status', async (t) => {
+  const { root, status, lines } = await runTask(t, "console.log('built')", ['--build', 'main.mjs', 'a b', '--build'])
+
+  t.deepEqual(lines, ['installed', 'built', JSON.stringify([join(root, 'main.mjs'), 'a b', '--build'])])
+  t.is(status, 3)
+})
+
+test('task.mjs does not start the program after a failed build', async (t) => {
+  const { status, lines } = await runTask(t, 'process.exit(4)', ['--build', 'main.mjs'])
+
+  t.deepEqual(lines, ['installed'])
+  t.is(status, 4)
+})
+
+/** Runs a copy of task.mjs, in a project whose install only prints a line. */
+async function runTask(t, build, args) {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-task-')))
+  t.teardown(() => rmSync(root, { recursive: true }))
+  copyFileSync(new URL('task.mjs', import.meta.url), join(root, 'task.mjs'))
+  writeFileSync(join(root, 'bootstrap.mjs'), "console.log('installed')")
+  writeFileSync(join(root, 'build-package.mjs'), build)
+  writeFileSync(join(root, 'main.mjs'), 'console.log(JSON.stringify(process.argv.slice(1)))\nprocess.exitCode = 3')
+  return { root, ...(await outcomeOf(['task.mjs', ...args], { cwd: root })) }
+}
+
 /** Runs a copy of the runner with `--retry`, in a project that has these test files. */
 async function run(t, files, env = process.env) {
   const root = mkdtempSync(join(tmpdir(), 'troupe-runner-'))
@@ -87,8 +112,12 @@ async function run(t, files, env = process.env) {
   writeFileSync(join(root, 'package.json'), JSON.stringify({ ava: { files: ['*.test.mjs'] } }))
   for (const [name, text] of Object.entries(files)) writeFileSync(join(root, `${name}.test.mjs`), text)
 
+  return outcomeOf([join(root, 'scripts/test.mjs'), '--retry'], { env })
+}
+
+function outcomeOf(args, options) {
   return new Promise((resolve) => {
-    execFile(process.execPath, [join(root, 'scripts/test.mjs'), '--retry'], { env }, (error, out) =>
+    execFile(process.execPath, args, options, (error, out) =>
       resolve({ status: error?.code ?? 0, lines: out.trimEnd().split('\n') }),
     )
   })
