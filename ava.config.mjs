@@ -13,7 +13,7 @@ const stripsTypes = Boolean(process.features.typescript)
  * files come last, so that no core is idle at the end.
  */
 const ORDER = [
-  /\/(suites\/(data|examples)|sim\/(keyspaces|laws|scenarios))\./,
+  /\/(suites\/(data|workflows)|sim\/(keyspaces|laws|scenarios))\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/sim|suites\/strategies|scripts\/(docs|guides))\./,
@@ -29,14 +29,15 @@ setFlagsFromString(`--interrupt-budget=${process.env.TROUPE_TEST_SLOW === '1' ? 
 
 const argv = process.argv.slice(2)
 const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
-/** Their files run with them, and not alone. A run of all tests uses all suites; `.ci/run` and `--retry` name some. */
-const usedSuites = suites.filter((suite) => !selectsFiles(argv) || argv.includes(pathOf(suite)))
+/** AVA finds the files to rerun by their static imports, and a suite has none. */
+const isWatching = argv.includes('--watch') || argv.includes('-w')
+/** Their files run with them, and not alone. A run of all tests uses all suites; `.ci/run` and `--retry` name them. */
+const usedSuites = suites.filter((suite) => (selectsFiles(argv) ? argv.includes(pathOf(suite)) : !isWatching))
 
 /** `npm test` leaves these to the slow suite, unless they are selected. */
 const SLOW_ONLY = [
   'examples/**',
   'packages/demo/**',
-  pathOf('examples'),
   'bench/**',
   'sim/**',
   'scripts/{docs,guides,test-runner}.test.ts',
@@ -50,7 +51,8 @@ const SLOW_ONLY = [
 const isQuickRun =
   process.env.TROUPE_TEST_SLOW !== '1' && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one))
 
-if (isQuickRun && !stripsTypes) await fillCache(import.meta.dirname)
+const runsMostFiles = isQuickRun || usedSuites.length === suites.length
+if (runsMostFiles && !stripsTypes) await fillCache(import.meta.dirname)
 
 export default {
   files: [

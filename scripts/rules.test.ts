@@ -68,7 +68,7 @@ for (const suite of suites) {
     t.deepEqual(
       waiting.map(([file]) => file),
       [],
-      `remove them from scripts/suites/${suite}.test.mjs`,
+      'Begin them with the line `// [own thread] REASON`.',
     )
     t.true(titles.length > 50)
     t.deepEqual(
@@ -76,18 +76,26 @@ for (const suite of suites) {
       [],
     )
   })
-
-  test(`the suite ${suite} is marked as using real time if and only if its files are`, (t) => {
-    const isMarked = (file: string): boolean => readFileSync(join(root, file), 'utf8').startsWith('// [real time]\n')
-    const ofSuite = isMarked(`scripts/suites/${suite}.test.mjs`)
-
-    t.deepEqual(
-      filesOf(suite).filter((file) => isMarked(file) !== ofSuite),
-      [],
-      `remove them from scripts/suites/${suite}.test.mjs: the runner reads the mark of the suite`,
-    )
-  })
 }
+
+test('each suite has a file that imports it, and no test file is in two suites', (t) => {
+  const folder = join(root, 'scripts', 'suites')
+  const imported = readdirSync(folder)
+    .filter((name) => name.endsWith('.test.mjs'))
+    .map((name) => [name, /importSuite\('(.+)'\)/.exec(readFileSync(join(folder, name), 'utf8'))?.[1]])
+  const files = suites.flatMap(filesOf)
+
+  t.deepEqual(Object.fromEntries(imported), Object.fromEntries(suites.map((suite) => [`${suite}.test.mjs`, suite])))
+  t.is(new Set(files).size, files.length)
+})
+
+test('a test file leaves its suite by a mark in its first line', (t) => {
+  const files = suites.flatMap(filesOf)
+
+  t.true(files.includes('packages/core/src/actor/actor.test.ts'))
+  t.false(files.includes('packages/core/src/client/client.test.ts'))
+  t.false(files.includes('packages/core/src/threads/threads.test.ts'))
+})
 
 test('all packages share one version, the root among them', (t) => {
   const { version } = manifestOf('.')

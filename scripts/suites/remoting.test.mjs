@@ -1,15 +1,3 @@
-import '../../packages/core/src/cluster/discovery/discovery.test.ts'
-import '../../packages/core/src/cluster/services.test.ts'
-import '../../packages/core/src/remoting/clients/callers.test.ts'
-import '../../packages/core/src/remoting/clients/clients.test.ts'
-import '../../packages/core/src/remoting/clients/pages.test.ts'
-import '../../packages/core/src/remoting/clients/returns.test.ts'
-import '../../packages/core/src/remoting/handshake/wrong-process.test.ts'
-import '../../packages/core/src/remoting/inbound/hostile.test.ts'
-import '../../packages/core/src/remoting/outbound/flow.test.ts'
-import '../../packages/core/src/remoting/detours/tunnel.test.ts'
-import '../../packages/core/src/remoting/peers/link-meter.test.ts'
-import '../../packages/core/src/remoting/peers/loss.test.ts'
-import '../../packages/core/src/remoting/peers/peers.test.ts'
-import '../../packages/core/src/remoting/slow-links.test.ts'
-import '../../packages/transport-memory/src/memory-transport.test.ts'
+import { importSuite } from './suites.mjs'
+
+await importSuite('remoting')

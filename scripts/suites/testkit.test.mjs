@@ -1,11 +1,3 @@
-import '../../packages/cli/src/histories/histories.test.ts'
-import '../../packages/testkit/src/checkers/checkers.test.ts'
-import '../../packages/testkit/src/explorer/explorer.test.ts'
-import '../../packages/testkit/src/nemesis/operator.test.ts'
-import '../../packages/testkit/src/nemesis/swarm.test.ts'
-import '../../packages/testkit/src/probe.test.ts'
-import '../../packages/testkit/src/simulation/clients.test.ts'
-import '../../packages/testkit/src/simulation/disk/simulated-disk.test.ts'
-import '../../packages/testkit/src/simulation/simulate.test.ts'
-import '../../packages/testkit/src/simulation/stand-ins.test.ts'
-import '../../packages/testkit/src/simulation/world.test.ts'
+import { importSuite } from './suites.mjs'
+
+await importSuite('testkit')

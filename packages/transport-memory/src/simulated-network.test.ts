@@ -1,3 +1,4 @@
+// [own thread] Its contract waits in real time, and starves beside other files.
 import {
   AddressInUseError,
   type Cancellable,

@@ -1,3 +1,4 @@
+// [own thread] It switches the tests of actors to the runtime of pages, for the whole thread.
 import test from 'ava'
 import { anyOf } from '../../../../scripts/testing/any-of.ts'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'

@@ -1,0 +1,3 @@
+import { importSuite } from './suites.mjs'
+
+await importSuite('workflows')
