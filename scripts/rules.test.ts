@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
+import { mapFaults } from './maps.ts'
 import { ambient, cycles, directions, escapes, exclusive, extensions, wrapped } from './rules.ts'
 import { type Source, scan } from './source-scan.ts'
 
@@ -43,6 +44,16 @@ test('imports name the file that exists, .ts included', (t) => {
 })
 test('no test file uses test.only', (t) => {
   clean(t, exclusive(sources))
+})
+
+test('the maps of ARCHITECTURE.md name what exists, omit no neighbour, and keep the order of imports', (t) => {
+  const page = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8').replaceAll('\r\n', '\n')
+
+  t.true(page.includes('```text\npackages/\n'))
+  clean(
+    t,
+    mapFaults(page, sources, (path) => existsSync(join(root, path))),
+  )
 })
 
 test('test files that also run on pages take createSystem from testing/world.ts', (t) => {
@@ -154,6 +165,24 @@ test('the lockfile and the packages name no registry', (t) => {
 })
 
 // Each rule shown to fail: a rule that cannot is no rule.
+
+test('a map is reported for an unknown name, a missing folder or file, and an import from above', (t) => {
+  const page = '```text\npackages/p/src/\n  a/  gone/   two folders\n     one.ts   a file\n  b/\n```'
+  const files = ['a/one.ts', 'a/two.ts', 'a/two.test.ts', 'c/one.ts'].map((path) =>
+    sample(`packages/p/src/${path}`, ''),
+  )
+  const upward = sample('packages/p/src/b/one.ts', `import type { A } from '../a/one.ts'`)
+
+  t.deepEqual(
+    mapFaults(page, [...files, upward], (path) => !path.includes('gone')),
+    [
+      'packages/p/src/gone/ is on a map, but does not exist',
+      'packages/p/src/c/ is missing from its map',
+      'packages/p/src/a/two.ts is missing from its map',
+      'packages/p/src/b/one.ts:1 imports ../a/one.ts, which is above it on its map',
+    ],
+  )
+})
 
 const sibling = sample('packages/core/src/a.ts', `import { x } from '@troupe/strategies'`)
 const node = sample('packages/strategies/src/a.ts', `import { x } from 'node:fs'`)

@@ -3,7 +3,7 @@ import { lineAt, type Source } from './source-scan.ts'
 
 /**
  * The rules of this repository that no linter knows. Each takes the sources and returns what breaks it, as
- * `file:line: what is wrong; the way out`. Why each exists stands in CONTRIBUTING.md.
+ * `file:line: what is wrong; the way out`. Why each exists stands in ARCHITECTURE.md or CONTRIBUTING.md.
  */
 
 /**
