@@ -1,8 +1,13 @@
-/** Rolling restart: five processes restart in turn while they answer 200 requests a second. No request fails. */
+/**
+ * Rolling restart: five processes restart in turn while they answer 200 requests a second. No request fails.
+ *
+ * @see docs/guides/processes.md
+ * @see docs/operate/update.md
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type AskError, actor, protocol } from '@troupe/core'
-import { balancer, LeastConnections } from '@troupe/strategies/balancing'
+import { type AskError, actor, protocol } from 'troupe'
 import { startNode, startProcesses } from 'troupe/server'
+import { balancer, LeastConnections } from 'troupe/strategies/balancing'
 
 interface Prices {
   priceOf: (item: string) => number

@@ -3,6 +3,7 @@
 // It also runs the tests of the templates that have a React page.
 import { spawnSync } from 'node:child_process'
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -48,6 +49,7 @@ checkEntries(fromTarball)
 checkNodeBundles(fromTarball)
 checkBundle(fromTarball)
 checkCommand(fromTarball)
+timed('examples of the package', () => checkExamples(fromTarball))
 checkWebTemplates(fromTarball)
 timed('programs of the manual on Bun', () => checkBun(fromTarball))
 const leftOut = await timed('the image of the project, without Docker', () =>
@@ -82,7 +84,7 @@ function checkSize(home) {
   const files = readdirSync(join(home, 'node_modules', manifest.name), { recursive: true })
   const unwanted = files.filter(
     (file) =>
-      !/^dist[\\/]templates[\\/]/.test(file) &&
+      !/^dist[\\/]templates[\\/]|^examples[\\/](?!.*\.(test|browser)\.)/.test(file) &&
       /\.test\.|(^|[\\/])(sim|bench|scripts)([\\/]|$)|(?<!\.d)\.ts$/.test(file),
   )
   if (unwanted.length > 0) fail('the package holds what no user needs', unwanted.join('\n'))
@@ -211,6 +213,19 @@ function checkCommand(home) {
   })
   run('the types of the project', 'npm run check', join(home, 'shop'))
   run('npx troupe sim', 'npx troupe sim test/scenario.ts --seeds 2', join(home, 'shop'))
+}
+
+/** Follows examples/README.md, with this checkout's tsx. One of the two programs starts a process. */
+function checkExamples(home) {
+  cpSync(join(home, 'node_modules', manifest.name, 'examples'), join(home, 'examples'), { recursive: true })
+  const tsx = fileURLToPath(import.meta.resolve('tsx/cli'))
+  for (const [name, expected] of [
+    ['hello', 'the count is 42'],
+    ['web-socket-pair', 'from another process'],
+  ]) {
+    const output = run(`the example ${name}`, `node "${tsx}" examples/${name}.ts`, home)
+    if (!output.includes(expected)) fail(`the example ${name}`, output)
+  }
 }
 
 /** The tests of packages/cli run all seeds of each template. */

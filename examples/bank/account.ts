@@ -1,5 +1,5 @@
-import { type Protocol, protocol } from '@troupe/core'
-import { type Entity, entity } from '@troupe/data'
+import { type Protocol, protocol } from 'troupe'
+import { type Entity, entity } from 'troupe/data'
 
 export interface Statement {
   readonly cents: number

@@ -1,8 +1,8 @@
 /** A client makes 2,000 transfers while two of three servers are killed in turn, and then all. Each transfer is made once. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { AskError } from '@troupe/core'
-import { entities } from '@troupe/data/client'
+import { AskError } from 'troupe'
+import { entities } from 'troupe/data/client'
 import { Account, OPENING_CENTS, type Statement } from './account.ts'
 import { serve } from './server.ts'
 import { startBank } from './servers.ts'

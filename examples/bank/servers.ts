@@ -1,6 +1,6 @@
-import type { ActorSystem } from '@troupe/core'
-import { natsTransport } from '@troupe/transport-nats'
+import type { ActorSystem } from 'troupe'
 import { type ProcessCluster, startProcesses } from 'troupe/server'
+import { natsTransport } from 'troupe/transport-nats'
 
 export interface Bank {
   readonly cluster: ProcessCluster

@@ -1,6 +1,6 @@
 /** The actor of a server that tells boards who looks at them through it. */
-import { type Actor, type AnyRef, actor, alwaysResume, type Protocol, protocol } from '@troupe/core'
-import type { Entities } from '@troupe/data'
+import { type Actor, type AnyRef, actor, alwaysResume, type Protocol, protocol } from 'troupe'
+import type { Entities } from 'troupe/data'
 import { type Board, type Guest, MAX_NAME, PRESENT_MS } from './board.ts'
 
 export interface Visit {

@@ -1,6 +1,6 @@
 /** Customers order while one of five servers is killed, a sixth is added, and one is drained. No order is lost. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { KeyspaceStatus, Row } from '@troupe/data'
+import type { KeyspaceStatus, Row } from 'troupe/data'
 import { type ProcessCluster, startProcesses } from 'troupe/server'
 import { checkOut } from './checkout/demo.ts'
 import { serveCheckouts } from './checkout/server.ts'

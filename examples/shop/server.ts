@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage } from 'node:http'
-import { createSystem } from '@troupe/core'
-import { webSocketTransport } from '@troupe/transport-ws'
+import { createSystem } from 'troupe'
+import { webSocketTransport } from 'troupe/transport-ws'
 import { openShop, type Shop } from './shop.ts'
 
 const PACK_EVERY_MS = 500

@@ -1,5 +1,5 @@
-import type { ActorSystem } from '@troupe/core'
-import { byColumn, keyspace, RevisionConflictError } from '@troupe/data'
+import type { ActorSystem } from 'troupe'
+import { byColumn, keyspace, RevisionConflictError } from 'troupe/data'
 
 export interface Order {
   readonly tea: string

@@ -1,4 +1,4 @@
-import type { ClientSystem } from '@troupe/core/client'
+import type { ClientSystem } from 'troupe/client'
 
 /** Whether this page is connected, and through which server its guest is seen. */
 export class Connection {

@@ -1,7 +1,7 @@
 /** A page that says goodbye in one listener of `pagehide`, and tells something in the others. */
-import { protocol } from '@troupe/core'
-import { createSystem } from '@troupe/core/client'
-import { browserTransport } from '@troupe/transport-ws/browser'
+import { protocol } from 'troupe'
+import { createSystem } from 'troupe/client'
+import { browserTransport } from 'troupe/transport-ws/browser'
 
 const Diary = protocol<{ note: (text: string) => void }>('diary')
 const seeds = [new URLSearchParams(location.search).get('server') ?? '']

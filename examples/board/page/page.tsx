@@ -1,9 +1,10 @@
 /** The page: a node that only dials, and follows one board. */
-import { AskError } from '@troupe/core'
-import { createSystem } from '@troupe/core/client'
-import { entities } from '@troupe/data/client'
-import { browserTransport } from '@troupe/transport-ws/browser'
+
 import { createRoot } from 'react-dom/client'
+import { AskError } from 'troupe'
+import { createSystem } from 'troupe/client'
+import { entities } from 'troupe/data/client'
+import { browserTransport } from 'troupe/transport-ws/browser'
 import { Board } from '../board.ts'
 import { visitor } from '../visitor.ts'
 import { Connection } from './connection.ts'

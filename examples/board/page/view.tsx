@@ -1,6 +1,6 @@
-import type { FollowedRef } from '@troupe/data/client'
-import { useFollow } from '@troupe/data/react'
 import { type FormEvent, type KeyboardEvent, type ReactElement, useEffect, useState, useSyncExternalStore } from 'react'
+import type { FollowedRef } from 'troupe/data/client'
+import { useFollow } from 'troupe/react'
 import { type Board, type Guest, MAX_NAME, MAX_TEXT, type Note } from '../board.ts'
 import type { Connection } from './connection.ts'
 import { type Outbox, type ShownNote, withChanges } from './outbox.ts'

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { QueueStatus, RunInfo } from '@troupe/workflows'
 import { startProcesses } from 'troupe/server'
+import type { QueueStatus, RunInfo } from 'troupe/workflows'
 import { serveCards } from './cards.ts'
 import { APPROVAL_CENTS, type Order } from './saga.ts'
 

@@ -1,6 +1,6 @@
-import { type ActorSystem, protocol } from '@troupe/core'
-import { entities, entity, query } from '@troupe/data'
-import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
+import { type ActorSystem, protocol } from 'troupe'
+import { entities, entity, query } from 'troupe/data'
+import { FinalError, queue, workflow, workflows } from 'troupe/workflows'
 import { type Cards, isTransient, type Mail } from './cards.ts'
 
 export interface Order {
