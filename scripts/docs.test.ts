@@ -11,7 +11,8 @@ import test, { type ExecutionContext } from 'ava'
 import { explain } from '../packages/console/src/manual.ts'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../packages/core/src/system-options.ts'
-import { anchorOf, contents, movedPages, movedSections } from './manual.mjs'
+import { examplePages } from './example-pages.mjs'
+import { anchorOf, contents, entryPoints, movedPages, movedSections } from './manual.mjs'
 import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
 import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from './testing/page-code.ts'
@@ -21,7 +22,7 @@ import { isSlow, slowTest } from './testing/slow-suite.ts'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folders = ['packages', 'examples'].flatMap((parent) => foldersIn(join(root, parent)))
-const pages = ['.', 'docs', 'docs/concepts', 'docs/guides', 'docs/operate', '.changeset', 'bench', 'sim']
+const pages = ['.', 'docs', 'docs/concepts', 'docs/guides', 'docs/operate', 'examples', '.changeset', 'bench', 'sim']
   .map((folder) => join(root, folder))
   .concat(folders)
   .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
@@ -54,6 +55,41 @@ test('docs/README.md lists each page of the manual once', (t) => {
   const listed = contents().flatMap((section) => section.pages.map(({ path }) => join(manual, path)))
   const moved = movedPages().map(({ path }) => join(manual, path))
   t.deepEqual([join(manual, 'README.md'), ...listed, ...moved].sort(), manualPages.toSorted())
+})
+
+test('docs/reference.md lists each public entry point once, which gives it a page in the API reference', (t) => {
+  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const names = Object.keys(exports).map((entry) => `troupe${entry.slice(1)}`)
+  const listed = entryPoints().flatMap(({ entries }) => entries.map(({ name }) => name))
+  t.deepEqual(listed.sort(), names.filter((name) => !name.endsWith('/internal')).sort())
+})
+
+test('the page of each example has a summary, a command and a link into the manual', (t) => {
+  const examples = examplePages()
+  t.true(examples.length > 20)
+  for (const { name, summary, text } of examples) {
+    t.regex(summary, /\w.+\.$/, name)
+    t.true(text.includes(`npm run example -- ${name}`), name)
+    t.regex(text, /\]\(\.\.\/[\w/-]+\.md/, name)
+  }
+})
+
+test('the examples import Troupe as users do', (t) => {
+  const files = readdirSync(join(root, 'examples'))
+    .filter((name) => !name.startsWith('.') && name !== 'node_modules')
+    .map((name) => join(root, 'examples', name))
+    .flatMap((path) =>
+      statSync(path).isDirectory()
+        ? readdirSync(path, { recursive: true, encoding: 'utf8' }).map((file) => join(path, file))
+        : [path],
+    )
+    .filter((file) => /(?<!\.test|\.browser)\.tsx?$/.test(file))
+  t.true(files.length > 50)
+  t.deepEqual(
+    files.filter((file) => readFileSync(file, 'utf8').includes("from '@troupe/")),
+    [],
+    'Import from troupe, because the package ships these files.',
+  )
 })
 
 function git(...args: string[]): string {

@@ -1,10 +1,10 @@
 // `npm run example -- NAME [args]` runs examples/NAME.ts or examples/NAME/main.ts. NAME may be that path as well.
-import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { examples } from './manual.mjs'
 import { run } from './run-typescript.mjs'
 
-const folder = join(dirname(dirname(fileURLToPath(import.meta.url))), 'examples')
+const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const [given, ...args] = process.argv.slice(2)
 const name = given
   ?.replaceAll('\\', '/')
@@ -12,7 +12,7 @@ const name = given
   .replace(/(\/main)?(\.ts)?\/?$/, '')
 const available = examples()
 
-if (available.has(name)) run(available.get(name), args)
+if (available.has(name)) run(join(root, available.get(name)), args)
 else {
   const meant = nearest(name ?? '', [...available.keys()])
   if (given !== undefined)
@@ -20,16 +20,6 @@ else {
   console.error('usage: npm run example -- NAME [args], where NAME is one of')
   for (const each of available.keys()) console.error(`  ${each}`)
   process.exit(2)
-}
-
-function examples() {
-  const found = new Map()
-  for (const entry of readdirSync(folder, { withFileTypes: true })) {
-    const main = join(folder, entry.name, 'main.ts')
-    if (entry.isDirectory() && existsSync(main)) found.set(entry.name, main)
-    else if (/^[^.]+\.ts$/.test(entry.name)) found.set(entry.name.slice(0, -3), join(folder, entry.name))
-  }
-  return new Map([...found].sort())
 }
 
 /** The name with two letters missing, wrong or too many at most; else one that begins alike. */

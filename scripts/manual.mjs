@@ -1,5 +1,5 @@
 // The contents of the manual. docs/README.md is their only source: the site's sidebar and llms.txt are made from it.
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
 const root = new URL('..', import.meta.url)
 const read = (file) => readFileSync(new URL(file, root), 'utf8').replaceAll('\r\n', '\n')
@@ -15,6 +15,30 @@ export function contents() {
       about,
     })),
   }))
+}
+
+/** @returns the public entry points in the groups of docs/reference.md, each with its description and its source file */
+export function entryPoints() {
+  const { exports } = JSON.parse(read('package.json'))
+  const [, ...groups] = /^## Entry points$(.+?)^## /ms.exec(read('docs/reference.md'))[1].split(/^### /m)
+  return groups.map((group) => ({
+    title: group.slice(0, group.indexOf('\n')),
+    entries: [...group.matchAll(/^\| `(troupe(.*?))` \| (.+) \|$/gm)].map(([, name, path, about]) => ({
+      name,
+      about,
+      source: exports[`.${path}`]?.['@troupe/source'],
+    })),
+  }))
+}
+
+/** @returns the main file of each example by its name: `examples/NAME.ts` for a program, `examples/NAME/main.ts` for an application */
+export function examples() {
+  const found = readdirSync(new URL('examples', root)).flatMap((name) => {
+    if (/^[^.]+\.ts$/.test(name)) return [[name.slice(0, -3), `examples/${name}`]]
+    const main = `examples/${name}/main.ts`
+    return !name.startsWith('.') && existsSync(new URL(main, root)) ? [[name, main]] : []
+  })
+  return new Map(found.sort())
 }
 
 /** @returns for each page that only says where it has moved, its path in docs/ and the link to its successor */

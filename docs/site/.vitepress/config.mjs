@@ -1,7 +1,8 @@
-// `npm run docs` builds the site from the pages in docs/, which stay plain Markdown for the repository and the package.
-import { fileURLToPath } from 'node:url'
+// `npm run docs` builds the site from pages/, which scripts/site.mjs fills. The pages in docs/ stay plain Markdown for the repository and
+// the package.
 import { defineConfig } from 'vitepress'
-import { anchorOf, contents, movedPages, movedSections } from '../../../scripts/manual.mjs'
+import { examplePages } from '../../../scripts/example-pages.mjs'
+import { anchorOf, contents, entryPoints, movedPages, movedSections } from '../../../scripts/manual.mjs'
 
 const sections = contents()
 const linkTo = (path) => `/${path.replace(/\.md$/, '')}`
@@ -10,16 +11,19 @@ const startOf = (title) => linkTo(sections.find((section) => section.title === t
 export default defineConfig({
   title: 'Troupe',
   description: 'An actor runtime for TypeScript, with durable entities, workflows and queues',
-  srcDir: '..',
-  srcExclude: ['site/**', 'api/**'],
+  srcDir: 'pages',
   outDir: 'dist',
-  rewrites: { 'README.md': 'index.md' },
+  // Otherwise each page repeats the sidebars and the hashes of all pages.
+  metaChunk: true,
   // Without an icon, browsers ask for /favicon.ico.
   head: [['link', { rel: 'icon', href: 'data:,' }]],
   transformHead: ({ pageData }) => redirectsOf(pageData.filePath),
+  transformPageData(page) {
+    if (page.filePath.startsWith('api/')) page.frontmatter.pageClass = 'api'
+  },
   markdown: {
     anchor: { slugify: anchorOf },
-    config: (markdown) => markdown.use(linkReadmeAsIndex),
+    config: (markdown) => markdown.use(linkReadmeAsContents),
   },
   themeConfig: {
     nav: [
@@ -28,32 +32,69 @@ export default defineConfig({
       { text: 'Operations', link: startOf('Operations'), activeMatch: '^/operate/' },
       { text: 'Concepts', link: startOf('Concepts'), activeMatch: '^/concepts/' },
       { text: 'Reference', link: startOf('Reference') },
-      // TypeDoc writes these pages, so the router must leave the link to the browser.
-      { text: 'API', link: '/api/index.html', target: '_self' },
+      { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
+      { text: 'API', link: '/api/', activeMatch: '^/api/' },
     ],
-    sidebar: sections.map(({ title, pages }) => ({
-      text: title,
-      collapsed: title !== 'Start',
-      items: pages.map((page) => ({ text: page.title, link: linkTo(page.path) })),
-    })),
+    sidebar: { '/': manualSidebar(), '/examples/': examplesSidebar(), '/api/': apiSidebar() },
     outline: [2, 3],
-    search: { provider: 'local' },
+    search: {
+      provider: 'local',
+      options: { _render: searchedHtml, miniSearch: { searchOptions: { boostDocument: weightInSearch } } },
+    },
   },
-  vite: {
-    // The pages lie outside of this folder, where Vue is not installed.
-    resolve: { alias: [{ find: /^vue(?=\/|$)/, replacement: installed('vue') }] },
-    // The search index is one large chunk, which loads on demand.
-    build: { chunkSizeWarningLimit: 2_000 },
-  },
+  // The search index is one large chunk, which loads on demand.
+  vite: { build: { chunkSizeWarningLimit: 2_000 } },
 })
+
+function manualSidebar() {
+  const groups = sections.map(({ title, pages }) => ({
+    text: title,
+    collapsed: title !== 'Start',
+    items: pages.map((page) => ({ text: page.title, link: linkTo(page.path) })),
+  }))
+  return [{ text: 'Contents', link: '/contents' }, ...groups]
+}
+
+function examplesSidebar() {
+  const pages = examplePages()
+  const groups = ['Applications', 'Programs'].map((text) => ({
+    text,
+    items: pages.filter(({ group }) => group === text).map(({ name }) => ({ text: name, link: `/examples/${name}` })),
+  }))
+  return [{ text: 'All examples', link: '/examples/' }, ...groups]
+}
+
+function apiSidebar() {
+  const groups = entryPoints().map(({ title, entries }) => ({
+    text: title,
+    items: entries.map(({ name }) => ({ text: name, link: `/api/${name}` })),
+  }))
+  return [{ text: 'All entry points', link: '/api/' }, ...groups]
+}
+
+/** The search has only the exported names of the API reference, and leaves out the pages that only list others. */
+function searchedHtml(source, env, markdown) {
+  const path = env.relativePath
+  if (/^(contents|operations|(api\/)?index)\.md$/.test(path) || source.startsWith('# Moved\n')) return ''
+  if (!path.startsWith('api/')) return markdown.render(source, env)
+  const [own] = source.split(/^## References$/m)
+  // The index skips a heading without a text.
+  const headings = own.match(/^(#|###) .+$/gm).map((heading) => `${heading}\n\nAPI\n`)
+  return markdown.render(headings.join('\n'), env)
+}
+
+/** A search for a task should find its guide first. VitePress sends this function to the browser as text, so it can use no other. */
+function weightInSearch(address) {
+  if (/^\/(api|examples)\//.test(address)) return 0.3
+  return /^\/(guides|operate)\//.test(address) ? 1.5 : 1
+}
 
 /** Sends the reader of a moved page or section to its successor. The Markdown has a link in that place. */
 function redirectsOf(path) {
   const onSite = (link) => link.replace('.md', '.html')
   const moved = movedPages().find((page) => page.path === path)
   if (moved !== undefined) return [['meta', { 'http-equiv': 'refresh', content: `0; url=${onSite(moved.link)}` }]]
-  // The page for 404 has no file.
-  const targets = path ? movedSections(path).map(({ anchor, link }) => [`#${anchor}`, onSite(link)]) : []
+  const targets = formerSections(path).map(({ anchor, link }) => [`#${anchor}`, onSite(link)])
   if (targets.length === 0) return []
   return [
     [
@@ -64,13 +105,17 @@ function redirectsOf(path) {
   ]
 }
 
-function installed(name) {
-  return fileURLToPath(new URL(`../node_modules/${name}`, import.meta.url))
+function formerSections(path) {
+  // The contents had the address of the home page.
+  if (path === 'index.md')
+    return sections.map(({ title }) => ({ anchor: anchorOf(title), link: `contents.md#${anchorOf(title)}` }))
+  return sections.some(({ pages }) => pages.some((page) => page.path === path)) ? movedSections(path) : []
 }
 
-function linkReadmeAsIndex(markdown) {
-  markdown.core.ruler.push('readme-as-index', ({ tokens }) => {
+function linkReadmeAsContents(markdown) {
+  markdown.core.ruler.push('readme-as-contents', ({ tokens }) => {
     const links = tokens.flatMap((token) => token.children ?? []).filter(({ type }) => type === 'link_open')
-    for (const link of links) link.attrSet('href', link.attrGet('href').replace(/^(\.\.\/)?README\.md/, '$1index.md'))
+    for (const link of links)
+      link.attrSet('href', link.attrGet('href').replace(/^((?:\.\.\/)*)README\.md/, '$1contents.md'))
   })
 }
