@@ -128,6 +128,8 @@ function condensed(contents) {
       .replace(/^#+ Returns\n\n`\w+`(?:\\<`\w+`\\>)?\n\n(?=#|\*\*\*)/gm, '')
       .replace(/^#+ (?:Overrides|Implementation of|Inherited from)\n\n[[`](?!``).+\n\n?/gm, '')
       .replace(/^#+ (?:Constructors|Methods|Accessors|Get Signature)\n\n/gm, '')
+      // An empty description needs no dash.
+      .replace(/(?<=\|) - \|$/gm, ' |')
       // Only names stay headings. Words such as "Parameters" would take the anchors of members.
       .replace(/^#{4,6} ((?:(?!\{#).)+)$/gm, '$1 {.label}')
       .replace(/^##### /gm, '#### ')
@@ -156,7 +158,9 @@ function listFormerPages(app) {
       moved[`modules/${prefix}.html`] = router.getFullUrl(module)
       for (const child of module.children ?? []) {
         const target = child.isReference() ? child.getTargetReflectionDeep() : child
-        moved[`${folders.get(target.kind) ?? 'modules'}/${prefix}.${child.name}.html`] = router.getFullUrl(target)
+        // A protocol is an interface and a variable of one name.
+        for (const each of target.parent.children.filter(({ name }) => name === target.name))
+          moved[`${folders.get(each.kind) ?? 'modules'}/${prefix}.${child.name}.html`] = router.getFullUrl(each)
       }
     }
     writeFileSync(join(outputDirectory, 'moved.json'), JSON.stringify(moved))

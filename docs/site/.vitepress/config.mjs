@@ -20,10 +20,12 @@ export default defineConfig({
   transformHead: ({ pageData }) => redirectsOf(pageData.filePath),
   transformPageData(page) {
     if (page.filePath.startsWith('api/')) page.frontmatter.pageClass = 'api'
+    // Their sources need the width more than their few headings do.
+    if (page.filePath.startsWith('examples/')) page.frontmatter.aside = false
   },
   markdown: {
     anchor: { slugify: anchorOf },
-    config: (markdown) => markdown.use(linkReadmeAsContents),
+    config: (markdown) => markdown.use(linkReadmeAsContents).use(labelCells),
   },
   themeConfig: {
     nav: [
@@ -117,5 +119,21 @@ function linkReadmeAsContents(markdown) {
     const links = tokens.flatMap((token) => token.children ?? []).filter(({ type }) => type === 'link_open')
     for (const link of links)
       link.attrSet('href', link.attrGet('href').replace(/^((?:\.\.\/)*)README\.md/, '$1contents.md'))
+  })
+}
+
+/** Gives each cell after the first the title of its column, which a phone shows in place of the table's head. */
+function labelCells(markdown) {
+  markdown.core.ruler.push('label-cells', ({ tokens }) => {
+    let titles = []
+    let column = 0
+    for (const [i, token] of tokens.entries()) {
+      if (token.type === 'table_open') titles = []
+      if (token.type === 'tr_open') column = 0
+      if (token.type === 'th_open') titles.push(tokens[i + 1].children.map(({ content }) => content).join(''))
+      if (token.type !== 'td_open') continue
+      if (column > 0 && titles[column] !== '') token.attrSet('data-title', titles[column])
+      column++
+    }
   })
 }
