@@ -9,6 +9,7 @@ import { consensus, KeyspaceFolderError, keyspace, readFolders } from '../../ind
 import { FORMAT_1 } from '../../testing/folder-of-format-1.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
+import { NodeLog } from './node-log.ts'
 
 const BOTH = { minMembers: 1, keyspaces: { rows: {}, other: {} } }
 const NONE = { minMembers: 1, keyspaces: {} }
@@ -221,4 +222,19 @@ slowTest('two systems can keep different keyspaces in one folder, but not the sa
   const system = await start('d')
   const rows = await Promise.all(['x', 'y'].map((name) => open(system, name).get('key', ASK)))
   t.deepEqual([rows[0].value, rows[1].value], ['x', 'y'])
+})
+
+test('work on a log that outlasts its lock changes no file, so the next start finds the log complete', async (t) => {
+  const cluster = new StoreCluster(1)
+  await cluster.start('a', NONE)
+  const log = new NodeLog(cluster.disk('a'), 'store-log', console)
+  const release = await cluster.during(log.lock.hold())
+  await cluster.during(log.files.check())
+  await cluster.during(log.files.create())
+  await cluster.during(log.add('rows', 'a'))
+
+  const [rewritten] = await cluster.during(Promise.allSettled([log.rewrite(), release()]))
+  t.is(await cluster.during(log.files.check()), null)
+  t.is(rewritten.reason?.name, 'FileClosedError')
+  t.true(await cluster.during(log.has('rows', 'a')))
 })

@@ -271,8 +271,10 @@ export class Folder {
   }
 
   /** Drops the replicas of a keyspace of this name whose files an operator has deleted. */
-  async dropFormer(): Promise<void> {
-    if (this.#record !== null) await this.#home?.log.dropFormer(this.#keyspace, this.#record.node)
+  dropFormer(): Promise<void> {
+    return this.#serial.run(async () => {
+      if (this.#record !== null) await this.#home?.log.dropFormer(this.#keyspace, this.#record.node)
+    })
   }
 
   isOutdated(replica: string): boolean {

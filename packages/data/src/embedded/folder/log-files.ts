@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, FileClosedError, Serial } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import { defectOfListed, type LogDefect, type LogRange, NO_FILES, numberIn, rangeFile, rangeIn } from './log-range.ts'
 import type { RecordFile } from './record-file.ts'
@@ -7,7 +7,7 @@ import type { RecordFile } from './record-file.ts'
  * Keeps the list of the files of one log, so that a start notices a lost or truncated file.
  *
  * Invariants: the list exists before the first file does. It has a file before a write to that file is durable, and no longer has a
- * file when that is removed.
+ * file when that is removed. No file changes before `check` or after `close`, when the log is not locked.
  */
 export class LogFiles {
   /** The disk for the log. Call `check` before the log uses it. */
@@ -33,9 +33,13 @@ export class LogFiles {
     this.#log = log
     this.#file = rangeFile(disk, log)
     this.disk = {
-      open: async (name, options) => this.#measured(name, await disk.open(name, options)),
+      open: async (name, options) => {
+        this.#requireChecked()
+        return this.#measured(name, await disk.open(name, options))
+      },
       list: () => disk.list(),
       rename: async (from, to) => {
+        this.#requireChecked()
         await disk.rename(from, to)
         if (numberIn(log, to) > 0) this.#renamed = numberIn(log, to)
       },
@@ -109,9 +113,15 @@ export class LogFiles {
       get sizeBytes(): number {
         return file.sizeBytes
       },
-      append: (bytes, isBeforeSync) => file.append(bytes, isBeforeSync),
+      append: (bytes, isBeforeSync) => {
+        this.#requireChecked()
+        return file.append(bytes, isBeforeSync)
+      },
       read: (offset, length) => file.read(offset, length),
-      truncate: (sizeBytes) => file.truncate(sizeBytes),
+      truncate: (sizeBytes) => {
+        this.#requireChecked()
+        return file.truncate(sizeBytes)
+      },
       prepareSpace: () => file.prepareSpace?.(),
       close: () => file.close(),
       sync: async () => {
@@ -148,7 +158,15 @@ export class LogFiles {
   }
 
   #update(change: (listed: LogRange) => LogRange): Promise<void> {
-    return this.#serial.run(() => this.#replace(change))
+    return this.#serial.run(async () => {
+      this.#requireChecked()
+      await this.#replace(change)
+    })
+  }
+
+  /** Work that outlasts the lock ends here, as it would in a crash. */
+  #requireChecked(): void {
+    if (this.#listed === 'unchecked') throw new FileClosedError(`${this.#log}.groups`, 'write to')
   }
 
   async #replace(change: (listed: LogRange) => LogRange): Promise<void> {
