@@ -35,6 +35,8 @@ export function withTrueStatus(scenario: Scenario, settleLimitMs?: number): Scen
     ...scenario,
     convergeMs: Math.max(convergeMs, settleMs) + 2 * GREEN_MS + 2 * ANSWER_MS,
     async start(node) {
+      const starts = node.outside(startsOf)
+      starts.lastMs = starts.clock.now()
       await scenario.start(node)
       systemOf(node)?.extension(nodeAgent)
     },
@@ -57,6 +59,9 @@ export function withTrueStatus(scenario: Scenario, settleLimitMs?: number): Scen
     },
   }
 }
+
+/** Poison still ends processes when the faults of the nemesis have ended. Each such crash is a fault too, until the next start. */
+const startsOf = (clock: Clock): { readonly clock: Clock; lastMs: number } => ({ clock, lastMs: 0 })
 
 const sparesOf = (): Map<string, SimulatedNode> => new Map()
 
@@ -128,7 +133,8 @@ class Witness {
         const system = node === undefined ? null : systemOf(node)
         const faults = system === null ? [] : await verdictOn(cluster, system)
         if (faults !== null && isHealthy(faults)) break
-        if (cluster.nowMs < Math.max(this.healedMs!, node ? lastRowFaultMs(node) : 0) + GREEN_MS) continue
+        const laterFaultsMs = node ? [lastRowFaultMs(node), node.outside(startsOf).lastMs] : []
+        if (cluster.nowMs < Math.max(this.healedMs!, ...laterFaultsMs) + GREEN_MS) continue
         return this.#violate(`a minute after the last fault, ${name} reports ${faults ? describe(faults) : 'nothing'}`)
       }
   }
