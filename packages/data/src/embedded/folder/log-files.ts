@@ -7,7 +7,8 @@ import type { RecordFile } from './record-file.ts'
  * Keeps the list of the files of one log, so that a start notices a lost or truncated file.
  *
  * Invariants: the list exists before the first file does. It has a file before a write to that file is durable, and no longer has a
- * file when that is removed. No file changes before `check` or after `close`, when the log is not locked.
+ * file when that is removed. Before `check` and after `close`, the log is not locked: no file of it changes, and no file is opened,
+ * renamed or removed.
  */
 export class LogFiles {
   /** The disk for the log. Call `check` before the log uses it. */
@@ -146,6 +147,7 @@ export class LogFiles {
   }
 
   async #remove(name: string): Promise<void> {
+    this.#requireChecked()
     const number = numberIn(this.#log, name)
     if (number > 0) await this.#update((listed) => (number < listed.first ? listed : { ...listed, first: number + 1 }))
     await this.#disk.remove(name)
