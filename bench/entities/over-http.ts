@@ -53,11 +53,22 @@ export function besideWorkerd({ rounds, quick }: RunOptions): Promise<Record<'no
 /** Measures saved increments in turns: through a bare route, through both functions of `httpHandler`, and in workerd. */
 export function throughHandler(options: RunOptions): Promise<Record<'now' | 'workerd' | 'before', Figures>> {
   const { before } = options.extra
-  return before === undefined ? handlerRounds(options, null) : withNode((port) => handlerRounds(options, port), before)
+  return withNode((keyedPort) =>
+    before === undefined
+      ? handlerRounds(options, keyedPort, null)
+      : withNode((port) => handlerRounds(options, keyedPort, port), before),
+  )
 }
 
-/** @param beforePort that of the node of another commit, whose handler takes its turns too */
-function handlerRounds({ rounds, quick }: RunOptions, beforePort: number | null): ReturnType<typeof throughHandler> {
+/**
+ * @param keyedPort that of the node for the requests with a key, whose rows would slow down the other requests
+ * @param beforePort that of the node of another commit, whose handler takes its turns too
+ */
+function handlerRounds(
+  { rounds, quick }: RunOptions,
+  keyedPort: number,
+  beforePort: number | null,
+): ReturnType<typeof throughHandler> {
   return withNode(async (port, dir, servers) => {
     const workerd = await startWorkerd(dir, servers)
     const ways = [
@@ -70,7 +81,7 @@ function handlerRounds({ rounds, quick }: RunOptions, beforePort: number | null)
           ...(beforePort === null ? [] : [{ name: `${name}Before`, port: beforePort, pathOf }]),
         ]
       }),
-      { name: 'keyed', port, pathOf: (key: string) => `/troupe/entities/document/${key}/add` },
+      { name: 'keyed', port: keyedPort, pathOf: (key: string) => `/troupe/entities/document/${key}/add` },
       ...(workerd === null ? [] : [{ name: 'workerd', port: workerd, pathOf: (key: string) => `/add/${key}/1` }]),
     ]
     const figures: Record<'now' | 'workerd' | 'before', Figures> = { now: {}, workerd: {}, before: {} }
