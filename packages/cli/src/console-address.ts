@@ -28,7 +28,7 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
   const given = (options.url ?? env.TROUPE_CONSOLE ?? '').trim().replace(/^["'<](.*)["'>]$/, '$1')
   if (given === '')
     throw new CommandError(
-      'No console address was given. Pass --url or set TROUPE_CONSOLE. `serveConsole(system)` starts a console.',
+      'No console address was given. Pass --url or set TROUPE_CONSOLE. `startNode` serves a console on CONSOLE_PORT, and `serveConsole(system)` starts one.',
       UNREACHABLE,
     )
   const address = /^[a-z][\w+.-]*:\/\//i.test(given) ? given : `http://${given}`

@@ -199,7 +199,7 @@ export class Actions {
   }
 }
 
-const WAY_OUT = 'Start the console of the node with "allowActions: true".'
+const WAY_OUT = 'Start the console of the node with "allowActions: true", which startNode takes from ALLOW_ACTIONS=yes.'
 
 const WRONG_TIMEOUT = `"timeoutMs" must be a number from 1 to ${MAX_WAITING_MS}.`
 

@@ -78,7 +78,7 @@ export async function restoreNewest(
     )
   if (newest === undefined) {
     system.log.warn(
-      'this cluster has no data and finds no backup, so it starts empty; if that is wrong, stop it before it writes',
+      'this cluster has no data and finds no backup, so it starts empty; if that is wrong, stop it before it writes, and check the folder or bucket of its backups',
     )
     return null
   }
