@@ -11,7 +11,7 @@ import { explain } from './commands/explain.ts'
 import type { NodeCommandOptions } from './commands/node.ts'
 import { type SchemaOptions, schema } from './commands/schema.ts'
 import type { GivenOptions } from './commands/simulation.ts'
-import { status } from './commands/status.ts'
+import { type StatusOptions, status } from './commands/status.ts'
 import { watch } from './commands/watch.ts'
 import { type WorkCall, type WorkOptions, work } from './commands/work.ts'
 import type { NodeOptions } from './console-client.ts'
@@ -76,11 +76,11 @@ export async function run(
       .option('--url <address>', "address of a node's console")
       .option('--token <token>', 'token of the console')
       .option('--json', 'print JSON')
-  querying('status', 'show nodes and keyspaces; exit with 1 if the cluster is unhealthy').action(
-    async (options: NodeOptions & { readonly json?: boolean }) => {
+  querying('status', 'show nodes and keyspaces; exit with 1 if the cluster is unhealthy')
+    .option('--ignore-work', 'exit with 0 despite blocked runs and other faults that an update may repair')
+    .action(async (options: StatusOptions) => {
       result = await status(options, styled(options))
-    },
-  )
+    })
   querying('top', 'show the busiest actors')
     .addOption(new Option('--sort <by>', 'sort order').choices(['load', 'queued', 'restarts']).default('load'))
     .option('--once', 'print once instead of refreshing')

@@ -33,6 +33,7 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   await Promise.all(['a', 'b', 'c\u001b'].map((id) => runs.start(id, 0, PATIENT)))
 
   t.regex(await troupe('status'), /^1 .*workflow checkout has 3 blocked runs/s)
+  t.regex(await troupe('status --ignore-work'), /^0 .*workflow checkout has 3 blocked runs/s)
   t.regex(await (await fetch(`${url}/metrics`)).text(), /^troupe_workflows_blocked_runs\{workflow="checkout"\} 3$/m)
   t.regex(await troupe('workflows'), /^0 NAME .*\ncheckout +0 +0 +3 /)
   t.regex(

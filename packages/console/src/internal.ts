@@ -3,4 +3,4 @@
 export { counted } from './health/fault.ts'
 export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode } from './health/survey.ts'
 export { isHealthy, verdictOf } from './health/verdict.ts'
-export { troubleOf } from './health/work-faults.ts'
+export { isOfWork, troubleOf } from './health/work-faults.ts'

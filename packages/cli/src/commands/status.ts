@@ -3,6 +3,7 @@ import {
   backlogOf,
   counted,
   isHealthy,
+  isOfWork,
   isRehearsing,
   keyspacesOf,
   nodesOf,
@@ -13,8 +14,14 @@ import {
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 
+export interface StatusOptions extends NodeOptions {
+  readonly json?: boolean
+  /** Whether only the faults of nodes and of the store decide the exit status. */
+  readonly ignoreWork?: boolean
+}
+
 /** `troupe status`. @returns FAILED if the verdict of health has a fault other than a notice */
-export async function status(options: NodeOptions & { readonly json?: boolean }, terminal: Terminal): Promise<number> {
+export async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
   const client = new ConsoleClient(options, terminal)
   const view = await client.measured(MEASURED_MS)
   const [verdict, queues] = await Promise.all([view.verdict ?? ownVerdict(client, view), queueLinesOf(client, view)])
@@ -29,7 +36,7 @@ export async function status(options: NodeOptions & { readonly json?: boolean },
       terminal.out(`  ${plain(`[${severity}] ${remedy}`)}`)
     }
   }
-  return isHealthy(verdict) ? DONE : FAILED
+  return isHealthy(options.ignoreWork ? verdict.filter((fault) => !isOfWork(fault)) : verdict) ? DONE : FAILED
 }
 
 const COLOURS = { critical: 'bad', warning: 'warn', notice: 'dim' } as const

@@ -1,6 +1,6 @@
 import type { RunTrouble } from '@troupe/workflows/internal'
 import type { NodeHealth } from '../report.ts'
-import { counted, explained, type Fault } from './fault.ts'
+import { counted, explained, type Fault, type FaultKind } from './fault.ts'
 import { backlogOf, type Survey } from './survey.ts'
 
 /** By workflow; null if the runs could not be counted. */
@@ -11,6 +11,20 @@ const MAX_ERROR_LENGTH = 200
 /** For a node that knows only the number of blocked runs. */
 export function troubleOf(blocked: number): RunTrouble {
   return { blocked: { count: blocked, example: null }, failing: { count: 0, example: null } }
+}
+
+const KINDS: readonly FaultKind[] = [
+  'entities-failing',
+  'suspect',
+  'runs-blocked',
+  'runs-failing',
+  'backups-failing',
+  'outbox-stuck',
+]
+
+/** Whether a fault is one of `workFaults`. An update may repair it, and it does not make a restart unsafe. */
+export function isOfWork({ kind }: Fault): boolean {
+  return KINDS.includes(kind)
 }
 
 /** The faults of entities, workflows, queues, backups and the outbox. */
