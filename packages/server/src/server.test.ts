@@ -175,6 +175,14 @@ else
     await t.throwsAsync(startServer(second), { message: new RegExp(`\\[::1\\]:${PORT}`) })
   })
 
+test('CONSOLE_HOST keeps a console with a token on one interface, and never opens one without', (t) => {
+  const hostOf = (env) => new Settings('startServer', env).console().host
+  t.is(hostOf({ CONSOLE_TOKEN: 'token' }), '0.0.0.0')
+  t.is(hostOf({ CONSOLE_TOKEN: 'token', CONSOLE_HOST: '127.0.0.1' }), '127.0.0.1')
+  t.is(hostOf({ CONSOLE_TOKEN: 'token', CONSOLE_HOST: '[::1]' }), '::1')
+  t.is(hostOf({ CONSOLE_HOST: '0.0.0.0' }), '127.0.0.1')
+})
+
 slowTest('a backup setting without BACKUP_TO is reported', async (t) => {
   const lines = []
   const env = { PORT: String(await freePort()), DATA_FOLDER: emptyFolder(t), BACKUP_KEEP: '7' }

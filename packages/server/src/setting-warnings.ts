@@ -21,6 +21,7 @@ const CHECKS = {
   BACKUP_CRON: none,
   BACKUP_KEEP: none,
   BACKUP_TO: (value, setting) => bucket(value, setting) ?? folder(value, setting),
+  CONSOLE_HOST: none,
   CONSOLE_PORT: none,
   CONSOLE_TOKEN: none,
   DATA_FOLDER: folder,

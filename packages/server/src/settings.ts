@@ -195,7 +195,8 @@ export class Settings {
     const allowActions = this.#read('ALLOW_ACTIONS') === 'yes'
     if (token === undefined) return { host: '127.0.0.1', port, allowActions }
     // A socket on :: accepts IPv4 too, but cannot be opened on a machine without IPv6.
-    return { host: this.#usesIpv6 ? '::' : '0.0.0.0', port, token, allowActions }
+    const host = this.#read('CONSOLE_HOST') ?? (this.#usesIpv6 ? '::' : '0.0.0.0')
+    return { host: withoutBrackets(host), port, token, allowActions }
   }
 
   get #usesIpv6(): boolean {
@@ -273,6 +274,7 @@ export function listenError(error: Error, setting: string, { host, port }: Endpo
   const address = isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
   if (cause.code === 'EADDRINUSE')
     return new AddressInUseError(address, { cause, wayOut: `stop that process, or set ${setting} to a free port` })
-  const wayOut = cause.code === 'EACCES' ? `${setting} to 1024 or above` : 'HOST to an address of this machine'
+  const hostSetting = setting === 'CONSOLE_PORT' ? 'CONSOLE_HOST' : 'HOST'
+  const wayOut = cause.code === 'EACCES' ? `${setting} to 1024 or above` : `${hostSetting} to an address of this machine`
   return new ListenError(address, `${cause.code}; set ${wayOut}`, { cause })
 }

@@ -62,7 +62,7 @@ const MAX_PROCESSES = 100
 const NAME = /^\w[\w.-]{0,63}$/
 /** The settings of a deployment. Inherited by accident, they could make a test restore or overwrite real backups. */
 const NOT_INHERITED =
-  /^(SEEDS|HOST|ADVERTISE|ZONE|ORIGIN|CONSOLE_PORT|CONSOLE_TOKEN|BACKUP_\w+|TROUPE_TLS_\w+|TROUPE_SECRET)$/
+  /^(SEEDS|HOST|ADVERTISE|ZONE|ORIGIN|CONSOLE_(HOST|PORT|TOKEN)|BACKUP_\w+|TROUPE_TLS_\w+|TROUPE_SECRET)$/
 /** Options with which a child would run the parent's program, take its debugger's port, or read the settings of a deployment. */
 const PARENT_ONLY =
   /^(-e|-p|-pe|--eval|--env-file[\w-]*|--print|--input-type|--inspect[\w-]*|--test[\w-]*|--watch[\w-]*)(=|$)/
