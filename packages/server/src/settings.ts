@@ -275,6 +275,7 @@ export function listenError(error: Error, setting: string, { host, port }: Endpo
   if (cause.code === 'EADDRINUSE')
     return new AddressInUseError(address, { cause, wayOut: `stop that process, or set ${setting} to a free port` })
   const hostSetting = setting === 'CONSOLE_PORT' ? 'CONSOLE_HOST' : 'HOST'
-  const wayOut = cause.code === 'EACCES' ? `${setting} to 1024 or above` : `${hostSetting} to an address of this machine`
+  const wayOut =
+    cause.code === 'EACCES' ? `${setting} to 1024 or above` : `${hostSetting} to an address of this machine`
   return new ListenError(address, `${cause.code}; set ${wayOut}`, { cause })
 }
