@@ -589,3 +589,19 @@ test('a watch starts again after a rewind of the database, and from a position t
   await world.advance(100)
   t.deepEqual(seen, ['lost', 4])
 })
+
+test('a node that stops while the engine opens its keyspace ends without an error', async (t) => {
+  const world = new World({ seed: 1 })
+  let hasStopped = false
+  world.add('a', async (node) => {
+    const system = await node.createSystem({ membership: { minMembers: 1 }, log: false })
+    system.onStop('before-stop', 'a slow task', () => new Promise((resolve) => system.after(1_000, resolve)))
+    await system.ready()
+    store(system, { engine: node.outside(memoryEngine) })
+    keyspace(system, 'rows')
+    void system.stop().then(() => (hasStopped = true))
+  })
+  await world.start()
+  await world.advance(30_000)
+  t.deepEqual([hasStopped, world.violations], [true, []])
+})

@@ -1,3 +1,4 @@
+import { SystemStoppedError } from '@troupe/core'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../../rows/errors.ts'
 import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'
@@ -120,10 +121,16 @@ export abstract class EngineSpace {
       sinceMs: this.#joinedMs,
       isRefused: () => this.#refusal !== null,
       refuse: (refusal) => this.refuse(refusal),
-    }).then(() => {
-      this.#state = { phase: 'ready', id }
-      this.announceLayout()
-    })
+    }).then(
+      () => {
+        this.#state = { phase: 'ready', id }
+        this.announceLayout()
+      },
+      (error: unknown) => {
+        // A stopping node keeps its lease for a while, but spawns no actor that could compare the space.
+        if (!(error instanceof SystemStoppedError)) throw error
+      },
+    )
   }
 
   protected announceLayout(): void {
