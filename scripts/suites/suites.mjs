@@ -1,4 +1,4 @@
-// A thread costs about a second of CPU time: it resolves, compiles and optimizes the packages anew. So in a run of all tests, the
+// A thread costs about a second of CPU time: it resolves, compiles and optimizes the packages again. So in a run of all tests, the
 // test files below the folders of a suite share one thread, which halves their CPU time. AVA starts that thread for the file
 // `SUITE.test.mjs` in this folder. Any other test file gets a thread of its own, and `npm test -- FILE` always runs a file alone.
 //

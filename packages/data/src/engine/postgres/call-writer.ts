@@ -1,7 +1,7 @@
 /*
  * Writes the calls of `outbox(tx)`, through the same functions as applications in other languages.
  *
- * The database tells whether `tx` is in a transaction, so the check holds for every tool. A first statement sets a flag that lasts
+ * The database reports whether `tx` is in a transaction, so the check works for every tool. A first statement sets a flag that stays set
  * until the end of its transaction, and the statement of the call has an effect only where it finds that flag. The first statement
  * also shows that the client's results can be read, before anything is added.
  */
