@@ -183,3 +183,36 @@ slowTest('new work does not wait for a suspect that the next crash would not giv
   await site.world.advance(500)
   t.is(site.finished.length, 3)
 })
+
+for (const hasEngine of [false, true])
+  for (const kind of ['job', 'step'])
+    for (const [moment, cutAtMs] of [
+      ['during', 1_000],
+      ['at the end of', 19_900],
+    ])
+      slowTest(
+        `a ${kind} whose shard moves ${moment} its last run is not given up, engine: ${hasEngine}`,
+        async (t) => {
+          const site = await Site.start({ names: THREE, hasEngine, workers: [], restarts: true })
+          const { world } = site
+          await site.add(kind, { name: 'healthy', ms: 20_000, attempts: 1 })
+          for (let starts = 2; starts <= 4; starts++) {
+            await world.advance(3_000)
+            const { node } = site.starts.at(-1)
+            world.crash(node)
+            await site.until(() => site.starts.length === starts, MINUTE)
+            await site.during(world.boot(node))
+          }
+          const { node, atMs } = site.starts.at(-1)
+          site.nodes.get(node).tasks.work(() => world.nodes.get(node).exit('out of memory'))
+          await site.add('queue job', POISON)
+          await world.advance(atMs + cutAtMs - world.nowMs)
+          if (hasEngine) world.pause(node)
+          else world.network.partition([[node], THREE.filter((other) => other !== node)])
+          await world.advance(5_000)
+          if (hasEngine) world.resume(node)
+          else world.network.heal()
+          await world.advance(2 * MINUTE)
+          t.deepEqual([[...site.givenUp], site.finished[0]], [[], 'healthy'])
+        },
+      )

@@ -173,15 +173,19 @@ export class Activation {
     this.shard.evicted.keep(this.row, defaults)
   }
 
-  /** Called when the claim has ended. @returns the work that the storage may have as running, although this process has survived it */
-  move(moved: Error): readonly Survivor[] {
+  /**
+   * Called when the claim has ended.
+   * @param acquit reports the work that the storage may have as running, although this process has survived it
+   */
+  move(moved: Error, acquit: (survivors: readonly Survivor[]) => Promise<void>): void {
     const { loading } = this
     this.#phase = 'moved'
     this.audience?.followers?.end(moved)
     loading?.end()
     const survivors = new Map<string, Survivor>()
     for (const slot of this.jobs?.slots ?? []) survivors.set(slot, { slot, alone: 0 })
-    for (const survivor of this.guard?.end() ?? []) survivors.set(survivor.slot, survivor)
-    return [...survivors.values()]
+    for (const survivor of this.guard?.survivors() ?? []) survivors.set(survivor.slot, survivor)
+    const acquitted = survivors.size === 0 ? null : acquit([...survivors.values()])
+    this.guard?.end(acquitted ?? Promise.resolve())
   }
 }

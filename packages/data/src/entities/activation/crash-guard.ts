@@ -70,6 +70,10 @@ export class CrashGuard {
   /** Both by the slot of an alarm, or by the key of a message. */
   readonly #records: Map<string, CrashRecord>
   readonly #watches = new Map<string, Watch>()
+  /** The callbacks that wait until the end of a solitary run is saved. */
+  readonly #unsaved = new Map<() => void, Survivor>()
+  /** Null until the claim has ended. Then it resolves when the next owner has the acquittal. */
+  #acquitted: Promise<void> | null = null
   #redeliveries = 0
 
   constructor(activation: Activation) {
@@ -147,10 +151,7 @@ export class CrashGuard {
       isSuspect: isSuspect(record),
       isDecisive: isDecisive(record),
       start: (isAlone) => this.#start(key, watch, isAlone),
-      share: (saved) => {
-        if (watch.restart === null) this.#activation.gate.release(saved)
-        else this.#save(key, { phase: 'shared' }, saved)
-      },
+      share: (saved) => this.#share({ slot: key, alone: record.alone }, watch, saved),
     }
     this.#activation.type.system.extension(restartScheduler).enter(watch.restart)
   }
@@ -167,6 +168,17 @@ export class CrashGuard {
       })
       activation.runner.resume()
     })
+  }
+
+  #share(survivor: Survivor, watch: Watch, saved: () => void): void {
+    if (this.#acquitted !== null) return void this.#acquitted.then(saved)
+    const done = (): void => {
+      this.#unsaved.delete(saved)
+      saved()
+    }
+    this.#unsaved.set(saved, survivor)
+    if (watch.restart === null) this.#activation.gate.release(done)
+    else this.#save(survivor.slot, { phase: 'shared' }, done)
   }
 
   #save(key: string, changes: Partial<CrashRecord>, saved: () => void = () => {}): void {
@@ -249,17 +261,24 @@ export class CrashGuard {
     if (restart !== null) this.#activation.type.system.extension(restartScheduler).leave(restart)
   }
 
-  /** Called when the claim has ended. @returns the work that may be saved as running */
-  end(): readonly Survivor[] {
-    const survivors: Survivor[] = []
-    for (const [key, watch] of this.#watches) {
+  /** The work that may be saved as running. */
+  *survivors(): Generator<Survivor> {
+    yield* this.#unsaved.values()
+    for (const key of this.#watches.keys()) {
       const { alone, phase } = this.#records.get(key)!
-      if (phase !== 'idle') survivors.push({ slot: key, alone })
+      if (phase !== 'idle') yield { slot: key, alone }
+    }
+  }
+
+  /** Called when the claim has ended. @param acquitted resolves when the next owner has the report of the survivors */
+  end(acquitted: Promise<void>): void {
+    this.#acquitted = acquitted
+    for (const saved of this.#unsaved.keys()) void acquitted.then(saved)
+    for (const watch of this.#watches.values()) {
       if (watch.restart !== null) this.#activation.type.system.extension(restartScheduler).abandon(watch.restart)
       watch.timer?.cancel()
     }
     this.#watches.clear()
-    return survivors
   }
 
   *suspects(): Generator<SuspectView> {

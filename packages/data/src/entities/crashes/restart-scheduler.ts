@@ -9,6 +9,8 @@ const MAX_PROBATION_MS = 4 * 60_000
 const ROUNDS = 8
 /** An unreachable store must not hold up the work of other stores. */
 const SHARE_MS = 5_000
+/** After a decisive run more is at stake, so the wait outlasts a failover. */
+const DECISIVE_SHARE_MS = 60_000
 
 /** Interrupted work that is ready to start again. */
 export interface Restart {
@@ -18,7 +20,7 @@ export interface Restart {
   readonly isDecisive: boolean
   /** Saves whether the work runs alone, and then starts it. */
   start(isAlone: boolean): void
-  /** Saves that the work no longer runs alone, or has ended, and then calls `saved`. */
+  /** Saves that the work no longer runs alone, has ended or was abandoned, and then calls `saved`. */
   share(saved: () => void): void
 }
 
@@ -35,7 +37,7 @@ interface Running {
 /**
  * Decides when the interrupted work of one process starts again.
  *
- * Invariants:
+ * Invariants, unless a store stays unreachable:
  * - While work is saved as running alone, no other interrupted work starts.
  * - While a decisive run is saved as alone, no work at all begins, and all other work has run for `PROVEN_MS`.
  */
@@ -113,10 +115,9 @@ export class RestartScheduler {
     const running = this.#running.get(restart)
     if (running === undefined) return void this.leave(restart)
     const leftMs = running.sinceMs + probationMs(restart) - this.#system.clock.now()
-    running.mode = 'shared'
     this.#system.after(Math.max(0, leftMs), () => this.leave(restart))
-    this.#advanceIn(0)
-    this.#open(restart)
+    // The work is still saved as running alone, so a crash by other work would count as its own.
+    if (running.mode === 'alone') this.#share(restart, running, () => this.#open(restart))
   }
 
   #advanceIn(delayMs: number): void {
@@ -181,7 +182,7 @@ export class RestartScheduler {
       this.#advanceIn(0)
       then()
     }
-    const limit = this.#system.after(SHARE_MS, saved)
+    const limit = this.#system.after(restart === this.#decisive ? DECISIVE_SHARE_MS : SHARE_MS, saved)
     running.mode = 'sharing'
     restart.share(saved)
   }

@@ -198,8 +198,7 @@ export class Claims implements ShardListener, ShardOwner {
   }
 
   ended(shard: ClaimedShard, moved: Error): void {
-    for (const acquittal of this.#entitiesOf(shard.number).move(moved))
-      void this.#acquittals.send(acquittal, shard.fence)
+    this.#entitiesOf(shard.number).move(moved, (acquittal) => this.#acquittals.send(acquittal, shard.fence))
     this.claimed.delete(shard.number)
     this.#borrowed.delete(shard.number)
     this.#checked.delete(shard)

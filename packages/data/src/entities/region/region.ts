@@ -183,7 +183,7 @@ export class RegionNode {
         const { key, need } = unpackProgramQuery(query)
         return this.#runsEntities && canRun(type, key, need)
       },
-      $acquit: (acquittal) => this.#acquit(unpackAcquittal(acquittal)),
+      $acquit: answered((acquittal, origin) => this.#acquit(unpackAcquittal(acquittal), origin)),
       $probe: (probe) => {
         const { key, paths, messages } = unpackProbe(probe)
         const runner = residents.runnerOf(key)
@@ -310,11 +310,17 @@ export class RegionNode {
     else shard.confirm(() => origin.settle(span))
   }
 
-  #acquit(acquittal: Acquittal): boolean {
+  #acquit(acquittal: Acquittal, origin: Origin): void {
     const entities = [...this.claims.claimed.values()].find(({ shard }) => shard.owns(acquittal.key))
     const activation = entities?.activationOf(acquittal.key)
-    activation?.whenLoaded(() => activation.guard?.acquit(acquittal))
-    return activation !== undefined
+    if (activation === undefined) return void origin.settle(false)
+    // After a solitary crash the next one may give the work up, so that report must outlive this process.
+    const mustBeSaved = acquittal.survivors.some(({ alone }) => alone > 0)
+    if (!mustBeSaved) origin.settle(true)
+    activation.whenLoaded(() => {
+      activation.guard?.acquit(acquittal)
+      if (mustBeSaved) activation.gate.release(() => origin.settle(true))
+    })
   }
 }
 

@@ -113,22 +113,19 @@ export class ShardEntities implements RunnerHost {
     return true
   }
 
-  /** Stops all entities, because the claim has ended. @returns the reports for their next owner */
-  move(moved: Error): readonly Acquittal[] {
-    const acquittals: Acquittal[] = []
+  /** Stops all entities, because the claim has ended. @param send takes a report to their next owner */
+  move(moved: Error, send: (acquittal: Acquittal) => Promise<void>): void {
     for (const runner of this.#runners.values()) {
       const { activation } = runner
       this.#order.delete(runner)
-      const survivors = activation.move(moved)
-      if (survivors.length > 0) {
+      activation.move(moved, (survivors) => {
         const wasBlocked = activation.type.eventLoop.wasBlockedSince(activation.jobs?.sinceMs ?? activation.usedMs)
-        acquittals.push({ key: activation.key, survivors, wasBlocked })
-      }
+        return send({ key: activation.key, survivors, wasBlocked })
+      })
       runner.stop()
     }
     this.#runners.clear()
     this.#untidy.clear()
     this.addresses.endAll()
-    return acquittals
   }
 }

@@ -45,7 +45,7 @@ const OPERATION_BYTES = 2 * 1024 * 1024
 const BATCH_BYTES = 48
 /** The number of rows read together. With the longest keys that is at most 2.6 MiB. */
 const MAX_LOADS = 1_024
-/** A claim with waiting requests is confirmed when its last confirmation is older than this. */
+/** A claim with waiting requests or running jobs is confirmed when its last confirmation is older than this. */
 const UNCONFIRMED_MS = 2_000
 
 /**
@@ -294,13 +294,13 @@ export class ClaimedShard {
 
   /**
    * The announcement of a newer claim may be lost. A request that waits, for a deferred reply or for a node with a newer program, would
-   * then never learn that its entity has moved. A storage that publishes claims reports that itself.
+   * then never learn that its entity has moved, and neither would a long job. A storage that publishes claims reports that itself.
    */
   confirmIfWaiting(nowMs: number): void {
     const isDue = nowMs - this.confirmedMs > UNCONFIRMED_MS && this.#confirming.length === 0
     const { shards, router } = this.type
     const mayMissClaim = shards.lookUpClaims === undefined && router.regions.length > 0
-    if (isDue && mayMissClaim && this.streams.holdsRequests) this.confirm()
+    if (isDue && mayMissClaim && (this.streams.holdsRequests || this.drain.hasJobs)) this.confirm()
   }
 
   #confirmAll(flush: number): void {

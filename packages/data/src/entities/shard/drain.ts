@@ -33,6 +33,10 @@ export class Drain {
     return this.#hold !== null
   }
 
+  get hasJobs(): boolean {
+    return this.#working > 0
+  }
+
   jobStarted(): void {
     if (this.#working++ === 0) this.#shard.type.shards.expectJobs?.()
   }
