@@ -122,13 +122,16 @@ function hostOn(cluster: SimulatedCluster, node: string, name: string): Ref<Host
   return system?.findAll<Host>({ id: hostProtocolId(name) }).find(({ id }) => id.startsWith(system.uid))
 }
 
-/** Whether a node runs, has no problem, and sees all replicas in place. */
+/** Whether a node runs, has no problem, and sees all replicas in place on at least three nodes. */
 function isWholeFor(cluster: SimulatedCluster, node: string, name: string): Promise<boolean> {
   const isWhole = hostOn(cluster, node, name)
     ?.ask('status', undefined, ASK)
     .then(
       ({ isReady, missing, moving, nodes }) =>
-        isReady && missing + moving === 0 && nodes.length >= 3 && nodes.every(({ problem }) => problem === null),
+        isReady &&
+        missing + moving === 0 &&
+        nodes.filter(({ isDraining }) => !isDraining).length >= 3 &&
+        nodes.every(({ problem }) => problem === null),
       () => false,
     )
   // An ask of a node that crashes never settles.
