@@ -216,3 +216,15 @@ for (const hasEngine of [false, true])
           t.deepEqual([[...site.givenUp], site.finished[0]], [[], 'healthy'])
         },
       )
+
+test('a long job is aborted on its old node if its shard has moved during a short partition', async (t) => {
+  const site = await Site.start({ names: THREE })
+  await site.add('job', { name: 'long', ms: 1e9 })
+  await site.world.advance(3_000)
+  const [{ node }] = site.starts
+  site.world.network.partition([[node], THREE.filter((other) => other !== node)])
+  await site.world.advance(5_000)
+  site.world.network.heal()
+  await site.world.advance(5_000)
+  t.deepEqual([site.starts.length, site.aborts], [2, [node]])
+})

@@ -65,6 +65,8 @@ export class Site {
   readonly log: string[] = []
   readonly starts: { readonly name: string; readonly node: string; readonly atMs: number }[] = []
   readonly finished: string[] = []
+  /** The nodes on which the signal of an entity job has aborted. */
+  readonly aborts: string[] = []
   /** The errors of the entity jobs, alarms and steps that were given up, by name. */
   readonly givenUp: Map<string, string> = new Map()
   crashes = 0
@@ -112,7 +114,10 @@ export class Site {
       job: (task) => ctx.job('work', task, retries(task)),
       alarm: (task) => ctx.alarm('handle', { afterMs: 10, ...retries(task) }, task),
       message: (task) => ctx.tell(ctx.entity(Desk, `${ctx.key}'s inbox`), 'handle', task),
-      work: job(perform),
+      work: job((task, { signal }) => {
+        signal.addEventListener('abort', () => this.aborts.push(node.name))
+        return perform(task)
+      }),
       handle: perform,
       gaveUp: ({ payload, error }) => void this.givenUp.set(payload.name, error),
     }))
