@@ -1,6 +1,7 @@
 import { StaleEpochError } from '../failover/fence.ts'
-import type { Append, Appended, Install } from './replica-protocol.ts'
-import type { LogEntry, Position, ReplicationLog } from './replication-log.ts'
+import type { Append, Appended, Install, View } from './replica-protocol.ts'
+import { comparePositions, type LogEntry, type Position, type ReplicationLog, START } from './replication-log.ts'
+import { type Group, joined, type Standing } from './standing.ts'
 import type { StateMachine } from './state-machine.ts'
 
 /** A copy of the replicated state: a state machine, its log and its epoch. */
@@ -11,6 +12,7 @@ export class Copy {
   /** The greatest epoch that it has adopted; 0 before the first. */
   epoch = 0
   #applied = 0
+  #standing: Standing | null = null
 
   constructor(path: string, machine: StateMachine<unknown, unknown>, log: ReplicationLog) {
     this.#path = path
@@ -28,6 +30,23 @@ export class Copy {
     return this.#applied
   }
 
+  /** Null until this copy has joined a group. */
+  get standing(): Standing | null {
+    return this.#standing
+  }
+
+  /** Joins the current epoch as its primary. */
+  lead({ backups, group }: View): void {
+    const remembered: Group = this.#standing ?? { origin: null, size: backups.length + 1, floor: START }
+    this.#standing = { ...joined(this.#standing, this.epoch, group ?? remembered, this.position), hasLed: true }
+  }
+
+  /** Notes that the writes up to `floor` are acknowledged. */
+  raiseFloor(floor: Position): void {
+    const standing = this.#standing
+    if (standing !== null && comparePositions(floor, standing.floor) > 0) this.#standing = { ...standing, floor }
+  }
+
   /** Appends an entry to the log, which is applied later. */
   enter(entry: LogEntry): void {
     this.log.append(entry, this.#applied)
@@ -42,7 +61,10 @@ export class Copy {
   }
 
   /** Appends and applies entries of the primary, if they follow the last entry of this copy. */
-  append({ previous, entries }: Append): Appended {
+  append({ previous, entries, group, floor }: Append): Appended {
+    if (group !== undefined && this.#standing?.epoch !== this.epoch)
+      this.#standing = joined(this.#standing, this.epoch, group, previous)
+    if (floor !== undefined) this.raiseFloor(floor)
     const { sequence, epoch } = this.position
     const fits = previous.sequence === sequence && previous.epoch === epoch
     if (fits) for (const entry of entries) this.#take(entry)

@@ -29,18 +29,16 @@ export class NotReplicatedError extends TroupeError {
   }
 }
 
-/** Too few replicas answered, so none of them was appointed. */
+/** No replica was appointed, because too few answered, or because acknowledged writes could have been erased. */
 export class NotAppointedError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.NotAppointedError')
   override readonly name = 'NotAppointedError'
   readonly code = 'NOT_APPOINTED'
   override readonly retryable = true
 
-  constructor(epoch: number, answered: number, minimum: number, why: string) {
-    super(
-      `cannot appoint a primary for epoch ${epoch}: ${answered} replicas answered, but ${minimum} are ` +
-        `required${why === '' ? '' : ` (${why})`}`,
-    )
+  constructor(epoch: number, answered: number, minimum: number, why: string, options?: ErrorOptions) {
+    const tooFew = `${answered} replicas answered, but ${minimum} are required${why === '' ? '' : ` (${why})`}`
+    super(`cannot appoint a primary for epoch ${epoch}: ${answered < minimum ? tooFew : why}`, options)
   }
 }
 

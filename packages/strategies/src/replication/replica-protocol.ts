@@ -1,12 +1,15 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
 import type { LogEntry, Position } from './replication-log.ts'
+import type { Group, Standing } from './standing.ts'
 
-/** The messages of a replica. `O` is an operation, `R` its result. */
-export interface Replica<O, R> {
+/** The messages of a replica. `O` is an operation, `R` its result, `Q` a query, `A` its answer. */
+export interface Replica<O, R, Q = never, A = unknown> {
   /** Orders, replicates and applies an operation. Backups reject it with NOT_PRIMARY. */
   write: (operation: O) => R
   /** Returns a snapshot of the state. The primary has every acknowledged write, a backup those that it has received. */
   read: () => unknown
+  /** Answers with the state machine's `query`, from the same state as `read`. Only the answer is sent. */
+  query: (query: Q) => A
   /**
    * Adopts a greater epoch, and rejects messages of earlier ones from then on. Returns the position of this replica.
    */
@@ -23,12 +26,18 @@ export interface Replica<O, R> {
 export interface View {
   readonly epoch: number
   readonly backups: readonly Ref<Replica<never, unknown>>[]
+  /** Absent if `appoint` runs on 0.2.0. */
+  readonly group?: Group
 }
 
 export interface Append {
   readonly epoch: number
   readonly previous: Position
   readonly entries: readonly LogEntry[]
+  /** Only in a probe, which has no entries, and whose `previous` is the end of the primary's log. */
+  readonly group?: Group
+  /** The group's current floor. */
+  readonly floor?: Position
 }
 
 export interface Install {
@@ -50,12 +59,14 @@ export interface ReplicaStatus {
   readonly position: Position
   /** The last entry that the state machine has applied. */
   readonly applied: number
+  /** For `appoint`. Absent until the replica has joined a group. */
+  readonly standing?: Standing
 }
 
 export const Replica: Protocol<Replica<unknown, unknown>> = protocol<Replica<unknown, unknown>>('replica')
 
 /** The messages of a replica, including those that it sends to itself. */
-export interface ReplicaInner extends Replica<unknown, unknown> {
+export interface ReplicaInner extends Replica<unknown, unknown, unknown> {
   $answered: (answer: {
     readonly epoch: number
     readonly index: number

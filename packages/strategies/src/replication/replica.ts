@@ -1,5 +1,15 @@
-import { type Actor, actor, alwaysResume, type Forwarded, is, type Protocol, requireOptions } from '@troupe/core'
+import {
+  type Actor,
+  actor,
+  alwaysResume,
+  type Forwarded,
+  InvalidOptionError,
+  is,
+  type Protocol,
+  requireOptions,
+} from '@troupe/core'
 import { defined } from '@troupe/core/internal'
+import { orRefuse } from '../relay.ts'
 import { Copy } from './copy.ts'
 import { NotPrimaryError } from './errors.ts'
 import { Primary } from './primary.ts'
@@ -30,9 +40,15 @@ const DEFAULTS = { timeoutMs: 2_000, retryMs: 200, logLimit: 1_000 } as const
  * The application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
  * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome.
  *
- * @param stateMachine makes a new, empty one; the same operations in the same order must lead to the same state
+ * @param stateMachine makes a new, empty one; the same operations in the same order must lead to the same state. Its
+ *   optional method `query` answers the message `query`, and must not change the state
  * @throws {InvalidOptionError | UnknownOptionError}
  */
+export function replica<O, R, Q, A>(
+  strategy: ReplicationStrategy,
+  stateMachine: () => StateMachine<O, R> & { query(query: Q): A },
+  options?: ReplicaOptions,
+): Actor<Replica<O, R, Q, A>>
 export function replica<O, R>(
   strategy: ReplicationStrategy,
   stateMachine: () => StateMachine<O, R>,
@@ -40,7 +56,7 @@ export function replica<O, R>(
 ): Actor<Replica<O, R>>
 export function replica(
   strategy: ReplicationStrategy,
-  stateMachine: () => StateMachine<unknown, unknown>,
+  stateMachine: () => StateMachine<unknown, unknown> & { query?(query: unknown): unknown },
   options: ReplicaOptions = {},
 ): Actor<Replica<unknown, unknown>> {
   const optional = { timeoutMs: is.number(1), retryMs: is.number(1), logLimit: is.integer(1) }
@@ -70,18 +86,26 @@ export function replica(
         epoch: copy.epoch,
         position: copy.position,
         applied: copy.applied,
+        ...(copy.standing && { standing: copy.standing }),
       })
       return {
         write: (operation) =>
           primary?.write(operation) ?? ctx.replyError(new NotPrimaryError(ctx.self.path, copy.epoch)),
         read: () => machine.snapshot(),
+        query: (query) =>
+          orRefuse(ctx, 'query', () => {
+            if (typeof machine.query === 'function') return machine.query(query)
+            throw new InvalidOptionError('replica', 'query', 'a method of the state machine', machine.query)
+          }),
         $fence: (epoch) => {
           if (epoch <= copy.epoch) return ctx.replyError(copy.stale(epoch))
           stepDown(epoch)
           return status()
         },
-        $lead: ({ epoch, backups }) => {
+        $lead: (view) => {
+          const { epoch, backups } = view
           if (epoch !== copy.epoch || primary !== null) return void ctx.replyError(copy.stale(epoch))
+          copy.lead(view)
           primary = new Primary(ctx, strategy, copy, backups, settings)
         },
         $append: (request) => follow(request.epoch, () => copy.append(request)),
