@@ -1,0 +1,77 @@
+/** The callers. Each has a balancer of its own, which follows the services of all nodes. */
+import type { Actor, Ref } from '@troupe/core'
+import { type BalancerControl, type BalancerOptions, balancer } from '@troupe/strategies/balancing'
+import type { SimulatedClient } from '@troupe/testkit'
+import { KEYS } from './database.ts'
+import { Service } from './service.ts'
+import { siteOf } from './site.ts'
+import { BALANCING, DURATION_MS, pick, type Terms } from './terms.ts'
+
+export type Entrance = Service & BalancerControl<Service>
+
+interface Caller {
+  readonly entrance: Ref<Entrance>
+  readonly startedAtMs: number
+  isAppointing: boolean
+}
+
+const callers = new WeakMap<SimulatedClient, Caller>()
+/** The number of rows that are being changed at a time. */
+const ACTIVE_KEYS = 6
+
+export function entranceOf(terms: Terms, options: Partial<BalancerOptions<Service>> = {}): Actor<Entrance> {
+  return balancer<Service>({
+    strategy: BALANCING[terms.balancing],
+    follow: Service,
+    idempotent: ['read'],
+    key: (_name, payload) => JSON.stringify(payload),
+    hedge: terms.hedges && { minDelayMs: 20 },
+    ...options,
+  })
+}
+
+/** Starts some requests without waiting for them, so that a stalled node does not slow the load. */
+export async function call(client: SimulatedClient): Promise<void> {
+  const { random, runtime } = client
+  const caller = callerOf(client)
+  if (random.below(4) === 0) return void append(client, caller)
+  // The changes move on from row to row, so that no later change repairs the damage of an early fault.
+  const progress = Math.min(1, (runtime.clock.now() - caller.startedAtMs) / DURATION_MS)
+  const key = KEYS[Math.round(progress * (KEYS.length - ACTIVE_KEYS)) + random.below(ACTIVE_KEYS)]!
+  void read(client, caller, random.below(3) === 0 ? [key, pick(random, KEYS), pick(random, KEYS)] : [key])
+  if (random.below(3) === 0) void changeRepeatedly(client, caller, key)
+}
+
+function callerOf(client: SimulatedClient): Caller {
+  if (!callers.has(client)) {
+    const entrance = client.system.spawn(entranceOf(siteOf(client).terms, { eject: { baseMs: 1_000 } }))
+    callers.set(client, { entrance, startedAtMs: client.runtime.clock.now(), isAppointing: false })
+  }
+  return callers.get(client)!
+}
+
+async function read(client: SimulatedClient, { entrance }: Caller, keys: readonly string[]): Promise<void> {
+  await client.operation('read', { value: keys, read: true }, () => entrance.ask('read', keys))
+}
+
+/** The read after one change overlaps the next change. */
+async function changeRepeatedly(client: SimulatedClient, caller: Caller, key: string): Promise<void> {
+  for (let left = 1 + client.random.below(2); left > 0 && !siteOf(client).isHealing; left--) {
+    const id = client.unique()
+    await client.operation('change', { key, value: id }, () => caller.entrance.ask('change', { key, id }))
+    void read(client, caller, [key])
+  }
+}
+
+/** Appoints a primary if the write fails. */
+async function append(client: SimulatedClient, caller: Caller): Promise<void> {
+  const site = siteOf(client)
+  const id = client.unique()
+  const isDone = await client.operation('append', { value: id }, () =>
+    caller.entrance.ask('append', id, { timeoutMs: 1_000 }),
+  )
+  if (isDone || caller.isAppointing || site.isHealing) return
+  caller.isAppointing = true
+  await client.operation('appoint', {}, () => site.journal.appoint(client.system))
+  caller.isAppointing = false
+}

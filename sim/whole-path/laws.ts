@@ -1,0 +1,50 @@
+/** The violations by name. A run notes them in its history and continues, so one seed can show several. */
+import type { Checker } from '@troupe/testkit'
+
+/** An acknowledged change has ended the old value this long after the nodes are connected again, plus `lendMs`. */
+export const STALE_MS = 5_000
+
+const VIOLATIONS = [
+  // The source
+  'older-write-lands-later',
+  'unsent-write-lands',
+  'source-lacks-write',
+  // Readers
+  'stale-after-healing',
+  'reader-goes-back',
+  'row-reported-absent',
+  'value-never-written',
+  'unrelated-invalidation-discards',
+  // A shared Redis
+  'shared-tag-is-stale',
+  'shared-key-is-stale',
+  'failing-store-is-silent',
+  'failing-store-floods-log',
+  'failing-store-is-not-bypassed',
+  'unknown-redis-command',
+  // Write-behind
+  'stop-gives-up-early',
+  'unsaved-write-not-handed-over',
+  // Replicas
+  'replica-with-data-outvoted',
+  'entry-applied-twice',
+  'backup-never-catches-up',
+  'lost-backup-costs-snapshots',
+  'lost-backup-is-silent',
+  'distance-limits-throughput',
+  // The balancer
+  'failing-node-not-ejected',
+  'refusal-ejects-node',
+  'ejections-do-not-grow',
+] as const
+
+export type Violate = (name: (typeof VIOLATIONS)[number], message: string) => void
+
+export const checkers: readonly Checker[] = VIOLATIONS.map((name) => ({
+  name,
+  check(history) {
+    const note = history.find(({ f }) => f === name)
+    if (note === undefined) return { verdict: 'ok' }
+    return { verdict: 'illegal', message: String(note.value), conflict: [note] }
+  },
+}))

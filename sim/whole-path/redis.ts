@@ -1,0 +1,141 @@
+/** A model of a Redis server, and of connections that keep their commands in order. */
+import type { Clock, Random } from '@troupe/core'
+import type { RedisClient } from '@troupe/strategies/caching/redis'
+import type { SimulatedNode } from '@troupe/testkit'
+import type { Violate } from './laws.ts'
+
+/** With `gone`, commands wait and run late, as in the offline queue of ioredis. */
+export type RedisTrouble = 'slow' | 'refusing' | 'gone'
+
+interface Entry {
+  readonly value: string
+  expiresAtMs: number
+}
+
+const RECONNECT_MS = 100
+
+/** Keys and values are Latin-1 strings, with one character for each byte. */
+export class Redis {
+  /** By the name of the node whose connection has the trouble. */
+  readonly troubles: Map<string, RedisTrouble> = new Map()
+  readonly #entries = new Map<string, Entry>()
+  readonly #clock: Clock
+  readonly #violate: Violate
+
+  constructor(clock: Clock, violate: Violate) {
+    this.#clock = clock
+    this.#violate = violate
+  }
+
+  connect(node: SimulatedNode): RedisClient {
+    const trouble = (): RedisTrouble | undefined => this.troubles.get(node.name)
+    const toServer = orderedWire(node, trouble)
+    const toClient = orderedWire(node, trouble)
+    return {
+      callBuffer: (command, ...args) =>
+        new Promise((resolve, reject) => {
+          const words = args.map((arg) => Buffer.from(arg).toString('latin1'))
+          toServer(() => {
+            try {
+              if (trouble() === 'refusing') throw new Error('NOAUTH Authentication required.')
+              const reply = this.#run(command.toUpperCase(), words)
+              toClient(() => resolve(reply))
+            } catch (error) {
+              toClient(() => reject(error))
+            }
+          })
+        }),
+    }
+  }
+
+  /** Evicts a third of the keys, as `allkeys-random` may. */
+  evict(random: Random): void {
+    for (const key of this.#entries.keys()) if (random.below(3) === 0) this.#entries.delete(key)
+  }
+
+  /** The server has no persistence. */
+  restart(): void {
+    this.#entries.clear()
+  }
+
+  #run(command: string, args: readonly string[]): unknown {
+    const [key = '', ...rest] = args
+    const entry = this.#find(key)
+    switch (command) {
+      case 'GET':
+        return bulk(entry?.value)
+      case 'MGET':
+        return args.map((each) => bulk(this.#find(each)?.value))
+      case 'GETRANGE':
+        return bulk(entry?.value.slice(Number(rest[0]), Number(rest[1]) + 1 || undefined) ?? '')
+      case 'SET':
+        return this.#set(key, rest)
+      case 'DEL':
+      case 'UNLINK':
+        return args.filter((each) => this.#find(each) !== undefined && this.#entries.delete(each)).length
+      case 'PEXPIRE':
+        if (rest.length !== 1) return this.#unknown(`PEXPIRE ${rest.join(' ')}`)
+        if (entry === undefined) return 0
+        entry.expiresAtMs = this.#clock.now() + Number(rest[0])
+        return 1
+      case 'PTTL':
+        if (entry === undefined) return -2
+        return Number.isFinite(entry.expiresAtMs) ? Math.floor(entry.expiresAtMs - this.#clock.now()) : -1
+      case 'SCAN':
+        return this.#scan(rest)
+      default:
+        return this.#unknown(command)
+    }
+  }
+
+  #set(key: string, [value, ...options]: readonly string[]): Buffer | null {
+    let expiresAtMs = Number.POSITIVE_INFINITY
+    let mustBeNew = false
+    while (options.length > 0) {
+      const option = options.shift()
+      if (option === 'NX') mustBeNew = true
+      else if (option !== 'PX') this.#unknown(`SET with ${option}`)
+      else if (/^[1-9]\d*$/.test(options[0] ?? '')) expiresAtMs = this.#clock.now() + Number(options.shift())
+      else this.#unknown(`SET with PX ${options[0]}`)
+    }
+    if (mustBeNew && this.#find(key) !== undefined) return null
+    this.#entries.set(key, { value: value!, expiresAtMs })
+    return bulk('OK')
+  }
+
+  /** Returns all keys in one step. The pattern must be a prefix and a star. */
+  #scan([option, pattern = '']: readonly string[]): unknown {
+    if (option !== 'MATCH' || !/^[^*?[\\]*\*$/.test(pattern)) return this.#unknown(`SCAN with ${option} ${pattern}`)
+    const keys = [...this.#entries.keys()].filter((key) => key.startsWith(pattern.slice(0, -1)) && this.#find(key))
+    return [bulk('0'), keys.map(bulk)]
+  }
+
+  #find(key: string): Entry | undefined {
+    const entry = this.#entries.get(key)
+    return entry !== undefined && entry.expiresAtMs > this.#clock.now() ? entry : undefined
+  }
+
+  /** Also a violation, because a store would take the error for an outage. */
+  #unknown(what: string): never {
+    this.#violate('unknown-redis-command', `the model of Redis does not accept ${what}`)
+    throw new Error(`ERR unknown command '${what}'`)
+  }
+}
+
+function bulk(text: string | undefined): Buffer | null {
+  return text === undefined ? null : Buffer.from(text, 'latin1')
+}
+
+/** One direction of a connection. Each timer delivers the oldest message, so delays never reorder them. */
+function orderedWire(node: SimulatedNode, trouble: () => RedisTrouble | undefined): (deliver: () => void) => void {
+  const { scheduler } = node.runtime
+  const inFlight: (() => void)[] = []
+  const arrive = (): void => {
+    if (trouble() === 'gone') scheduler.after(RECONNECT_MS, arrive)
+    else inFlight.shift()!()
+  }
+  return (deliver) => {
+    inFlight.push(deliver)
+    scheduler.after(node.random.below(trouble() === 'slow' ? 300 : 5), arrive)
+  }
+}

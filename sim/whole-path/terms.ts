@@ -1,0 +1,85 @@
+/** The strategies and options that a seed draws. */
+import type { Random } from '@troupe/core'
+import * as balancing from '@troupe/strategies/balancing'
+import { RefreshAhead, WriteAround, WriteBehind, WriteThrough } from '@troupe/strategies/caching'
+import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
+
+export const NODES = ['n1', 'n2', 'n3', 'n4'] as const
+export const REPLICA_NODES: readonly string[] = NODES.slice(0, 3)
+export const DURATION_MS = 8_000
+
+export const BALANCING = {
+  'round-robin': () => new balancing.RoundRobin(),
+  'least-connections': () => new balancing.LeastConnections(),
+  'least-loaded': (random) => new balancing.LeastLoaded(random),
+  'two-choices': (random) => new balancing.TwoChoices(random),
+  hash: () => new balancing.HashBalancing(),
+  weighted: () => new balancing.Weighted(),
+} satisfies Record<string, (random: Random) => balancing.BalancingStrategy>
+
+export const READS = { plain: () => [], 'refresh-ahead': () => [new RefreshAhead()] }
+
+export const WRITES = {
+  through: () => new WriteThrough(),
+  around: () => new WriteAround(),
+  behind: () => new WriteBehind(),
+}
+
+export const REPLICATION = {
+  'primary-backup': () => new PrimaryBackup(),
+  synchronous: () => new Synchronous(),
+  asynchronous: () => new Asynchronous(),
+}
+
+export interface Terms {
+  /** `shared` and `tiered` are plain caches on one Redis, the second with memory in front of it. */
+  readonly layout: 'distributed' | 'shared' | 'tiered'
+  readonly reads: keyof typeof READS
+  readonly writes: keyof typeof WRITES
+  readonly ttlMs: number
+  /** The capacity of each store in memory. */
+  readonly maxEntries: number
+  readonly saveTimeoutMs: number
+  readonly loadsAt: 'owners' | 'fronts' | 'both'
+  readonly lendMs: number
+  readonly nearAfter: number
+  readonly failover: boolean
+  readonly ownersChange: boolean
+  readonly balancing: keyof typeof BALANCING
+  readonly hedges: boolean
+  readonly replication: keyof typeof REPLICATION
+  readonly logLimit: number
+  /** Whether the replicated state is larger than a message may be. */
+  readonly isLarge: boolean
+}
+
+export function drawTerms(random: Random): Terms {
+  const layout = pick(random, ['distributed', 'distributed', 'distributed', 'shared', 'shared', 'tiered'])
+  const isDistributed = layout === 'distributed'
+  return {
+    layout,
+    reads: pickName(random, READS),
+    writes: pickName(random, WRITES),
+    ttlMs: pick(random, [2_000, 3_600_000, 3_600_000, 3_600_000]),
+    maxEntries: pick(random, [4, 1_000, 1_000]),
+    saveTimeoutMs: pick(random, [500, 10_000]),
+    loadsAt: isDistributed ? pick(random, ['owners', 'fronts', 'both']) : 'owners',
+    lendMs: isDistributed ? pick(random, [0, 200, 1_000]) : 0,
+    nearAfter: pick(random, [1, 2]),
+    failover: isDistributed && random.below(3) > 0,
+    ownersChange: isDistributed && random.below(3) === 0,
+    balancing: pickName(random, BALANCING),
+    hedges: random.below(3) === 0,
+    replication: pickName(random, REPLICATION),
+    logLimit: pick(random, [4, 1_000]),
+    isLarge: random.below(4) === 0,
+  }
+}
+
+export function pick<const T>(random: Random, choices: readonly T[]): T {
+  return choices[random.below(choices.length)]!
+}
+
+export function pickName<K extends string>(random: Random, table: Readonly<Record<K, unknown>>): K {
+  return pick(random, Object.keys(table) as K[])
+}

@@ -1,0 +1,158 @@
+/** Troubles of the application and its servers, which happen amid the faults of the simulator. */
+import type { Random } from '@troupe/core'
+import type { SimulatedCluster } from '@troupe/testkit'
+import { FAILURES } from './service.ts'
+import type { Site } from './site.ts'
+import { DURATION_MS, NODES, pick, pickName, REPLICA_NODES } from './terms.ts'
+
+export interface Scene {
+  readonly cluster: SimulatedCluster
+  readonly site: Site
+  readonly random: Random
+}
+
+/** @param name the node that the trouble affects */
+type Trouble = (scene: Scene, name: string) => Promise<void>
+
+const COMMON = { stall, stalledLink, isolation, emptyBackups, badSource, stopWithRefusingSource, failingService }
+const OF_REDIS = { badRedis, eviction, redisRestart }
+
+/** Draws up to six troubles, which may overlap. */
+export function planTroubles(cluster: SimulatedCluster, site: Site): void {
+  const { world } = cluster
+  const draws = world.random.stream('troubles')
+  const table: Record<string, Trouble> = { ...COMMON, ...(site.terms.layout !== 'distributed' && OF_REDIS) }
+  const troubles = Array.from({ length: draws.below(7) }, () => pickName(draws, table))
+  if (site.terms.ownersChange) troubles.push('changeOfOwners', 'changeOfOwners')
+  table.changeOfOwners = changeOfOwners
+  const [reporter] = cluster.nodes.values()
+  site.troubles = 0
+  for (const [i, trouble] of cluster.shrinkable([...troubles.entries()])) {
+    const random = draws.stream(`${i}`)
+    const name = pick(random, NODES)
+    world.at(500 + random.below(DURATION_MS - 1_000), async () => {
+      if (site.isHealing) return
+      reporter!.note('trouble', { trouble, name })
+      site.troubles!++
+      await table[trouble]!({ cluster, site, random }, name)
+      site.troubles!--
+    })
+  }
+}
+
+export async function rollingRestart({ world }: SimulatedCluster): Promise<void> {
+  for (const name of world.nodes.keys()) {
+    await world.stop(name)
+    void world.boot(name)
+    await world.sleep(500)
+  }
+}
+
+function aWhile({ cluster, random }: Scene): Promise<void> {
+  return cluster.sleep(pick(random, [100, 1_000, 1_000, 3_000, 6_000]))
+}
+
+async function stall(scene: Scene, name: string): Promise<void> {
+  scene.cluster.world.pause(name)
+  await aWhile(scene)
+  scene.cluster.world.resume(name)
+}
+
+/** Frames from the other nodes arrive late. */
+async function stalledLink(scene: Scene, name: string): Promise<void> {
+  const { network } = scene.cluster
+  const senders = NODES.filter((other) => other !== name && scene.random.below(3) > 0)
+  for (const sender of senders) network.hold(sender, name)
+  await aWhile(scene)
+  for (const sender of senders) network.release(sender, name)
+}
+
+/** Cuts a node off from the other nodes, while callers still reach it. */
+async function isolation(scene: Scene, name: string): Promise<void> {
+  const setLinks = (action: 'cut' | 'restore'): void => {
+    for (const other of NODES.filter((each) => each !== name)) {
+      scene.cluster.network[action](name, other)
+      scene.cluster.network[action](other, name)
+    }
+  }
+  setLinks('cut')
+  await aWhile(scene)
+  setLinks('restore')
+}
+
+/** The backups restart without their data, and then the primary stalls. */
+async function emptyBackups(scene: Scene): Promise<void> {
+  const { world } = scene.cluster
+  const { primary } = scene.site.journal
+  if (primary === null) return
+  for (const name of REPLICA_NODES.filter((each) => each !== primary)) {
+    world.crash(name)
+    void world.boot(name)
+    await world.sleep(scene.random.below(500))
+  }
+  await stall(scene, primary)
+}
+
+async function badSource(scene: Scene): Promise<void> {
+  scene.site.database.state = pick(scene.random, ['slow', 'refusing', 'dropping'])
+  await aWhile(scene)
+  scene.site.database.state = 'up'
+}
+
+async function stopWithRefusingSource(scene: Scene, name: string): Promise<void> {
+  const { world } = scene.cluster
+  scene.site.database.state = 'refusing'
+  const restarted = world.stop(name).then(() => void world.boot(name))
+  await aWhile(scene)
+  scene.site.database.state = 'up'
+  await restarted
+}
+
+async function failingService(scene: Scene, name: string): Promise<void> {
+  scene.site.failing.set(name, pick(scene.random, FAILURES))
+  await aWhile(scene)
+  scene.site.failing.delete(name)
+}
+
+/** An owner leaves, and may restart and join again. Each change reaches the nodes one after another. */
+async function changeOfOwners(scene: Scene, name: string): Promise<void> {
+  const { cluster, site, random } = scene
+  const configure = async (isOwner: boolean): Promise<void> => {
+    for (const node of NODES) {
+      const others = site.owners.get(node)!.filter((owner) => owner !== name)
+      site.owners.set(node, isOwner ? [...others, name].sort() : others)
+      // A constant delay keeps overlapping changes in the same order on all nodes.
+      await cluster.sleep(100)
+    }
+  }
+  await configure(false)
+  if (random.below(2) === 0) await cluster.world.stop(name)
+  await aWhile(scene)
+  void cluster.world.boot(name)
+  if (random.below(3) > 0) await configure(true)
+}
+
+/** Affects the connection of one node, or all of them. */
+async function badRedis(scene: Scene, name: string): Promise<void> {
+  const { troubles } = scene.site.redis
+  const trouble = pick(scene.random, ['slow', 'refusing', 'gone'])
+  const names = pick<readonly string[]>(scene.random, [[name], NODES])
+  for (const each of names) troubles.set(each, trouble)
+  await aWhile(scene)
+  for (const each of names) troubles.delete(each)
+}
+
+async function eviction({ cluster, site, random }: Scene): Promise<void> {
+  for (let i = 0; i < 10; i++) {
+    site.redis.evict(random)
+    await cluster.sleep(200)
+  }
+}
+
+async function redisRestart(scene: Scene): Promise<void> {
+  const { redis } = scene.site
+  for (const name of NODES) redis.troubles.set(name, 'gone')
+  await aWhile(scene)
+  redis.restart()
+  redis.troubles.clear()
+}
