@@ -33,7 +33,7 @@ export {
   type Schema,
 } from './remoting/clients/exposure.ts'
 export { InternalError } from './remoting/clients/hidden-errors.ts'
-export type { AdmittedRequest, RequestAdmission } from './remoting/clients/requests.ts'
+export type { AdmittedRequest, Arrival, RequestAdmission } from './remoting/clients/requests.ts'
 export { clientUid } from './remoting/handshake/proofs.ts'
 export { carriedMsOf, hasRoomFor, lagOf, overdueMs, patiently, tellAhead, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'

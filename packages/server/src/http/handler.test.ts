@@ -1,5 +1,5 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
-import { createSystem, protocol } from '@troupe/core'
+import { actor, createSystem, protocol, relayed } from '@troupe/core'
 import { entities, entitiesOf, entity } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { World } from '@troupe/testkit'
@@ -221,12 +221,12 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
   const Order = protocol('order')
   const { post, system } = await setUp({ expose: [entitiesOf(Order, { messages: ['pay', 'payLater'] })] })
   const order = entity(Order, (ctx) => {
-    const state = ctx.state({ calls: 0 })
+    let calls = 0
     const errorOf = (fields) => Object.assign(new Error('busy'), fields)
     return {
-      pay: (fields) => (++state.calls === 1 ? ctx.replyError(errorOf(fields)) : 'paid'),
+      pay: (fields) => (++calls === 1 ? ctx.replyError(errorOf(fields)) : 'paid'),
       payLater: (fields) => {
-        if (++state.calls > 1) return 'paid'
+        if (++calls > 1) return 'paid'
         const reply = ctx.reply()
         system.after(10, () => reply.reject(errorOf(fields)))
         return reply
@@ -244,6 +244,72 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
       const pay = async () => (await post(`entities/order/${name}-${statuses[0]}/${name}`, fields, keyed('k'))).status
       t.deepEqual([await pay(), await pay()], statuses, name)
     }
+})
+
+test('a key is free again only if its request changed nothing, and only then has Retry-After', async (t) => {
+  const Till = protocol('till')
+  const { post, system, world, during } = await setUp({ expose: [entitiesOf(Till, { messages: ['pay'] })] })
+  const busy = (fields = { retryable: true }) => Object.assign(new Error('busy'), fields)
+  const gone = system.spawn(actor('gone', () => ({})))
+  await during(system.stop(gone))
+  const later = (ctx, work) => {
+    const reply = ctx.reply()
+    ctx.task(() => work().then(() => reply.reject(busy())))
+    return reply
+  }
+  // A way without a result is followed by a refusal.
+  const changing = {
+    state: ({ charge }) => charge(),
+    code: ({ ctx, charge }) => charge() ?? ctx.replyError(busy({ code: 'RATE_LIMITED' })),
+    rows: ({ ctx }) => void ctx.rows('fees').append(1),
+    alarm: ({ ctx }) => ctx.alarm('charge', { afterMs: 10 }),
+    timer: ({ ctx }) => void ctx.after(10, 'charge'),
+    task: ({ ctx, charge }) => ctx.task(() => ctx.sleep(10).then(charge)),
+    tell: ({ ctx, bank }) => ctx.tell(bank, 'charge'),
+    ask: ({ ctx, bank }) => ctx.ask(bank, 'charge'),
+    directAsk: ({ bank }) => bank.ask('charge'),
+    directTell: ({ bank }) => void bank.tell('charge'),
+    askAndThrow: ({ ctx, bank }) => ctx.ask(bank, 'charge').then(() => Promise.reject(busy())),
+    forward: ({ ctx, bank }) => ctx.forward(bank, 'decline'),
+    notSent: ({ ctx, charge }) => charge() ?? ctx.ask(gone, 'x').catch((error) => ctx.replyError(relayed(error))),
+    beforeDeferring: ({ ctx, charge }) => charge() ?? later(ctx, () => ctx.sleep(10)),
+    withRejection: ({ ctx, charge }) => later(ctx, () => ctx.sleep(10).then(charge)),
+    whileDeferred: ({ ctx, charge }) => later(ctx, () => Promise.all([ctx.sleep(10).then(charge), ctx.sleep(3_000)])),
+    stash: ({ ctx, charge }) => charge() ?? ctx.stash(),
+  }
+  const harmless = {
+    refusal: () => {},
+    deferred: ({ ctx }) => later(ctx, () => ctx.sleep(10)),
+    rolledBack: ({ charge }) => charge() ?? Promise.reject(busy()),
+    askWithId: ({ ctx, bank }) => ctx.ask(bank, 'charge', undefined, { id: 'fee' }),
+    askNotSent: ({ ctx }) => ctx.ask(gone, 'x').catch(() => {}),
+  }
+  const ways = { ...changing, ...harmless }
+  let runs = 0
+  const till = entity(Till, (ctx) => {
+    const state = ctx.state({ fees: 0 })
+    const charge = () => void state.fees++
+    const bank = ctx.entity(Till, 'bank')
+    return {
+      charge,
+      decline: () => charge() ?? ctx.replyError(busy()),
+      pay: async () => {
+        runs++
+        return (await ways[ctx.key]({ ctx, charge, bank })) ?? ctx.replyError(busy())
+      },
+    }
+  })
+  entities(system, till, { shards: 1 })
+  for (const way of Object.keys(ways)) {
+    runs = 0
+    for (const _ of [1, 2]) {
+      const { status, headers } = await post(`entities/till/${way}/pay`, undefined, keyed('k'))
+      t.true(status >= 429, way)
+      if (status !== 504) t.is('retry-after' in headers, way in harmless, way)
+      await world.advance(2_000)
+    }
+    t.is(runs, way in harmless ? 2 : 1, way)
+  }
 })
 
 test('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {
@@ -590,6 +656,20 @@ test('a shared response applies admit and the rules to each subscription, and en
     paths.slice(0, 2).map((path) => `/troupe/${path}`),
   )
   await during(system.stop())
+  t.true(seen.isOver)
+})
+
+test('a revocation ends the shared subscriptions that wait for their type or for the rate limit', async (t) => {
+  const { listen, sharing, post, system, world, during } = await setUp({ clientRate: { perSecond: 1, burst: 2 } })
+  await post(RUN, { cents: 1 })
+  const waiting = [`${BOARD}/count/follow`, `${BOARD}/lines/stream`, `${RUN}/follow`, `${RUN}/result`]
+  const seen = await listen('entities/$events', await sharing('entities/late/ada/get/follow', ...waiting))
+  await during(Promise.resolve(system.revoke({ id: 'ada' })))
+  await world.advance(10_000)
+  t.deepEqual(
+    seen.values().map((value) => value.code),
+    Array(5).fill('UNAUTHENTICATED'),
+  )
   t.true(seen.isOver)
 })
 

@@ -65,10 +65,10 @@ const STATUSES: ReadonlyMap<string, number> = new Map([
   ['UNAVAILABLE', 503],
 ])
 
-/** The headers that a status requires. */
-export function headersFor({ status }: ProblemDetails): ResponseHeaders {
+/** The headers that a status requires. @param isFinal whether a retry would get the same answer */
+export function headersFor({ status }: ProblemDetails, isFinal: boolean): ResponseHeaders {
   if (status === 401) return { 'www-authenticate': 'Bearer' }
-  return status === 429 || status > 500 ? { 'retry-after': '1' } : {}
+  return !isFinal && (status === 429 || status > 500) ? { 'retry-after': '1' } : {}
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { ActorSystem, AskOutcome, Visitor } from '@troupe/core'
-import { type AdmittedRequest, isShared, type RequestAdmission, warnLimited } from '@troupe/core/internal'
-import { type ExposedType, exposedType, problemOf as invalidMessage, type Update } from '@troupe/data/internal'
+import { type AdmittedRequest, type Arrival, isShared, type RequestAdmission, warnLimited } from '@troupe/core/internal'
+import { type ExposedType, exposedType, problemOf as invalidMessage, isFinal, type Update } from '@troupe/data/internal'
 import { PROOF_TYPE } from '../http-client/shared-connection.ts'
 import { toJson } from '../http-client/tagged-json.ts'
 import { Bodies } from './bodies.ts'
@@ -42,6 +42,7 @@ interface Visit {
   readonly exchange: Exchange
   /** The headers of any response to it. */
   readonly headers: ResponseHeaders
+  readonly arrival: Arrival
   isAdmitted: boolean
   /** The effect that it has had so far. */
   outcome: AskOutcome
@@ -101,11 +102,11 @@ export class HttpService {
   }
 
   /** Always responds, and never rejects. */
-  async serve(exchange: Exchange): Promise<void> {
+  async serve(exchange: Exchange, arrival: Arrival = this.#admission.arrival()): Promise<void> {
     const { origin } = exchange.headers
     const isListed = origin !== undefined && this.#origins.has(origin)
     const headers = isListed ? { ...COMMON_HEADERS, ...corsHeaders(origin) } : COMMON_HEADERS
-    const visit: Visit = { exchange, headers, isAdmitted: false, outcome: 'not-sent' }
+    const visit: Visit = { exchange, headers, arrival, isAdmitted: false, outcome: 'not-sent' }
     try {
       if (isListed && exchange.method === 'OPTIONS')
         return exchange.respond(204, { ...headers, ...preflightHeaders(exchange.headers) }, null)
@@ -123,7 +124,7 @@ export class HttpService {
       else await this.#awaitResult(admitted)
     } catch (error) {
       const problem = this.#explain(visit, error)
-      const own = { ...headersFor(problem), ...(error instanceof Problem && error.headers) }
+      const own = { ...headersFor(problem, isFinal(error)), ...(error instanceof Problem && error.headers) }
       const retryAfter = own['retry-after']
       // An `EventSource` never reconnects after a status other than 200.
       if (retryAfter !== undefined && exchange.method === 'GET' && exchange.headers.accept === 'text/event-stream')
@@ -146,7 +147,7 @@ export class HttpService {
     if (inner !== undefined && !SUBSCRIPTION_MODES.includes(route.mode))
       throw malformed('a subscription must be a route with events, or a result')
     if (this.#system.stopped) throw new Problem('UNAVAILABLE', 'this node has stopped; retry')
-    const request = await this.#admission.admit(visitor).catch((cause) => {
+    const request = await this.#admission.admit(visitor, visit.arrival).catch((cause) => {
       // As over WebSockets, the client may try again.
       throw Object.assign(new Error(`"admit" failed: ${cause?.message}`, { cause }), { retryable: true })
     })
@@ -288,7 +289,8 @@ export class HttpService {
     const server = {
       system: this.#system,
       prefix: this.#path,
-      serve: (inner: Exchange) => this.serve(inner),
+      // A subscription may start much later, and `admit` then still sees the user that middleware has put on this request.
+      serve: (inner: Exchange) => this.serve(inner, visit.arrival),
       limit: () => {
         const excess = request.limit(true)
         return excess === null ? 0 : Math.max(1, Math.ceil(excess.waitMs))
@@ -320,6 +322,7 @@ export class HttpService {
     }
     if (latest.answer === null) throw noRun(visit)
     const result = hasEnded(latest.answer) ? await type.ask(call, request.caller) : null
+    await request.recheck(type.id, call)
     if (result !== null) respond(visit, 200, (result as { readonly value: unknown }).value)
     else respondLater(visit, show!(latest.answer))
   }

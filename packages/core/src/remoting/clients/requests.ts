@@ -25,6 +25,12 @@ interface Revocation {
   next: Revocation | null
 }
 
+/** The moment at which a client has presented its credentials. Each later revocation applies to them. */
+export interface Arrival {
+  readonly atMs: number
+  readonly seen: Revocation
+}
+
 /** The admission of single requests on one node. */
 export class RequestAdmission {
   readonly node: RemotingHost
@@ -38,14 +44,16 @@ export class RequestAdmission {
     this.settings = settings
   }
 
+  arrival(): Arrival {
+    return { atMs: this.node.runtime.clock.now(), seen: this.#latest }
+  }
+
   /** @returns null if `admit` refuses the client, or its session has ended. Rejects if `admit` fails, or exceeds `handshakeTimeoutMs` */
-  async admit(visitor: Visitor): Promise<AdmittedRequest | null> {
-    const admittedMs = this.node.runtime.clock.now()
-    const seen = this.#latest
+  async admit(visitor: Visitor, { atMs, seen }: Arrival): Promise<AdmittedRequest | null> {
     const answer = this.settings.admit(visitor)
     const pending = promiseOf(answer)
     const caller = checkedCaller(pending === null ? answer : await this.#inTime(pending))
-    const request = caller && new AdmittedRequest(this, caller, admittedMs, seen)
+    const request = caller && new AdmittedRequest(this, caller, atMs, seen)
     return request === null || request.isRevoked || request.leftMs <= 0 ? null : request
   }
 

@@ -43,6 +43,8 @@ export class Activation {
   guard: CrashGuard | null = null
   /** Null if nothing has followed this entity. `audienceOf` creates it. */
   audience: Audience | null = null
+  /** Counts its turns with effects, and the messages that it has sent outside of a commit. */
+  changes = 0
   #usedMs: number
   #phase: Phase
   #row: EntityRow | null = null

@@ -32,6 +32,8 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
     // 2. Change the row in memory.
     applyEffects(row, turn, plan, write)
   }
+  if (turn.hasEffects) activation.changes++
+  for (const message of turn.results.keys()) message.recording()
   recordResults(row, turn, write, type.clock.latestWall())
 
   // 3. Hold the outputs behind the gate. The messages are first, so that on one node the caller's next request finds them handled.

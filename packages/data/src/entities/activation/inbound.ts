@@ -93,6 +93,11 @@ export abstract class Inbound implements Handled {
     return true
   }
 
+  /** Whether it has an idempotency key, which stays free only if it changes nothing. */
+  get hasKey(): boolean {
+    return false
+  }
+
   get receipt(): Receipt | null {
     return null
   }
@@ -108,6 +113,12 @@ export abstract class Inbound implements Handled {
   growthRefusal(_turn: Turn): Error | null {
     return null
   }
+
+  /** Called when a message of its handler was not sent, although `Activation.changes` has counted it. */
+  notSent(): void {}
+
+  /** Called before the row records a result for it. */
+  recording(): void {}
 
   /** Decides how it continues after a turn that has failed. */
   recover(_failure: Failure, _cause: FailureCause): Recovery {

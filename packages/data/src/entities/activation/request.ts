@@ -35,6 +35,8 @@ export class Request extends Inbound implements RequestReceipt {
   readonly #address: ReturnAddress
   /** Whether it has passed admission control. It may have several turns: after a stash, or a failure. */
   #isAdmitted = false
+  /** The part of `Activation.changes` that is not its own. Any change before a deferred reply may be. */
+  #otherChanges = 0
 
   /** @param payload a value that the handler may mutate */
   constructor(activation: Activation, sent: EntityRequest, payload: unknown, address: ReturnAddress) {
@@ -77,7 +79,12 @@ export class Request extends Inbound implements RequestReceipt {
     return this
   }
 
+  override get hasKey(): boolean {
+    return this.id?.isKey === true
+  }
+
   override admit(): Admission {
+    this.#otherChanges = this.activation.changes
     if (this.#isAdmitted) return 'run'
     if (this.id?.isLoaded === false) return 'wait'
     const { activation, sender } = this
@@ -106,12 +113,26 @@ export class Request extends Inbound implements RequestReceipt {
     return refusal !== null && addsData(row, turn) ? refusal : null
   }
 
-  /** The typed client repeats a request without its user's knowledge, so a handler that has thrown must not run again. */
+  override notSent(): void {
+    this.#otherChanges++
+  }
+
+  override recording(): void {
+    if (this.id?.isKey === true) this.id.isSpent = this.#hasChanged
+  }
+
+  get #hasChanged(): boolean {
+    return this.id?.isSpent === true || this.activation.changes > this.#otherChanges
+  }
+
   override recover(_failure: Failure, cause: FailureCause): Recovery {
+    if (this.hasKey && this.#hasChanged) return 'give-up'
+    // The typed client repeats a request without its user's knowledge, so a handler that has thrown must not run again.
     return cause === 'threw' && this.id?.isAutomatic === true ? 'give-up' : 'reject'
   }
 
-  override answer(outcome: Outcome | null): void {
+  override answer(decided: Outcome | null): void {
+    const outcome = this.id === null ? decided : this.id.shown(decided)
     const { mode } = this.sent
     const needsFrames = this.isRemote && outcome !== null && mode.kind === 'ask' && mode.fingerprint !== undefined
     this.#address.answer(needsFrames ? withFrames(outcome) : outcome, this.activation.type.codec)

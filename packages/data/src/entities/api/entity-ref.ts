@@ -57,9 +57,12 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   readonly type: string
   readonly key: string
   readonly #types: EntityTypes
+  readonly #sender: Sender | null
 
-  constructor(types: EntityTypes, type: string, key: string) {
+  /** @param sender the entity whose `ctx.entity` has made this ref */
+  constructor(types: EntityTypes, type: string, key: string, sender: Sender | null = null) {
     super()
+    this.#sender = sender
     this.#types = types
     this.type = type
     this.key = key
@@ -98,6 +101,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   ): Promise<Reply<P, K>> {
     const copy = copyOf(payload)
     const all = options as EntityAskOptions | undefined
+    if (this.#sender !== null && all?.id === undefined) this.#sender.changes++
     return this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
       this.carry(name, copy, ask.actFor(callerIn(all)), all?.id),
     )
@@ -150,6 +154,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   /** Sends a message. It has no deadline, is resent if the entity moves, and is handled once. @returns true */
   tell<K extends MessageName<P>>(name: K, ...rest: Payload<P, K>): boolean {
+    if (this.#sender !== null) this.#sender.changes++
     this.#tell(name, rest[0], null)
     return true
   }
@@ -229,4 +234,9 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   protected get localUid(): string {
     return this.#types.system.uid
   }
+}
+
+/** Counts the messages that would take effect again if their handler ran again. */
+interface Sender {
+  changes: number
 }

@@ -22,6 +22,7 @@ import type {
   PendingAlarm,
   StateOptions,
 } from '../api/entity.ts'
+import { EntityRef } from '../api/entity-ref.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
 import { eventNumberOf, eventRow } from '../format/row-keys.ts'
 import type { EntityAskOptions } from '../live/live.ts'
@@ -264,7 +265,7 @@ export class LifeContext {
           protocol?.id,
         )
       checkEntityKey(key)
-      return types.refTo(name, key)
+      return new EntityRef(types, name, key, this.#life.activation)
     }
   }
 

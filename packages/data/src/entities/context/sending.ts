@@ -1,7 +1,9 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
-import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
+import { AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
 import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
+import type { Activation } from '../activation/activation.ts'
 import { commitOutcome } from '../activation/commit.ts'
+import type { Inbound } from '../activation/inbound.ts'
 import { EntityRef } from '../api/entity-ref.ts'
 import { storedName } from '../format/callers.ts'
 import { packPayload } from '../format/durable-message.ts'
@@ -78,6 +80,28 @@ export function ask(
   payload?: unknown,
   options?: EntityAskOptions,
 ): Promise<unknown> {
+  const answer = startAsk(life, ref, name, payload, options)
+  const isRepeatable = ref instanceof EntityRef && options?.id !== undefined
+  if (!isRepeatable) countAsChange(life.activation, life.message, answer)
+  return answer
+}
+
+/** An ask may change its target, unless it is not sent. @param message the message that it is made for */
+function countAsChange(activation: Activation, message: Inbound | null, answer: Promise<unknown>): void {
+  activation.changes++
+  if (message?.hasKey !== true) return
+  answer.catch((error) => {
+    if (error instanceof AskError && error.outcome === 'not-sent') message.notSent()
+  })
+}
+
+function startAsk(
+  life: Life,
+  ref: Target,
+  name: string,
+  payload?: unknown,
+  options?: EntityAskOptions,
+): Promise<unknown> {
   const { ctx, activation } = life
   const copy = copyOf(payload)
   const askOfActor = ctx.ask as unknown as (ref: object, name: string, ...rest: unknown[]) => Promise<unknown>
@@ -126,6 +150,7 @@ export function forward(life: Life, to: Target, { name, payload }: Call): Forwar
     const options = { timeoutMs: inbound.remainingMs()! }
     const start = (pending: PendingAsk): void => send(life, to as ActorRef<never>, name, copy, pending.actFor(caller))
     const answer = to instanceof ActorRef ? carrier.ask(to, name, options, start, false) : to.ask(name, copy, options)
+    countAsChange(activation, inbound, answer)
     return encodeAnswer(activation, inbound, await answer)
   }
   life.turnFor('ctx.forward').forward = carrier.bound(() => {

@@ -1,4 +1,4 @@
-import { type DeadLetterReason, ReplyError } from '@troupe/core'
+import { AskError, type DeadLetterReason, ReplyError } from '@troupe/core'
 import {
   type AbandonReason,
   Channel,
@@ -86,6 +86,22 @@ export function withOwnStack(error: Error): Error {
   const restored = new ReplyError(message, error.causeName, error.causeCode, undefined, error.retryable)
   restored.stack = `${error.causeName}: ${message}\n${frames}`
   return restored
+}
+
+/** Ends the name of an error that is stored for its key. A failure between nodes has no field for that, and HTTP shows no names. */
+const FINAL = ' (final)'
+
+/** Marks a refusal that a retry would only get again. Its request has changed something, so its outcome is never `not-sent`. */
+export function asFinal(failure: Failure): Failure {
+  const [_outcome, _reason, message, name, code, retryable, replied] = storedFailure(failure)
+  const cause = new ReplyError(message, name + FINAL, code, undefined, retryable)
+  cause.stack = String(read(failure.cause, 'stack'))
+  return { outcome: 'failed', reason: 'refused', cause: replied === true ? markReplied(cause) : cause }
+}
+
+/** Whether an ask has ended with a failure of {@link asFinal}. */
+export function isFinal(error: unknown): boolean {
+  return error instanceof AskError && error.cause instanceof ReplyError && error.cause.causeName.endsWith(FINAL)
 }
 
 /** The request may have taken effect, and its outcome is lost. */

@@ -2,7 +2,7 @@ import { DataCodec, TroupeError } from '@troupe/core'
 import { isRetryable, markReplied } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
-import { loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
+import { asFinal, type Failure, loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
 import { REMEMBERED_MS } from './region-protocol.ts'
 import { idRow } from './row-keys.ts'
 
@@ -80,6 +80,8 @@ export class RequestId {
   readonly fingerprint: string | undefined
   /** Whether the id has the {@link AUTOMATIC_PREFIX}. */
   readonly isAutomatic: boolean
+  /** Whether a request with this key has changed something, or has its outcome stored. It then never runs again. */
+  isSpent = false
   /** Null until the row is loaded. It has entries of other ids only if their hashes collide. */
   #entries: readonly Entry[] | null = null
 
@@ -90,6 +92,11 @@ export class RequestId {
     this.row = idRow(key, id)
   }
 
+  /** Whether a client has chosen the id, and so may use it again after a refusal that tells it to retry. */
+  get isKey(): boolean {
+    return this.fingerprint !== undefined && !this.isAutomatic
+  }
+
   get isLoaded(): boolean {
     return this.#entries !== null
   }
@@ -98,7 +105,9 @@ export class RequestId {
   loaded(row: StoredRow | null, wallMs: number): Pick<Entry, 'name' | 'outcome' | 'fingerprint'> | null {
     const packed = row === null ? [] : (codec.decode(row.value) as readonly PackedEntry[])
     this.#entries = packed.map(unpackEntry).filter(({ keptUntilMs }) => keptUntilMs > wallMs)
-    return this.#entries.find(({ id }) => id === this.id) ?? null
+    const first = this.#entries.find(({ id }) => id === this.id) ?? null
+    this.isSpent = this.isKey && first !== null
+    return first
   }
 
   /** The change that saves the outcome of the request. */
@@ -107,18 +116,23 @@ export class RequestId {
     const keptUntilMs = Math.ceil(wallMs) + (this.isAutomatic ? REMEMBERED_MS : ID_KEPT_MS)
     const others = this.#entries.filter(({ id }) => id !== this.id)
     const { id, fingerprint } = this
-    const entries = this.#staysFree(outcome) ? others : [...others, { id, name, keptUntilMs, outcome, fingerprint }]
+    const staysFree = this.isKey && !this.isSpent && invitesRetry(outcome)
+    const entries = staysFree ? others : [...others, { id, name, keptUntilMs, outcome, fingerprint }]
     const expiresAtMs = Math.max(keptUntilMs, ...others.map((other) => other.keptUntilMs))
     return { key: this.row, value: codec.encode(entries.map(packEntry)).slice(), expiresAtMs }
   }
 
-  /** A refusal that tells an HTTP client to retry must not be the answer to that retry. */
-  #staysFree(outcome: Outcome | null): boolean {
-    if (this.fingerprint === undefined || this.isAutomatic || outcome === null || outcome instanceof Uint8Array)
-      return false
-    const [kind, _reason, _message, _name, code] = storedFailure(outcome)
-    return kind === 'not-sent' || (kind === 'failed' && (isRetryable(outcome.cause) || TRANSIENT_CODES.has(code)))
+  /** The outcome as its sender gets it. An HTTP client must not be told to retry with a spent key. */
+  shown(outcome: Outcome | null): Outcome | null {
+    // The requests of WebSocket clients have an empty fingerprint.
+    return this.isSpent && this.fingerprint !== '' && invitesRetry(outcome) ? asFinal(outcome) : outcome
   }
+}
+
+function invitesRetry(outcome: Outcome | null): outcome is Failure {
+  if (outcome === null || outcome instanceof Uint8Array) return false
+  const [kind, _reason, _message, _name, code] = storedFailure(outcome)
+  return kind === 'not-sent' || (kind === 'failed' && (isRetryable(outcome.cause) || TRANSIENT_CODES.has(code)))
 }
 
 function packEntry({ id, name, keptUntilMs, outcome, fingerprint }: Entry): PackedEntry {

@@ -29,6 +29,11 @@ export class Background {
     return this.#work > 0
   }
 
+  /** The number of its open tasks, pipes and sleeps. */
+  get work(): number {
+    return this.#work
+  }
+
   /** Whether the next setup could not recreate the incarnation as it is now. */
   get preventsEviction(): boolean {
     const { handlers } = this.#life

@@ -66,6 +66,8 @@ export class Life {
   #ownMessage: Call | null = null
   /** The effects since the last turn; null without any. */
   #turn: Turn<Inbound> | null = null
+  /** The open work at the start of the running handler; null unless its message has a key. */
+  #workBefore: number | null = null
   /** Few incarnations need these. */
   #background: Background | null = null
   #replies: Replies | null = null
@@ -216,6 +218,7 @@ export class Life {
     const role = roleOf(handler)
     this.#enter('running')
     this.message = message
+    this.#workBefore = message?.hasKey === true ? this.#openWork : null
     let promise: Promise<unknown> | null
     try {
       const result = handler.call(this.handlers, payload)
@@ -254,11 +257,21 @@ export class Life {
     if (message instanceof Query && !turn.isReadOnly) message.checkEffects(isShared, isQuery)
     const refusal = turn.hasEffects && role !== 'finishing' ? message?.growthRefusal(turn) : null
     if (refusal) return void this.#refuse(refusal)
+    if (message !== null && this.#leavesWork(turn.results.get(message)!)) activation.changes++
     startCommit(activation, turn)
     this.state?.applied(turn)
     this.#replies?.applied(turn)
     this.#endTurn()
     if (turn.isForgotten || turn.isStopping) this.runner.retire('stopped')
+  }
+
+  /** Whether a request with a key is answered while work that it has started may still change the entity. */
+  #leavesWork(result: Result): boolean {
+    return this.#workBefore !== null && typeof result !== 'string' && this.#openWork > this.#workBefore
+  }
+
+  get #openWork(): number {
+    return (this.#background?.work ?? 0) + spawnedActor.resourcesOf(this.ctx.self).length
   }
 
   /** Discards a turn for which the store has no room. The handler has not failed, so the supervision is not involved. */

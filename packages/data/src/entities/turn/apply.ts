@@ -130,7 +130,7 @@ export function recordRequest(
 }
 
 function recordId(write: Write, { id, name }: RequestReceipt, result: Result, latestWallMs: number): void {
-  if (id === null || result === 'stashed') return
+  if (id === null || (result === 'stashed' && !id.isSpent)) return
   const outcome = typeof result === 'string' ? null : keptForId(result, write)
   write.changes.push(id.change(name, outcome, latestWallMs))
 }
