@@ -2,7 +2,7 @@ export { createSystemSpeaking } from './create-system.ts'
 export { DIALECT, type Dialect, Feature, type VersionRange, type WireLimits } from './remoting/wire/dialect.ts'
 export { type Ids, nanoidFrom } from './runtime/ids.ts'
 export { type ManualRuntime, manualRuntime } from './runtime/manual.ts'
-export type { Assertions, TestFunction } from './testing/assertions.ts'
+export { type Assertions, type TestFunction, type TestRunner, withAssertions } from './testing/assertions.ts'
 export {
   type BehaviourContractOptions,
   type BehaviourWorld,

@@ -117,3 +117,27 @@ for (const [fault, rule, suite, make, ...options] of PLANTED)
   test(`${suite.name} names the rule that ${fault} breaks`, async (t) => {
     t.regex((await failuresOf(suite, make, ...options)).join('\n'), rule)
   })
+
+test('a suite throws at a broken rule, and only then, if its runner passes no assertions', async (t) => {
+  const thrownBy = async (suite, make, ...options) => {
+    const runs = []
+    suite(
+      (title, run) =>
+        runs.push(
+          run({}).then(
+            () => '',
+            ({ code }) => `${code} ${title}`,
+          ),
+        ),
+      'planted',
+      make,
+      ...options,
+    )
+    return (await Promise.all(runs)).join('')
+  }
+  t.is(await thrownBy(cacheStoreContract, () => ({ store: new MemoryStore() })), '')
+  t.is(await thrownBy(shardingContract, ranges), '')
+  const oneOfEachSuite = new Map(PLANTED.map((planted) => [planted[2], planted]))
+  for (const [, rule, ...call] of oneOfEachSuite.values())
+    t.regex(await thrownBy(...call), new RegExp(`ERR_ASSERTION .*${rule.source}`))
+})

@@ -18,7 +18,7 @@ import { bounded } from '../mailbox/bounded.ts'
 import { realRuntime } from '../runtime/host.ts'
 import { oneForAll, oneForOne } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
-import type { Assertions, TestFunction } from './assertions.ts'
+import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 import { within } from './transport-stage.ts'
 
 /** Two connected nodes, or one node twice. */
@@ -60,11 +60,12 @@ export interface BehaviourContractOptions {
  * @param makeWorld called once per test; tests may run at the same time
  */
 export function behaviourContract(
-  test: TestFunction,
+  runner: TestRunner,
   name: string,
   makeWorld: () => BehaviourWorld | Promise<BehaviourWorld>,
   options: BehaviourContractOptions = {},
 ): void {
+  const test = withAssertions(runner)
   const promises = options.oneNode === true ? anywhere : { ...anywhere, ...overLinks }
   for (const [title, keep] of Object.entries(promises)) {
     if (options.isClient === true && OF_NODES.has(title)) continue

@@ -8,7 +8,7 @@ import {
   FileNotFoundError,
 } from '../runtime/disk.ts'
 import { SeededRandom } from '../runtime/random.ts'
-import type { Assertions, TestFunction } from './assertions.ts'
+import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 
 /** An empty disk, and the node that has it. */
 export interface DiskWorld {
@@ -37,7 +37,8 @@ export interface DiskWorld {
  * @param name put before each title
  * @param makeDisk called once per test; tests may run at the same time
  */
-export function diskContract(test: TestFunction, name: string, makeDisk: () => DiskWorld | Promise<DiskWorld>): void {
+export function diskContract(runner: TestRunner, name: string, makeDisk: () => DiskWorld | Promise<DiskWorld>): void {
+  const test = withAssertions(runner)
   for (const [title, keep] of Object.entries(promises)) {
     test(`${name}: ${title}`, async (t) => {
       const world = await makeDisk()

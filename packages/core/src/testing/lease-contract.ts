@@ -1,5 +1,5 @@
 import type { ClusterLease } from '../cluster/split-brain/lease.ts'
-import type { Assertions, TestFunction } from './assertions.ts'
+import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 
 /** A lease under test, as seen by two nodes. */
 export interface LeaseWorld {
@@ -19,10 +19,11 @@ const TTL_MS = 1_000
  * @param makeWorld called once per test
  */
 export function leaseContract(
-  test: TestFunction,
+  runner: TestRunner,
   name: string,
   makeWorld: () => LeaseWorld | Promise<LeaseWorld>,
 ): void {
+  const test = withAssertions(runner)
   for (const [title, keep] of Object.entries(promises)) {
     test(`${name}: ${title}`, async (t) => {
       const world = await makeWorld()

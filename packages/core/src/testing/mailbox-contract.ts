@@ -1,6 +1,6 @@
 import type { Mailbox, MailboxStrategy, MessageHead } from '../mailbox/mailbox.ts'
 import { SeededRandom } from '../runtime/random.ts'
-import type { Assertions, TestFunction } from './assertions.ts'
+import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 
 /** Options of {@link mailboxContract}. */
 export interface MailboxContractOptions {
@@ -18,11 +18,12 @@ export interface MailboxContractOptions {
  * @param makeStrategy called once per test
  */
 export function mailboxContract(
-  test: TestFunction,
+  runner: TestRunner,
   name: string,
   makeStrategy: () => MailboxStrategy,
   options: MailboxContractOptions = {},
 ): void {
+  const test = withAssertions(runner)
   for (const [title, keep] of Object.entries(promises)) {
     test(`${name}: ${title}`, async (t) => keep(t, new MailboxStage(makeStrategy(), options.enough ?? 1_000)))
   }

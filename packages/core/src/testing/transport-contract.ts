@@ -1,6 +1,6 @@
 import { AddressInUseError, DialError } from '../transport/link-errors.ts'
 import type { CloseCode } from '../transport/transport.ts'
-import type { Assertions, TestFunction } from './assertions.ts'
+import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 import { LinkRecorder, type TransportPair, TransportStage } from './transport-stage.ts'
 
 /** Options of {@link transportContract}. */
@@ -23,11 +23,12 @@ export interface TransportContractOptions {
  * @throws {RangeError} when `cannot` names a promise that does not exist
  */
 export function transportContract(
-  test: TestFunction,
+  runner: TestRunner,
   name: string,
   makePair: () => TransportPair | Promise<TransportPair>,
   options: TransportContractOptions = {},
 ): void {
+  const test = withAssertions(runner)
   const cannot = options.cannot ?? {}
   for (const title of Object.keys(cannot)) {
     if (!Object.hasOwn(promises, title)) throw new RangeError(`transportContract: no promise is titled "${title}"`)

@@ -1,5 +1,5 @@
 import { type Random, SeededRandom } from '@troupe/core'
-import type { TestFunction } from '@troupe/core/testing'
+import type { TestRunner } from '@troupe/core/testing'
 import type { BalancingStrategy, Target } from '../../balancing/strategy.ts'
 import { type Rules, testRules } from './rules.ts'
 
@@ -11,7 +11,7 @@ import { type Rules, testRules } from './rules.ts'
  * ```
  * @param make creates a new strategy. It must draw random numbers only from `random`
  */
-export function balancingContract(test: TestFunction, name: string, make: (random: Random) => BalancingStrategy): void {
+export function balancingContract(test: TestRunner, name: string, make: (random: Random) => BalancingStrategy): void {
   testRules(test, name, RULES, () => make(new SeededRandom(1)))
 }
 

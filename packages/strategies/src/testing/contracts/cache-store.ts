@@ -1,4 +1,4 @@
-import type { Assertions, TestFunction } from '@troupe/core/testing'
+import { type Assertions, type TestRunner, withAssertions } from '@troupe/core/testing'
 import type { CacheStore } from '../../caching/stores/store.ts'
 
 /** An empty store for one test. */
@@ -20,11 +20,12 @@ export interface CacheStoreFixture {
  * @param cannot the reason to skip all tests, such as a missing server
  */
 export function cacheStoreContract(
-  test: TestFunction,
+  runner: TestRunner,
   name: string,
   make: () => CacheStoreFixture | Promise<CacheStoreFixture>,
   cannot: string | null = null,
 ): void {
+  const test = withAssertions(runner)
   for (const [title, check] of Object.entries(RULES)) {
     const run = async (t: Assertions): Promise<void> => {
       const fixture = await make()

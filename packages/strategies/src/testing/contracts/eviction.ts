@@ -1,5 +1,5 @@
 import { SeededRandom } from '@troupe/core'
-import type { TestFunction } from '@troupe/core/testing'
+import type { TestRunner } from '@troupe/core/testing'
 import type { KeyPolicy } from '../../caching/eviction/key-policy.ts'
 import type { EvictionPolicy } from '../../caching/eviction/policy.ts'
 import { MemoryStore } from '../../caching/stores/memory.ts'
@@ -15,7 +15,7 @@ type MakePolicy = () => KeyPolicy | EvictionPolicy
  * ```
  * @param make creates a new policy
  */
-export function evictionContract(test: TestFunction, name: string, make: MakePolicy): void {
+export function evictionContract(test: TestRunner, name: string, make: MakePolicy): void {
   testRules(test, name, RULES, make)
 }
 

@@ -1,5 +1,5 @@
 import { is, requireOptions } from '@troupe/core'
-import type { TestFunction } from '@troupe/core/testing'
+import type { TestRunner } from '@troupe/core/testing'
 import type { ReplicationStrategy } from '../../replication/strategy.ts'
 import { type Rules, testRules } from './rules.ts'
 
@@ -20,7 +20,7 @@ export interface ReplicationContractOptions {
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function replicationContract(
-  test: TestFunction,
+  test: TestRunner,
   name: string,
   make: () => ReplicationStrategy,
   options: ReplicationContractOptions,

@@ -1,10 +1,11 @@
-import type { TestFunction } from '@troupe/core/testing'
+import { type TestRunner, withAssertions } from '@troupe/core/testing'
 
 /** Checks by the title of their rule. A check returns how the rule is broken, or null. */
 export type Rules<S> = Readonly<Record<string, (subject: S) => string | null>>
 
 /** Declares one test for each rule. An error of the subject breaks the rule too. */
-export function testRules<S>(test: TestFunction, name: string, rules: Rules<S>, subject: S): void {
+export function testRules<S>(runner: TestRunner, name: string, rules: Rules<S>, subject: S): void {
+  const test = withAssertions(runner)
   for (const [title, check] of Object.entries(rules))
     test(`${name}: ${title}`, async (t) => {
       const problem = problemOf(() => check(subject))

@@ -1,4 +1,4 @@
-import type { TestFunction } from '@troupe/core/testing'
+import type { TestRunner } from '@troupe/core/testing'
 import type { ShardingStrategy } from '../../sharding/strategy.ts'
 import { type Rules, testRules } from './rules.ts'
 
@@ -10,7 +10,7 @@ import { type Rules, testRules } from './rules.ts'
  * ```
  * @param make creates equal strategies, as each node of a cluster does
  */
-export function shardingContract(test: TestFunction, name: string, make: () => ShardingStrategy): void {
+export function shardingContract(test: TestRunner, name: string, make: () => ShardingStrategy): void {
   testRules(test, name, RULES, make)
 }
 
