@@ -19,6 +19,7 @@ export interface ErrorFields {
   readonly name: string
   readonly code: string | null
   readonly retryable: boolean
+  readonly isDeclined: boolean
 }
 
 export type FromThread =

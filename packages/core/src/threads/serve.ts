@@ -1,6 +1,7 @@
 /** The side of a threaded actor that runs in its thread. */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
+import { isDeclined } from '../actor/ask/replied.ts'
 import type { Actor } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogSink } from '../actor/logger.ts'
@@ -87,7 +88,7 @@ function logTo(port: MessagePort, progress: Progress): LogSink {
 }
 
 function errorFields(error: unknown): ErrorFields {
-  return { ...textsOf(error), retryable: isRetryable(error) }
+  return { ...textsOf(error), retryable: isRetryable(error), isDeclined: isDeclined(error) }
 }
 
 /** Reports the end of a request to the proxy. Each reply is posted immediately, because the next handler may block or crash. */

@@ -6,6 +6,7 @@ import {
   type Worker,
 } from 'node:worker_threads'
 import type { Origin } from '../actor/ask/origin.ts'
+import { markDeclined } from '../actor/ask/replied.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { requeue } from '../actor/cell/stash.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
@@ -262,6 +263,7 @@ export class Thread {
   }
 }
 
-function refusalOf({ message, name, code, retryable }: ErrorFields): ReplyError {
-  return new ReplyError(message, name, code, undefined, retryable)
+function refusalOf({ message, name, code, retryable, isDeclined }: ErrorFields): ReplyError {
+  const error = new ReplyError(message, name, code, undefined, retryable)
+  return isDeclined ? markDeclined(error) : error
 }

@@ -9,6 +9,7 @@ import type { BalancerControl } from './balancer.ts'
 import type { BalancerOptions } from './balancer-options.ts'
 import {
   balancer,
+  group,
   HashBalancing,
   LeastConnections,
   NodeFullError,
@@ -16,6 +17,7 @@ import {
   RetryBudget,
   RoundRobin,
   type Target,
+  Weighted,
 } from './index.ts'
 
 interface Desk {
@@ -707,4 +709,33 @@ test('the other targets share the requests evenly while the service of one waits
   for (let i = 0; i < 30; i++) counts[await within(runtime, front.ask('parse', '0'))]!++
 
   t.deepEqual(counts.toSorted(), [0, 10, 10, 10])
+})
+
+test('a followed node announces its weight, also after a restart, unless $add overrides it', async (t) => {
+  const { runtime, desk, ask } = await stage()
+  const network = memoryNetwork()
+  const at = (name, seeds) => createSystem({ name, runtime, log: false, transport: network.transport(), seeds })
+  const here = await at('here', [])
+  const there = await at('there', [here.address])
+  const { definition } = desk('big')
+  let big = null
+  const restart = async (options) => {
+    if (big !== null) await within(runtime, there.stop(big))
+    big = there.spawn(node(definition, options), { name: 'big' })
+    there.register(Desk, big)
+    await runtime.advance(1_000)
+  }
+  here.register(Desk, here.spawn(node(desk('small').definition, { weight: 0.5 })))
+  const front = here.spawn(balancer({ strategy: new Weighted(), follow: Desk }))
+  const weights = async () => (await within(runtime, report(front))).targets.map(({ weight }) => weight)
+  await restart({ weight: 2 })
+  const router = here.spawn(group({ follow: Desk }, { strategy: new Weighted() }))
+  for (const ref of [router, front]) t.is((await ask(ref, 20)).filter((name) => name === 'big').length, 16)
+
+  await restart({})
+  t.deepEqual(await weights(), [0.5, 1])
+  await within(runtime, front.ask('$add', { ref: here.findAll(Desk)[1], weight: 7 }))
+  await restart({ weight: 3 })
+  t.deepEqual(await weights(), [0.5, 7])
+  t.throws(() => node(definition, { weight: 0 }), { code: 'INVALID_OPTION' })
 })

@@ -24,7 +24,7 @@ export interface BalancerOptions<P> {
    * protocol, as in `balancer<Store>({ strategy })`.
    */
   readonly targets?: readonly (Ref<P> | WeightedTarget<P>)[]
-  /** Follows the actors registered under this protocol, here and on connected nodes, each of weight 1. */
+  /** Follows the actors registered under this protocol, here and on connected nodes. A `node` may announce its `weight`. */
   readonly follow?: Protocol<P>
   /** Finds the key of a request, for strategies that use one. Default: a string payload, or its `key`. */
   readonly key?: KeyFinder

@@ -423,7 +423,7 @@ test('ejection: the fifth failure in a row takes a target out for 30 s, a succes
   t.deepEqual(brief(outliers.ended('a', true, 1_000)), [['a', 31_000]])
 })
 
-test('ejection: each time is 30 s longer, at most 300 s; a sweep in service takes one time off', (t) => {
+test('ejection: each time is 30 s longer, at most 300 s; 10 s of successes take one time off', (t) => {
   const outliers = ejection(3, { sweepMs: 1e9 })
   let nowMs = 0
   const outForMs = repeat(12, () => {
@@ -436,9 +436,9 @@ test('ejection: each time is 30 s longer, at most 300 s; a sweep in service take
 
   const forgiving = ejection(3)
   fail(forgiving, 'a', 5, 0)
-  // Sweeps at 10, 20 and 30 s; it is in service again at the last one.
-  forgiving.ended('b', false, 30_000)
-  t.deepEqual(brief(fail(forgiving, 'a', 5, 30_000)), [['a', 60_000]])
+  for (const nowMs of [30_000, 40_000]) forgiving.ended('a', false, nowMs)
+  t.deepEqual(brief(fail(forgiving, 'a', 5, 40_000)), [['a', 70_000]])
+  t.deepEqual(brief(fail(forgiving, 'a', 5, 900_000)), [['a', 960_000]], 'time without requests takes nothing off')
 })
 
 test('ejection: at most 10 % of the targets are out at once, but one always may be', (t) => {

@@ -238,6 +238,10 @@ class Balancer {
     this.#sender.sendQueued()
   }
 
+  $weights(announcements: readonly AnyRef[]): void {
+    this.#targets.setWeights(announcements)
+  }
+
   $ended({ ref }: Terminated): void {
     this.#targets.drop(ref)
   }

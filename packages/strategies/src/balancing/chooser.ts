@@ -4,7 +4,7 @@ import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'
 import type { BalancingStrategy, Target } from './strategy.ts'
-import { isAgainst, type Verdict, verdictOf } from './verdict.ts'
+import { isAgainst, isAnswer, type Verdict, verdictOf } from './verdict.ts'
 
 /** A target that can be asked. */
 export interface Askable extends Target, Recorded {
@@ -262,7 +262,7 @@ export class Chooser<T extends Askable> {
         },
         (error) => {
           // An actor without this message never reports. One that could not be reached is asked again.
-          if (error instanceof AskError && verdictOf(error) === 'answered') target.reports = false
+          if (error instanceof AskError && isAnswer(verdictOf(error))) target.reports = false
         },
       )
       .finally(() => this.#asked.delete(target))

@@ -19,6 +19,7 @@ import { type AnyProtocol, refuse } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
 import { recentMean } from './strategy.ts'
+import { announceWeight, isWeight } from './targets/weights.ts'
 import { verdictOf } from './verdict.ts'
 
 /** The limits of a node, and the supervision of its service. */
@@ -35,6 +36,8 @@ export interface NodeOptions {
    * until that is settled. Default 30,000.
    */
   readonly tellTimeoutMs?: number
+  /** Its weight in the balancers and groups that `follow` it, unless `$add` gives it another one. Default 1. */
+  readonly weight?: number
   /** The supervision of the service. Default: `alwaysRestart`. The node stops when its service does. */
   readonly supervise?: Supervision
 }
@@ -96,12 +99,14 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     maxInFlight: is.integer(1),
     maxQueued: is.integer(0),
     tellTimeoutMs: is.number(1),
+    weight: isWeight,
     supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Inner> = { id: service.id }
   return actor(
     token,
     (ctx) => {
+      if (options.weight !== undefined) announceWeight(ctx, options.weight)
       const ref = ctx.spawn(hosted(service), {
         name: SERVICE_NAME,
         supervise: supervisionOf(service, options.supervise),
@@ -116,7 +121,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
 class Node {
   readonly #ctx: Context<Inner>
   readonly #service: Ref<AnyProtocol>
-  readonly #limits: Required<Omit<NodeOptions, 'supervise'>>
+  readonly #limits: Required<Omit<NodeOptions, 'supervise' | 'weight'>>
   readonly #meter = new ServiceMeter()
   #waiting: Waiting[] = []
   /** No waiting request expires before this time. */
@@ -129,7 +134,11 @@ class Node {
   #drained: Deferred<void>[] | null = null
   #whenIdle: (() => void) | null = null
 
-  constructor(ctx: Context<Inner>, service: Ref<AnyProtocol>, limits: Required<Omit<NodeOptions, 'supervise'>>) {
+  constructor(
+    ctx: Context<Inner>,
+    service: Ref<AnyProtocol>,
+    limits: Required<Omit<NodeOptions, 'supervise' | 'weight'>>,
+  ) {
     this.#ctx = ctx
     this.#service = service
     this.#limits = limits

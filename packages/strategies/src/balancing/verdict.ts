@@ -1,10 +1,12 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
+import { isDeclined } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 
 /**
  * The conclusion from a failed ask about its target.
  *
- * - `answered`: nothing; the answer is an error, or no target could do better.
+ * - `answered`: nothing; the answer is the application's own refusal, or no target could do better.
+ * - `rejected`: the answer is an error that may be a refusal or a failure. Only a comparison with other targets can tell.
  * - `withdrawn`: nothing; the asker has aborted the ask.
  * - `failed`: its handler failed.
  * - `silent`: there was no answer before the deadline, or the target does not know what came of an ask of its own. The
@@ -14,20 +16,41 @@ import { refusalOf } from '../relay.ts'
  * - `away`: it was not reached, so no handler saw the request.
  * - `lost`: the connection or the target ended before the answer. The request may have been handled.
  */
-export type Verdict = 'answered' | 'withdrawn' | 'failed' | 'silent' | 'unread' | 'full' | 'draining' | 'away' | 'lost'
+export type Verdict =
+  | 'answered'
+  | 'rejected'
+  | 'withdrawn'
+  | 'failed'
+  | 'silent'
+  | 'unread'
+  | 'full'
+  | 'draining'
+  | 'away'
+  | 'lost'
 
 export function verdictOf(error: AskError): Verdict {
   const { outcome, reason } = error
-  if (outcome === 'failed') return REFUSED[refusalOf(error) ?? ''] ?? (isFailure(error) ? 'failed' : 'answered')
+  if (outcome === 'failed') return verdictOfAnswer(error)
   // The target has answered: it can be reached, whatever it could not reach itself.
   if (outcome === 'unknown' && reason !== 'not-serializable' && error.cause instanceof ReplyError) return 'silent'
   if (reason === 'timeout') return outcome === 'unknown' ? 'silent' : 'unread'
   return BY_REASON[reason] ?? (outcome === 'unknown' ? 'lost' : 'away')
 }
 
+function verdictOfAnswer(error: AskError): Verdict {
+  const code = refusalOf(error) ?? ''
+  if (error.cause instanceof ActorFailedError || FAILURE_CODES.has(code)) return 'failed'
+  return REFUSED[code] ?? (isDeclined(error) ? 'answered' : 'rejected')
+}
+
+/** Whether the target has answered, and the answer may be the right one. */
+export function isAnswer(verdict: Verdict): boolean {
+  return verdict === 'answered' || verdict === 'rejected'
+}
+
 /** Whether strategies count it against the target: another one might have answered. */
 export function isAgainst(verdict: Verdict): boolean {
-  return verdict !== 'answered' && verdict !== 'withdrawn' && verdict !== 'failed'
+  return !isAnswer(verdict) && verdict !== 'withdrawn' && verdict !== 'failed'
 }
 
 /** Whether a handler has seen the request, or may have. */
@@ -47,20 +70,36 @@ const REFUSED: Readonly<Record<string, Verdict>> = {
 }
 
 const BY_REASON: Readonly<Partial<Record<AskFailureReason, Verdict>>> = {
-  unhandled: 'answered',
-  'not-serializable': 'answered',
+  unhandled: 'rejected',
+  'not-serializable': 'rejected',
   aborted: 'withdrawn',
   'self-ask': 'answered',
   'mailbox-full': 'full',
   'outbound-full': 'full',
 }
 
-/**
- * Whether a handler failed. One behind a `node` or another balancer arrives as a refusal, with the code of what was
- * thrown: errors without one are `ACTOR_FAILED` there, those of the host have names like ECONNREFUSED.
- */
-function isFailure({ cause }: AskError): boolean {
-  if (cause instanceof ActorFailedError) return true
-  const code = cause instanceof Error && 'causeCode' in cause ? cause.causeCode : null
-  return code === 'ACTOR_FAILED' || (typeof code === 'string' && /^E[A-Z0-9]+$|^ERR_/.test(code))
-}
+/** The codes of Troupe and of the host that never blame the request, even if a handler passes them to `ctx.replyError`. */
+const FAILURE_CODES: ReadonlySet<string> = new Set([
+  'ACTOR_FAILED',
+  'NO_ROUTEES',
+  'QUEUE_TIMEOUT',
+  'STRATEGY_FAILED',
+  'EADDRNOTAVAIL',
+  'EAI_AGAIN',
+  'ECONNABORTED',
+  'ECONNREFUSED',
+  'ECONNRESET',
+  'EHOSTDOWN',
+  'EHOSTUNREACH',
+  'EIO',
+  'EMFILE',
+  'ENETDOWN',
+  'ENETUNREACH',
+  'ENFILE',
+  'ENOMEM',
+  'ENOSPC',
+  'ENOTFOUND',
+  'EPIPE',
+  'EROFS',
+  'ETIMEDOUT',
+])

@@ -7,7 +7,7 @@ import { sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
 import { nameOf, type Origin, OwnMessage } from '../ask/origin.ts'
-import { asReplied } from '../ask/replied.ts'
+import { asDeclined } from '../ask/replied.ts'
 import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
 import { checkName, type Deferred, Forwarded, idOf, type Protocol } from '../protocol.ts'
@@ -234,7 +234,7 @@ export class Incarnation implements Context<AnyProtocol> {
   replyError(error: unknown): Forwarded {
     this.check('replyError')
     const origin = this.#cell.takeOrigin()
-    if (origin !== null) refuse(origin, asReplied(error))
+    if (origin !== null) refuse(origin, asDeclined(error))
     return Forwarded.instance
   }
 

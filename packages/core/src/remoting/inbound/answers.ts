@@ -2,7 +2,7 @@ import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../actor/ask/origin.ts'
 import type { PendingAsk } from '../../actor/ask/pending-ask.ts'
-import { isReplied, markReplied } from '../../actor/ask/replied.ts'
+import { isDeclined, isReplied, markDeclined, markReplied } from '../../actor/ask/replied.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
@@ -98,6 +98,8 @@ export class AnswerRoute {
 /** The flags of a failure. */
 const RETRYABLE = 1
 const REPLIED = 2
+/** A node of 0.2.0 neither sets nor reads it. */
+const DECLINED = 4
 
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
 const MAX_TEXT = 16 * 1024
@@ -191,7 +193,8 @@ function causeOf(error: Error, reason: WireReason, marksReplies: boolean): Cause
   const [causeName, causeCode] = isWrapped ? [error.causeName, error.causeCode] : [name, code]
   const cause: Cause = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)]
   if (reason !== 'refused') return cause
-  const flags = (isRetryable(error) ? RETRYABLE : 0) | (marksReplies && isReplied(error) ? REPLIED : 0)
+  const marks = (isReplied(error) ? REPLIED : 0) | (isDeclined(error) ? DECLINED : 0)
+  const flags = (isRetryable(error) ? RETRYABLE : 0) | (marksReplies ? marks : 0)
   if (flags !== 0) cause.push(flags)
   return cause
 }
@@ -210,6 +213,7 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   if (reason === 'handler') return void origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
   const cause = new ReplyError(message, causeName, causeCode, undefined, (flags & RETRYABLE) !== 0)
   if ((flags & REPLIED) !== 0) markReplied(cause)
+  if ((flags & DECLINED) !== 0) markDeclined(cause)
   if (reason === 'refused') return void origin.fail(cause, reason)
   // The failure of another ask, which the actor made for this one. Nodes of preview 1 do not send it.
   const behind = causeName === '' ? undefined : cause

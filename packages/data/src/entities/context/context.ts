@@ -8,7 +8,7 @@ import {
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
-import { Forwarded } from '@troupe/core/internal'
+import { asDeclined, Forwarded } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
@@ -290,7 +290,7 @@ export class LifeContext {
   get replyError() {
     return (error: unknown): Forwarded => {
       const life = this.#life
-      if (life.message !== null) life.decide(refusalOf(life.message, error))
+      if (life.message !== null) life.decide(refusalOf(life.message, asDeclined(error)))
       return Forwarded.instance
     }
   }

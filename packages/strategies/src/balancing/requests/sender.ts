@@ -9,7 +9,7 @@ import { Health } from '../targets/health.ts'
 import type { Member } from '../targets/member.ts'
 import { Selection } from '../targets/selection.ts'
 import type { TargetSet } from '../targets/target-set.ts'
-import { isSeen, type Verdict } from '../verdict.ts'
+import { isAnswer, isSeen, type Verdict } from '../verdict.ts'
 import { NOTHING, type Request } from './request.ts'
 import { type ExpiryTimer, RequestQueue } from './request-queue.ts'
 
@@ -184,7 +184,7 @@ export class Sender {
       request.copies = request.copies.filter((other) => other !== copy)
       if (isSeen(verdict)) request.doubt = error
       // Otherwise the other copy may still be answered.
-      if (verdict === 'answered' || request.copies.length === 0) {
+      if (isAnswer(verdict) || request.copies.length === 0) {
         this.#endCopies(request)
         this.#retryOrReject(request, error, verdict)
       }
@@ -209,7 +209,8 @@ export class Sender {
   }
 
   #ended({ request, target, isTrial, sentMs }: Copy, verdict: Verdict, nowMs: number): void {
-    this.#health.ended(target, verdict, isTrial, request.dueMs - sentMs, nowMs)
+    const isByKey = this.chooser.strategy.byKey === true || this.#parts.affinity !== null
+    this.#health.ended(target, verdict, isTrial, request.dueMs - sentMs, nowMs, isByKey ? request.key : undefined)
   }
 
   /** No target has the request any more, or its answer is not needed. */
@@ -226,7 +227,7 @@ export class Sender {
   }
 
   #retryOrReject(request: Request, error: unknown, verdict: Verdict): void {
-    if (verdict === 'answered' || verdict === 'failed') return void request.reply?.reject(relayed(error))
+    if (isAnswer(verdict) || verdict === 'failed') return void request.reply?.reject(relayed(error))
     const inTime = this.#ctx.clock.now() < request.dueMs
     const obstacle = inTime ? this.#obstacle(request, verdict) : ''
     if (obstacle === null) this.#queueAgain(request)

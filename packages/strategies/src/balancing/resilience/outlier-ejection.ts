@@ -1,5 +1,6 @@
 import { checkOptions, is } from '@troupe/core'
 import { defined } from '@troupe/core/internal'
+import { rejectsUnusually, Streak, type Tally } from './rejections.ts'
 
 /** When a target with many errors gets no requests for a while. */
 export interface EjectOptions {
@@ -51,11 +52,18 @@ export interface Ejection {
 interface Record {
   readonly id: string
   inARow: number
+  /** Whether its latest request counts as a failure. */
+  isFailing: boolean
   /** Since the last comparison. */
   answered: number
   failed: number
+  /** The rejections that were not charged as failures. Those routed by key are left out, because keys differ between targets. */
+  rejected: number
+  streak: Streak | null
+  /** The start of the healthy time that has not lowered `timesEjected` yet; null from an ejection until the next success. */
+  wellSinceMs: number | null
   untilMs: number
-  /** Decreases with each comparison while the target is in service. */
+  /** Decreases for each `sweepMs` between successes. Time without requests proves no recovery. */
   timesEjected: number
 }
 
@@ -70,6 +78,8 @@ const NONE: readonly Ejection[] = []
 export class OutlierEjection {
   readonly #settings: Required<EjectOptions>
   readonly #records = new Map<string, Record>()
+  /** Of all targets, since the start. */
+  readonly #all: Tally = { ended: 0, rejected: 0 }
   #sweepAtMs: number
   #total = 0
 
@@ -105,7 +115,18 @@ export class OutlierEjection {
     for (const id of this.#records.keys()) if (!present.has(id)) this.#records.delete(id)
     for (const id of ids) {
       if (this.#records.has(id)) continue
-      this.#records.set(id, { id, inARow: 0, answered: 0, failed: 0, untilMs: 0, timesEjected: 0 })
+      this.#records.set(id, {
+        id,
+        inARow: 0,
+        isFailing: false,
+        answered: 0,
+        failed: 0,
+        rejected: 0,
+        streak: null,
+        wellSinceMs: null,
+        untilMs: 0,
+        timesEjected: 0,
+      })
     }
   }
 
@@ -114,14 +135,49 @@ export class OutlierEjection {
     const swept = nowMs >= this.#sweepAtMs ? this.#sweep(nowMs) : NONE
     const record = this.#records.get(id)
     if (record === undefined) return swept
+    this.#all.ended++
+    if (!failed) this.#succeeded(record, nowMs)
+    return this.#count(record, failed ? 1 : 0, nowMs) ? [...swept, record] : swept
+  }
+
+  /** Like `ended`, for an error that is a failure only if the other targets succeed. @param key if the request was routed by it */
+  rejected(id: string, key: string | undefined, nowMs: number): readonly Ejection[] {
+    const swept = nowMs >= this.#sweepAtMs ? this.#sweep(nowMs) : NONE
+    const record = this.#records.get(id)
+    if (record === undefined) return swept
+    record.streak ??= new Streak(this.#settings.failures, this.#all)
+    this.#all.ended++
+    this.#all.rejected++
+    const failures = record.streak.add(key, this.#all)
+    if (failures === 0 && key === undefined) record.rejected++
+    return this.#count(record, failures, nowMs) ? [...swept, record] : swept
+  }
+
+  isFailing(id: string): boolean {
+    return this.#records.get(id)?.isFailing === true
+  }
+
+  #succeeded(record: Record, nowMs: number): void {
+    record.streak = null
+    if (record.timesEjected === 0 || nowMs < record.untilMs) return
+    const { sweepMs } = this.#settings
+    record.wellSinceMs ??= nowMs
+    const periods = Math.floor((nowMs - record.wellSinceMs) / sweepMs)
+    record.wellSinceMs += periods * sweepMs
+    record.timesEjected = Math.max(0, record.timesEjected - periods)
+  }
+
+  /** Counts one request. @param failures may include the rejections before it. @returns whether the target is ejected */
+  #count(record: Record, failures: number, nowMs: number): boolean {
     record.answered++
-    if (!failed) {
+    record.isFailing = failures > 0
+    if (!record.isFailing) {
       record.inARow = 0
-      return swept
+      return false
     }
     record.failed++
-    if (++record.inARow < this.#settings.failures) return swept
-    return this.#eject(record, nowMs) ? [...swept, record] : swept
+    record.inARow += failures
+    return record.inARow >= this.#settings.failures && this.#eject(record, nowMs)
   }
 
   #sweep(nowMs: number): readonly Ejection[] {
@@ -129,11 +185,12 @@ export class OutlierEjection {
     const sweeps = 1 + Math.floor((nowMs - this.#sweepAtMs) / sweepMs)
     this.#sweepAtMs += sweeps * sweepMs
     const inService = [...this.#records.values()].filter(({ untilMs }) => untilMs <= nowMs)
-    for (const record of inService) record.timesEjected = Math.max(0, record.timesEjected - sweeps)
+    chargeRejections(inService)
     const outliers = this.#outliers(inService.filter(({ answered }) => answered >= minRequests))
     for (const record of this.#records.values()) {
       record.answered = 0
       record.failed = 0
+      record.rejected = 0
     }
     return outliers.filter((record) => this.#eject(record, nowMs))
   }
@@ -157,10 +214,22 @@ export class OutlierEjection {
     if (out.includes(record)) return false
     if (out.length >= Math.max(1, Math.floor(this.#records.size * maxShare))) return false
     record.timesEjected++
+    record.wellSinceMs = null
     record.untilMs = nowMs + Math.min(maxMs, baseMs * record.timesEjected)
     this.#total++
     return true
   }
+}
+
+/** Counts the rejections of a target as failures if it has far more of them than the others. */
+function chargeRejections(records: readonly Record[]): void {
+  const all: Tally = { ended: 0, rejected: 0 }
+  for (const { answered, rejected } of records) {
+    all.ended += answered
+    all.rejected += rejected
+  }
+  for (const record of records)
+    if (rejectsUnusually({ ended: record.answered, rejected: record.rejected }, all)) record.failed += record.rejected
 }
 
 function successRate({ answered, failed }: Record): number {

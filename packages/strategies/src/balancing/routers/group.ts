@@ -24,6 +24,7 @@ import {
   type TargetControl,
   type TargetSet,
 } from '../targets/target-set.ts'
+import { Weights } from '../targets/weights.ts'
 import { Router, type RouterControl, type RouterNotices, type RouterOptions, routerChecks } from './router.ts'
 
 /** Refs, with or without weights; or the actors registered under a protocol, here and on connected nodes. */
@@ -68,6 +69,7 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
         $followed: (refs) => router.targets.follow(refs),
         $near: (refs) => router.targets.setNear(refs),
         $followers: (refs) => router.targets.setFollowers(refs),
+        $weights: (refs) => router.targets.setWeights(refs),
       }
     },
     { supervise: alwaysResume },
@@ -90,6 +92,7 @@ interface Listing {
 }
 
 interface Listed {
+  readonly weights: readonly AnyRef[]
   readonly followers: readonly AnyRef[]
   readonly followed: readonly Ref<AnyProtocol>[]
 }
@@ -99,14 +102,16 @@ function following(ctx: Context<Inner>, follow: Protocol<AnyProtocol>): (targets
   subscribeTo(ctx, follow)
   const listing = ctx.spawn(listingOf(follow), { name: 'listing' })
   return async (targets) => {
-    const { followers, followed } = await listing.ask('refs')
+    const { weights, followers, followed } = await listing.ask('refs')
     targets.setFollowers(followers)
+    targets.setWeights(weights)
     targets.follow(followed)
     ctx.stop(listing)
   }
 }
 
 interface ListingMessages extends Listing {
+  weights: (refs: readonly AnyRef[]) => void
   followers: (refs: readonly AnyRef[]) => void
   followed: (refs: readonly Ref<AnyProtocol>[]) => void
 }
@@ -118,23 +123,28 @@ interface ListingMessages extends Listing {
 function listingOf(follow: Protocol<AnyProtocol>): Actor<Listing> {
   const token: Protocol<ListingMessages> = { id: 'listing' }
   return actor(token, (ctx) => {
+    let weights: readonly AnyRef[] = []
     let followers: readonly AnyRef[] = []
     let followed: readonly Ref<AnyProtocol>[] | null = null
     let asked: Deferred<Listed> | null = null
     ctx.subscribe(followersOf(follow), 'followers')
+    ctx.subscribe(Weights, 'weights')
     ctx.subscribe(follow, 'followed')
     return {
       refs: () => {
-        if (followed !== null) return { followers, followed }
+        if (followed !== null) return { weights, followers, followed }
         asked = ctx.reply()
         return asked
+      },
+      weights: (refs) => {
+        weights = refs
       },
       followers: (refs) => {
         followers = refs
       },
       followed: (refs) => {
         followed = refs
-        asked?.resolve({ followers, followed })
+        asked?.resolve({ weights, followers, followed })
       },
     }
   })

@@ -1,5 +1,5 @@
 import type { OutlierEjection } from '../resilience/outlier-ejection.ts'
-import type { Verdict } from '../verdict.ts'
+import { isAnswer, type Verdict } from '../verdict.ts'
 import type { Member } from './member.ts'
 import type { TargetSet } from './target-set.ts'
 
@@ -67,8 +67,13 @@ export function changesAtMs(members: readonly Member[], nowMs: number): number {
  */
 const EVIDENCE_MS = 1_000
 
-/** The verdicts that judge the service. The others are about the way to it. */
-const OF_THE_SERVICE: ReadonlySet<Verdict> = new Set(['answered', 'failed', 'silent', 'unread'])
+/** Whether the end of a request says something about the service of its target. */
+function isEvidence(target: Member, verdict: Verdict, hadMs: number, nowMs: number): boolean {
+  if (verdict === 'silent' || verdict === 'unread') return Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS
+  // All requests that one restart or one broken connection takes with it count as one failure.
+  if (verdict === 'lost') return !target.capacity.isAway(nowMs)
+  return isAnswer(verdict) || verdict === 'failed'
+}
 
 /**
  * Takes targets out of service and back, by the outcome of their requests. One that cannot be reached is out for
@@ -100,26 +105,35 @@ export class Health {
    *
    * @param isTrial as `begin` has returned it
    * @param hadMs the time from sending it to its deadline
+   * @param key the key that has tied the request to this target, if any
    */
-  ended(target: Member, verdict: Verdict, isTrial: boolean, hadMs: number, nowMs: number): void {
+  ended(target: Member, verdict: Verdict, isTrial: boolean, hadMs: number, nowMs: number, key?: string): void {
+    if (isEvidence(target, verdict, hadMs, nowMs)) this.#judge(target, verdict, nowMs, key)
     if (verdict === 'full') target.capacity.refused(target.openAsks, nowMs)
     if (verdict === 'draining') target.draining = true
     if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
-    if (verdict === 'answered' || verdict === 'failed') target.capacity.reached(nowMs)
-    const isLate = verdict === 'silent' || verdict === 'unread'
-    const isEvidence = !isLate || Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS
-    if (OF_THE_SERVICE.has(verdict) && isEvidence) this.#judge(target, verdict !== 'answered', nowMs)
-    if (verdict === 'answered' || verdict === 'failed') target.silence.end(nowMs)
+    if (isAnswer(verdict) || verdict === 'failed') {
+      target.capacity.reached(nowMs)
+      target.silence.end(nowMs)
+    }
     if (target.openAsks === 0) target.silence.pause(nowMs)
-    if (isTrial && target.circuit.tried(verdict === 'answered')) target.backSinceMs = nowMs
-    if (isTrial || verdict !== 'answered') this.#targets.refresh()
+    if (isTrial) {
+      const hasPassed = isAnswer(verdict) && this.#outliers?.isFailing(target.id) !== true
+      if (target.circuit.tried(hasPassed)) target.backSinceMs = nowMs
+    }
+    if (isTrial || !isAnswer(verdict)) this.#targets.refresh()
   }
 
-  #judge({ id: judged }: Member, failed: boolean, nowMs: number): void {
-    if (this.#outliers === null) return
-    if (this.#version !== this.#targets.version) this.#outliers.members([...this.#targets.all].map((each) => each.id))
+  #judge({ id: judged }: Member, verdict: Verdict, nowMs: number, key: string | undefined): void {
+    const outliers = this.#outliers
+    if (outliers === null) return
+    if (this.#version !== this.#targets.version) outliers.members([...this.#targets.all].map((each) => each.id))
     this.#version = this.#targets.version
-    for (const { id, untilMs } of this.#outliers.ended(judged, failed, nowMs)) {
+    const ejections =
+      verdict === 'rejected'
+        ? outliers.rejected(judged, key, nowMs)
+        : outliers.ended(judged, verdict !== 'answered', nowMs)
+    for (const { id, untilMs } of ejections) {
       this.#targets.get(id)?.circuit.open(untilMs)
       this.#targets.refresh()
     }

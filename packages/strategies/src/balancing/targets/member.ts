@@ -30,6 +30,8 @@ export class Member implements Askable {
   place: string
   readonly ref: Ref<AnyProtocol>
   weight: number
+  /** The weight from `targets` or `$add`, which overrides an announced one. */
+  givenWeight: number | undefined
   zone: string | undefined
   openAsks = 0
   readonly recent: RecentErrors = new RecentErrors()
@@ -52,14 +54,15 @@ export class Member implements Askable {
 
   constructor(
     { id, place }: Pick<Member, 'id' | 'place'>,
-    { ref, weight = 1, zone }: WeightedTarget<AnyProtocol>,
+    { ref, weight, zone }: WeightedTarget<AnyProtocol>,
     followed: boolean,
     fullTimeoutMs: number,
   ) {
     this.id = id
     this.place = place
     this.ref = ref
-    this.weight = weight
+    this.weight = weight ?? 1
+    this.givenWeight = weight
     this.zone = zone
     this.followed = followed
     this.capacity = new Capacity(fullTimeoutMs)

@@ -13,11 +13,12 @@ import type { AnyProtocol } from '../../relay.ts'
 import type { Choices } from '../chooser.ts'
 import { type AvailabilityBounds, availableOf, changesAtMs, isNewAndFull } from './health.ts'
 import { Member, placeOfRef, type WeightedTarget } from './member.ts'
+import { AnnouncedWeights, isWeight, Weights } from './weights.ts'
 
 /** The messages of a balancer or group to change its targets. */
 export interface TargetControl<P> {
   /**
-   * Adds a target, or changes its weight; the default is 1. A restarted target keeps its weight and zone, unless new
+   * Adds a target, or changes its weight; the default is the announced one, or 1. A restarted target keeps its weight and zone, unless new
    * ones are given.
    */
   $add: (target: Ref<P> | WeightedTarget<P>) => void
@@ -46,10 +47,6 @@ export function asTarget<P>(given: Ref<P> | WeightedTarget<P>): WeightedTarget<P
 
 function isZone(value: unknown): string | null {
   return typeof value === 'string' ? null : 'a string'
-}
-
-function isWeight(value: unknown): string | null {
-  return typeof value === 'number' && value > 0 && value <= Number.MAX_SAFE_INTEGER ? null : 'a number above 0'
 }
 
 /** Checks the protocol to follow. Only its id is used. */
@@ -84,6 +81,7 @@ export interface Listings {
   $followed: (refs: readonly Ref<AnyProtocol>[]) => void
   $near: (refs: readonly Ref<AnyProtocol>[]) => void
   $followers: (refs: readonly AnyRef[]) => void
+  $weights: (announcements: readonly AnyRef[]) => void
 }
 
 /** The balancers and groups that follow a protocol are registered under this one. */
@@ -97,6 +95,7 @@ export function subscribeTo(ctx: Context<Listings>, followed: Protocol<AnyProtoc
   ctx.register(followers as Protocol<never>)
   // First, so that it is known which of the followed actors are followers.
   ctx.subscribe(followers, '$followers')
+  ctx.subscribe(Weights, '$weights')
   ctx.subscribe(followed, '$followed')
   ctx.subscribe(followed, '$near', { reachable: true })
 }
@@ -111,6 +110,7 @@ export class TargetSet implements Choices<Member> {
   /** The last `$followed`, and the ids of the last `$followers`. */
   #listed: readonly Ref<AnyProtocol>[] = []
   #followers: ReadonlySet<string> = new Set()
+  #announced = new AnnouncedWeights([])
   /** The ids of listed targets that were removed. The next list must not bring them back. */
   readonly #removed = new Set<string>()
   /** By place, the weight and zone of removed targets. A target that joins at the same place has restarted. */
@@ -172,12 +172,13 @@ export class TargetSet implements Choices<Member> {
   add(target: WeightedTarget<AnyProtocol>, slot?: string): void {
     const known = this.#members.get(target.ref.id)
     if (known === undefined) return void this.#insert(target, this.#removed.delete(target.ref.id), slot)
-    known.weight = target.weight ?? 1
+    known.givenWeight = target.weight
+    known.weight = this.#weightOf(known)
     known.zone = target.zone
     this.#changed()
   }
 
-  /** Adds all listed targets, except removed ones, and removes the others. New ones have the weight 1, or the one that they had before. */
+  /** Adds all listed targets, except removed ones, and removes the others. */
   follow(listed: readonly Ref<AnyProtocol>[]): void {
     this.#listed = listed
     const targets = this.#withoutCircles(listed)
@@ -185,6 +186,21 @@ export class TargetSet implements Choices<Member> {
     for (const { ref, followed } of [...this.#members.values()]) if (followed && !ids.has(ref.id)) this.#unlist(ref)
     for (const id of this.#removed) if (!ids.has(id)) this.#removed.delete(id)
     for (const ref of targets) if (!this.#members.has(ref.id) && !this.#removed.has(ref.id)) this.#insert({ ref }, true)
+  }
+
+  setWeights(announcements: readonly AnyRef[]): void {
+    this.#announced = new AnnouncedWeights(announcements)
+    for (const member of this.#members.values()) {
+      // A stopping node withdraws its announcement first, which must not move its keys twice.
+      if (this.#announced.of(member.ref) === undefined) continue
+      const weight = this.#weightOf(member)
+      if (member.weight !== weight) this.#changed()
+      member.weight = weight
+    }
+  }
+
+  #weightOf({ givenWeight, ref }: Member): number {
+    return givenWeight ?? this.#announced.of(ref) ?? 1
   }
 
   /** Sets which actors follow the same protocol. */
@@ -218,6 +234,7 @@ export class TargetSet implements Choices<Member> {
     const before = this.#predecessor(place)
     const names = { id: slot ?? target.ref.id, place }
     const member = new Member(names, { ...before, ...defined(target) }, followed, this.#fullTimeoutMs)
+    member.weight = this.#weightOf(member)
     if (this.#bounds.newForMs > 0) this.#joins(member, this.#ctx.clock.now())
     if (before !== undefined) member.backSinceMs = this.#ctx.clock.now()
     this.#ctx.watch(member.ref, '$ended')
@@ -231,7 +248,7 @@ export class TargetSet implements Choices<Member> {
       if (member.place !== place) continue
       // The earlier run is not known to have ended. The new one takes over its keys.
       member.place = member.id
-      return { weight: member.weight, zone: member.zone }
+      return { weight: member.givenWeight, zone: member.zone }
     }
     const before = this.#left.get(place)
     this.#left.delete(place)
@@ -275,7 +292,7 @@ export class TargetSet implements Choices<Member> {
   drop(ref: AnyRef): void {
     const member = this.#delete(ref)
     if (member === undefined) return
-    this.#left.set(member.place, { weight: member.weight, zone: member.zone })
+    this.#left.set(member.place, { weight: member.givenWeight, zone: member.zone })
     for (const oldest of this.#left.keys()) if (this.#left.size > MAX_PLACES) this.#left.delete(oldest)
   }
 
