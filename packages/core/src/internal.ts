@@ -20,6 +20,7 @@ export type { MemberChanges, Renewal } from './cluster/membership/member-table.t
 export { pledges } from './cluster/membership/pledges.ts'
 export { SharedPayload } from './codec/encoded.ts'
 export { lostClassIn } from './codec/lost-class.ts'
+export { estimateBytes, Joiner, PART_BYTES, split, type ValuePart } from './codec/parts.ts'
 export { isRetryable, read, textsOf, toError } from './errors.ts'
 export { defined, editDistance } from './options.ts'
 export { AccessError, type Call, type Relay } from './remoting/clients/access.ts'

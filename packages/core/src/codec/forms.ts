@@ -53,7 +53,7 @@ const TYPED_ARRAYS: Readonly<Record<number, { readonly name: string; new (bytes:
 const CLASSES = [Date, Map, Set, Error, ArrayBuffer, RegExp, Promise, WeakMap, WeakSet, Blob]
 
 /** Classes that would arrive as something else, or not at all. */
-const REFUSED: Readonly<Record<string, string>> = {
+export const REFUSED: Readonly<Record<string, string>> = {
   RegExp: 'a RegExp',
   Promise: 'a promise (await it first)',
   WeakMap: 'a WeakMap',
@@ -172,7 +172,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
   }
 }
 
-function viewItem(view: ArrayBufferView): unknown {
+export function viewItem(view: ArrayBufferView): unknown {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
   // The name is the same in each realm. A Buffer is a `Uint8Array`.
   const name = (view as Uint8Array)[Symbol.toStringTag] as string
@@ -184,7 +184,7 @@ function viewItem(view: ArrayBufferView): unknown {
 /**
  * The name of its class, also for objects of another realm, such as a frame of a page or a test environment with a DOM.
  */
-function kindOf(value: object): string {
+export function kindOf(value: object): string {
   return CLASSES.find((each) => value instanceof each)?.name ?? (value instanceof Object ? '' : nameOf(value))
 }
 

@@ -1,5 +1,6 @@
+import { Joiner } from '@troupe/core/internal'
 import { StaleEpochError } from '../failover/fence.ts'
-import type { Append, Appended, Install, View } from './replica-protocol.ts'
+import type { Append, Appended, Install, Part, View } from './replica-protocol.ts'
 import { comparePositions, type LogEntry, type Position, type ReplicationLog, START } from './replication-log.ts'
 import { type Group, joined, type Standing } from './standing.ts'
 import type { StateMachine } from './state-machine.ts'
@@ -13,6 +14,8 @@ export class Copy {
   epoch = 0
   #applied = 0
   #standing: Standing | null = null
+  /** The unfinished transfer. The state and the position change only with its last part. */
+  #incoming: { readonly transfer: number; readonly joiner: Joiner; count: number } | null = null
 
   constructor(path: string, machine: StateMachine<unknown, unknown>, log: ReplicationLog) {
     this.#path = path
@@ -47,9 +50,10 @@ export class Copy {
     if (standing !== null && comparePositions(floor, standing.floor) > 0) this.#standing = { ...standing, floor }
   }
 
-  /** Appends an entry to the log, which is applied later. */
-  enter(entry: LogEntry): void {
-    this.log.append(entry, this.#applied)
+  /** Adopts an epoch, and drops the parts that an earlier primary has sent. */
+  adopt(epoch: number): void {
+    this.epoch = epoch
+    this.#incoming = null
   }
 
   /** Applies the next entry. @returns its result @throws what the state machine throws, after counting it as applied */
@@ -68,7 +72,22 @@ export class Copy {
     const { sequence, epoch } = this.position
     const fits = previous.sequence === sequence && previous.epoch === epoch
     if (fits) for (const entry of entries) this.#take(entry)
-    return { fits, position: this.position }
+    if (group === undefined) return { fits, position: this.position }
+    const received = this.#incoming && { transfer: this.#incoming.transfer, count: this.#incoming.count }
+    return { fits, position: this.position, received }
+  }
+
+  /** Collects the parts of a request, and handles the request with the last one. */
+  receive({ transfer, index, count, content }: Part): Appended {
+    if (index === 0) this.#incoming = { transfer, joiner: new Joiner(), count: 0 }
+    const incoming = this.#incoming
+    if (incoming?.transfer !== transfer || incoming.count !== index) return { fits: false, position: this.position }
+    incoming.joiner.add(content)
+    incoming.count++
+    if (incoming.count < count) return { fits: true, position: this.position }
+    this.#incoming = null
+    const request = incoming.joiner.value as Append | Install
+    return 'snapshot' in request ? this.install(request) : this.append(request)
   }
 
   install({ position, snapshot }: Install): Appended {
@@ -93,7 +112,8 @@ export class Copy {
   }
 
   #take(entry: LogEntry): void {
-    this.enter(entry)
+    this.log.append(entry)
+    this.log.compact(this.#applied)
     try {
       this.applyNext()
     } catch {

@@ -1,20 +1,19 @@
-import { AskError, type Cancellable, type Context, type Deferred, type Forwarded, ReplyError } from '@troupe/core'
+import type { Cancellable, Context, Deferred, Forwarded, Ref } from '@troupe/core'
+import { estimateBytes, split } from '@troupe/core/internal'
 import type { Copy } from './copy.ts'
 import { NotReplicatedError } from './errors.ts'
-import type { Appended, ReplicaInner, View } from './replica-protocol.ts'
-import { comparePositions, type Position, START } from './replication-log.ts'
+import { Follower } from './follower.ts'
+import type { Answer, Append, ReplicaInner, View } from './replica-protocol.ts'
+import type { Position } from './replication-log.ts'
 import type { ReplicationStrategy } from './strategy.ts'
+import { Transfer } from './transfer.ts'
 
-/** Maximum number of entries in a message to a backup. */
-const BATCH = 64
+/** A snapshot is encoded in steps of about 2 MiB, so that the node handles heartbeats and queries in between. */
+const PARTS_PER_TURN = 8
 
-interface Follower {
-  readonly ref: View['backups'][number]
-  /** The position of the backup; null until its first answer. */
-  position: Position | null
-  busy: boolean
-  /** The number of entries in the next message. Each failure halves it, because the message may have been too large. */
-  batch: number
+export interface Timing {
+  readonly timeoutMs: number
+  readonly retryMs: number
 }
 
 interface Waiting {
@@ -22,34 +21,38 @@ interface Waiting {
   readonly timer: Cancellable
 }
 
-/** A primary. It orders writes, sends them to the backups, and applies those that enough backups have. */
+/** A primary. It orders writes, has its followers send them, and applies those that enough backups have. */
 export class Primary {
+  readonly followers: readonly Follower[]
   readonly #ctx: Context<ReplicaInner>
   readonly #strategy: ReplicationStrategy
   readonly #copy: Copy
-  readonly #followers: readonly Follower[]
   readonly #timeoutMs: number
-  readonly #retryMs: number
   readonly #waiting = new Map<number, Waiting>()
+  #isFlushDue = false
+  #transfers = 0
+  /** The snapshot that is being encoded. No entry is applied meanwhile, because it may share objects with the state. */
+  #encoding: Transfer | null = null
 
   constructor(
     ctx: Context<ReplicaInner>,
     strategy: ReplicationStrategy,
     copy: Copy,
     backups: View['backups'],
-    settings: { readonly timeoutMs: number; readonly retryMs: number },
+    timing: Timing,
   ) {
     this.#ctx = ctx
     this.#strategy = strategy
     this.#copy = copy
-    this.#followers = backups.map((ref) => ({ ref, position: null, busy: false, batch: BATCH }))
-    this.#timeoutMs = settings.timeoutMs
-    this.#retryMs = settings.retryMs
-    this.#sendAll()
+    this.#timeoutMs = timing.timeoutMs
+    const refs = backups as readonly Ref<ReplicaInner>[]
+    this.followers = refs.map((ref, index) => new Follower(ctx, this, copy, { ref, index }, timing))
+    this.flush()
   }
 
+  /** @throws {NotSerializableError} before anything has changed */
   write(operation: unknown): Deferred<unknown> | Forwarded {
-    const backups = this.#followers.length
+    const backups = this.followers.length
     const needed = this.#needed()
     // There are too few backups, and nothing was done yet.
     if (needed > backups) {
@@ -57,79 +60,113 @@ export class Primary {
         new NotReplicatedError(this.#strategy.name, needed, backups, 'not-sent', 'too few are available'),
       )
     }
+    const bytes = this.#measure(operation, needed)
     const sequence = this.#copy.position.sequence + 1
     const { remainingMs } = this.#ctx
     const reply = this.#ctx.reply<unknown>()
     const timer = this.#ctx.after(Math.min(this.#timeoutMs, remainingMs ?? this.#timeoutMs), '$overdue', sequence)
     this.#waiting.set(sequence, { reply, timer })
-    this.#copy.enter({ sequence, epoch: this.#copy.epoch, operation })
-    this.#sendAll()
+    const { log, epoch } = this.#copy
+    log.append({ sequence, epoch, operation }, bytes)
+    let dispensable = this.#copy.applied
+    for (const follower of this.followers) {
+      follower.entered(log.bytesAt(sequence))
+      dispensable = Math.min(dispensable, follower.needsAfter)
+    }
+    log.compact(dispensable)
+    this.#flushSoon()
+    if (needed > 0) return reply
+    // The write is acknowledged in this turn, and the replica may not get another one.
+    for (const follower of this.followers) if (follower.isKeepingUp) follower.send()
     this.#advance()
     return reply
   }
 
-  /** Handles the answer of a backup; null if there was none. */
-  answered(index: number, appended: Appended | null): void {
-    const follower = this.#followers[index]!
-    follower.busy = false
-    if (appended === null) {
-      follower.batch = Math.ceil(follower.batch / 2)
-      this.#ctx.after(this.#retryMs, '$retry', { epoch: this.#copy.epoch, index })
-      return
-    }
-    follower.batch = Math.min(BATCH, 2 * follower.batch)
-    follower.position = appended.position
+  flush(): void {
+    this.#isFlushDue = false
+    for (const follower of this.followers) follower.send()
+  }
+
+  answered(answer: Answer): void {
+    const follower = this.followers[answer.index]!
+    follower.answered(answer)
     this.#advance()
-    this.send(index)
+    follower.send()
   }
 
-  /** Sends the next entries to a backup, one message at a time. */
-  send(index: number): void {
-    const follower = this.#followers[index]!
-    const { epoch, position: last } = this.#copy
-    if (follower.busy || (follower.position !== null && comparePositions(follower.position, last) === 0)) return
-    follower.busy = true
-    const options = { timeoutMs: this.#timeoutMs }
-    // The first message has no entries. It asks for the position of the backup, and fits only an empty log.
-    const previous = follower.position ?? START
-    const entries = follower.position === null ? [] : this.#copy.log.after(previous, follower.batch)
-    const ask =
-      entries === null
-        ? follower.ref.ask('$install', this.#copy.snapshot(), options)
-        : follower.ref.ask('$append', { epoch, previous, entries }, options)
-    this.#ctx.pipe(
-      ask.then(
-        (appended) => ({ epoch, index, appended, newerEpoch: false }),
-        (error) => ({ epoch, index, appended: null, newerEpoch: isStale(error) }),
-      ),
-      '$answered',
-    )
+  /** Starts to encode the current state, unless that is already in progress for another backup. */
+  snapshot(): Transfer {
+    if (this.#encoding !== null) return this.#encoding
+    const request = this.#copy.snapshot()
+    const transfer = new Transfer(++this.#transfers, request, request.position)
+    this.#encode(transfer)
+    return transfer
   }
 
-  /** A write has waited for its backups for `timeoutMs`. */
+  /** Continues with the snapshot, and then with the work that has waited for it. */
+  encodeMore(): void {
+    this.#encode(this.#encoding!)
+    this.#advance()
+    this.flush()
+  }
+
+  /** Encodes an operation that is too large for one message. */
+  transferOf(request: Append, end: Position): Transfer {
+    const transfer = new Transfer(++this.#transfers, request, end)
+    transfer.encode(Infinity)
+    return transfer
+  }
+
+  /** A write has waited for `timeoutMs`. It does not fail if it waits only for the encoding of a snapshot. */
   overdue(sequence: number): void {
-    const seconds = this.#timeoutMs / 1000
-    this.#fail(sequence, `too few answered within ${seconds} s`)
+    if (sequence > this.#replicated()) this.#fail(sequence, `too few answered within ${this.#timeoutMs / 1000} s`)
+    else this.#advance()
   }
 
   /** Another primary was appointed. The outcome of the writes in progress is unknown. */
   stepDown(): void {
+    for (const follower of this.followers) follower.close()
     for (const sequence of [...this.#waiting.keys()]) this.#fail(sequence, 'another primary was appointed')
   }
 
   #needed(): number {
-    return this.#strategy.acknowledgements(this.#followers.length)
+    return this.#strategy.acknowledgements(this.followers.length)
   }
 
-  #sendAll(): void {
-    for (const index of this.#followers.keys()) this.send(index)
+  /** Returns the size of an operation. Throws for one that the required backups cannot get: it would block all later writes. */
+  #measure(operation: unknown, needed: number): number {
+    const bytes = estimateBytes(operation)
+    if (bytes < Infinity) return bytes
+    if (needed <= this.followers.filter(({ isRemote }) => !isRemote).length) return bytes
+    return [...split(operation, 'write')].reduce((sum, part) => sum + part.bytes.length, 0)
+  }
+
+  /** Sends in a later turn, so that queued writes share a message, and no ask inherits the deadline of a writer. */
+  #flushSoon(): void {
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.#ctx.pipe(Promise.resolve(this.#copy.epoch), '$flush')
+  }
+
+  #encode(transfer: Transfer): void {
+    transfer.encode(PARTS_PER_TURN)
+    this.#encoding = transfer.isEncoding ? transfer : null
+    if (transfer.isEncoding) this.#ctx.after(0, '$encode', this.#copy.epoch)
+  }
+
+  /** The last entry that enough backups have. */
+  #replicated(): number {
+    const needed = this.#needed()
+    if (needed === 0) return this.#copy.position.sequence
+    return this.followers.map(({ matched }) => matched).sort((a, b) => b - a)[needed - 1] ?? 0
   }
 
   /** Applies the entries that enough backups have, in order, and answers their writes. */
   #advance(): void {
-    const needed = this.#needed()
-    const have = this.#followers.map(({ position }) => this.#agreed(position)).sort((a, b) => b - a)
-    const upTo = needed === 0 ? this.#copy.position.sequence : (have[needed - 1] ?? 0)
+    const upTo = this.#replicated()
+    if (this.#encoding !== null || upTo <= this.#copy.applied) return
+    // An asynchronous group gives up its latest writes rather than wait for a lost primary.
+    if (this.#needed() > 0 || this.followers.length === 0) this.#copy.raiseFloor(this.#copy.log.positionAt(upTo))
     while (this.#copy.applied < upTo) {
       const waiting = this.#waiting.get(this.#copy.applied + 1)
       this.#waiting.delete(this.#copy.applied + 1)
@@ -143,22 +180,12 @@ export class Primary {
     }
   }
 
-  /** The last entry that a backup shares with this log; nothing if its position is in another history. */
-  #agreed(position: Position | null): number {
-    if (position === null || position.sequence > this.#copy.position.sequence) return 0
-    return this.#copy.log.after(position, 0) === null ? 0 : position.sequence
-  }
-
   #fail(sequence: number, why: string): void {
     const waiting = this.#waiting.get(sequence)
     if (waiting === undefined) return
     this.#waiting.delete(sequence)
     waiting.timer.cancel()
-    const backups = this.#followers.length
+    const backups = this.followers.length
     waiting.reply.reject(new NotReplicatedError(this.#strategy.name, this.#needed(), backups, 'unknown', why))
   }
-}
-
-function isStale(error: unknown): boolean {
-  return error instanceof AskError && error.cause instanceof ReplyError && error.cause.causeCode === 'STALE_EPOCH'
 }

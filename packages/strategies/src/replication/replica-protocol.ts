@@ -1,4 +1,5 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
+import type { ValuePart } from '@troupe/core/internal'
 import type { LogEntry, Position } from './replication-log.ts'
 import type { Group, Standing } from './standing.ts'
 
@@ -46,10 +47,21 @@ export interface Install {
   readonly snapshot: unknown
 }
 
+/** A part of an {@link Install}, or of an {@link Append} that is too large for one message. */
+export interface Part {
+  readonly epoch: number
+  readonly transfer: number
+  readonly index: number
+  readonly count: number
+  readonly content: ValuePart
+}
+
 export interface Appended {
   /** False if `previous` is not the position of this replica. Then nothing was appended. */
   readonly fits: boolean
   readonly position: Position
+  /** In the answer to a probe: the parts that it has of an unfinished transfer, or null. Absent on 0.2.0, which takes no parts. */
+  readonly received?: { readonly transfer: number; readonly count: number } | null
 }
 
 export interface ReplicaStatus {
@@ -61,18 +73,52 @@ export interface ReplicaStatus {
   readonly applied: number
   /** For `appoint`. Absent until the replica has joined a group. */
   readonly standing?: Standing
+  /** Only from a primary, in the order of the appointment. */
+  readonly backups?: readonly BackupStatus[]
+}
+
+/** A backup, as its primary sees it. */
+export interface BackupStatus {
+  /** The id of its ref. */
+  readonly id: string
+  readonly state: 'following' | 'catching-up' | 'lost'
+  /** The number of operations that it has not confirmed. */
+  readonly behind: number
+  /** Why it is lost. */
+  readonly problem?: string
 }
 
 export const Replica: Protocol<Replica<unknown, unknown>> = protocol<Replica<unknown, unknown>>('replica')
 
-/** The messages of a replica, including those that it sends to itself. */
+/** The messages of a replica, including `$part` and those that it sends to itself. */
 export interface ReplicaInner extends Replica<unknown, unknown, unknown> {
-  $answered: (answer: {
-    readonly epoch: number
-    readonly index: number
-    readonly appended: Appended | null
-    readonly newerEpoch: boolean
-  }) => void
-  $retry: (backup: { readonly epoch: number; readonly index: number }) => void
+  $part: (part: Part) => Appended
+  $answered: (answer: Answer) => void
+  $tick: (backup: BackupKey) => void
+  $ended: (backup: BackupKey) => void
+  $flush: (epoch: number) => void
+  $encode: (epoch: number) => void
   $overdue: (sequence: number) => void
+}
+
+/** Identifies a backup in the messages that a primary sends to itself. */
+export interface BackupKey {
+  readonly epoch: number
+  readonly index: number
+}
+
+/** The result of a message to a backup. */
+export interface Answer extends BackupKey {
+  readonly attempt: number
+  /** The size of the message. */
+  readonly bytes: number
+  readonly result: Appended | Failure
+}
+
+export interface Failure {
+  /** `unsendable`: the data cannot be encoded, or the backup fails on it. `stale`: the backup has a newer epoch. */
+  readonly kind: 'unreachable' | 'unsendable' | 'slow' | 'stale'
+  readonly reason: string
+  /** The ask has timed out, or was aborted. */
+  readonly hasExpired?: boolean
 }

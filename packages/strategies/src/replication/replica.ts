@@ -24,7 +24,8 @@ export interface ReplicaOptions {
   /** The delay before a backup is tried again after a failure, in ms. Default 200. */
   readonly retryMs?: number
   /**
-   * The number of operations that are kept for backups. Backups that are further behind get a snapshot. Default 1,000.
+   * The number of operations that are kept for a lost backup. If it returns further behind, it gets a snapshot.
+   * Default 1,000.
    */
   readonly logLimit?: number
 }
@@ -70,7 +71,7 @@ export function replica(
       const copy = new Copy(ctx.self.path, machine, new ReplicationLog(settings.logLimit))
       let primary: Primary | null = null
       const stepDown = (epoch: number): void => {
-        copy.epoch = epoch
+        copy.adopt(epoch)
         primary?.stepDown()
         // Drop unacknowledged entries. The next primary decides which of them remain.
         if (primary !== null) copy.forgetUnapplied()
@@ -81,16 +82,20 @@ export function replica(
         if (epoch > copy.epoch) stepDown(epoch)
         return take()
       }
+      /** A message to itself may be from an earlier epoch, which had other backups. */
+      const primaryOf = (epoch: number): Primary | null => (epoch === copy.epoch ? primary : null)
       const status = (): ReplicaStatus => ({
         role: primary === null ? 'backup' : 'primary',
         epoch: copy.epoch,
         position: copy.position,
         applied: copy.applied,
         ...(copy.standing && { standing: copy.standing }),
+        ...(primary && { backups: primary.followers.map((follower) => follower.status) }),
       })
       return {
         write: (operation) =>
-          primary?.write(operation) ?? ctx.replyError(new NotPrimaryError(ctx.self.path, copy.epoch)),
+          orRefuse(ctx, 'write', () => primary?.write(operation)) ??
+          ctx.replyError(new NotPrimaryError(ctx.self.path, copy.epoch)),
         read: () => machine.snapshot(),
         query: (query) =>
           orRefuse(ctx, 'query', () => {
@@ -110,16 +115,17 @@ export function replica(
         },
         $append: (request) => follow(request.epoch, () => copy.append(request)),
         $install: (request) => follow(request.epoch, () => copy.install(request)),
+        $part: (part) => follow(part.epoch, () => copy.receive(part)),
         $status: status,
         $answered: (answer) => {
-          if (answer.epoch !== copy.epoch || primary === null) return
-          if (answer.newerEpoch) stepDown(copy.epoch)
-          else primary.answered(answer.index, answer.appended)
+          const { epoch, result } = answer
+          if (primaryOf(epoch) !== null && 'kind' in result && result.kind === 'stale') stepDown(epoch)
+          else primaryOf(epoch)?.answered(answer)
         },
-        $retry: ({ epoch, index }) => {
-          // A timer of an earlier epoch, which had other backups.
-          if (epoch === copy.epoch) primary?.send(index)
-        },
+        $tick: ({ epoch, index }) => primaryOf(epoch)?.followers[index]?.tick(),
+        $ended: ({ epoch, index }) => primaryOf(epoch)?.followers[index]?.ended(),
+        $flush: (epoch) => primaryOf(epoch)?.flush(),
+        $encode: (epoch) => primaryOf(epoch)?.encodeMore(),
         $overdue: (sequence) => primary?.overdue(sequence),
       }
     },

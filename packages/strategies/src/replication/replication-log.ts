@@ -1,3 +1,5 @@
+import { estimateBytes, PART_BYTES } from '@troupe/core/internal'
+
 /** An operation with its position in the log. */
 export interface LogEntry {
   /** Numbers without gaps, from 1. */
@@ -15,13 +17,18 @@ export interface Position {
 
 export const START: Position = { sequence: 0, epoch: 0 }
 
+/** The encoded size of an entry without its operation. */
+const ENTRY_BYTES = 40
+
 /**
- * The latest operations of a replica: between `limit` and twice as many, and all that are not applied yet. Older ones
+ * The latest operations of a replica: between `limit` and twice as many, and all that are still needed. Older ones
  * are only in the state machine.
  */
 export class ReplicationLog {
   readonly #limit: number
   #entries: LogEntry[] = []
+  /** The estimated size of each operation. Null until it is needed: a backup sends nothing. */
+  #sizes: (number | null)[] = []
   /** The position before the first entry. */
   #base: Position = START
 
@@ -35,27 +42,56 @@ export class ReplicationLog {
     return { sequence, epoch }
   }
 
-  /** @param applied the sequence number of the last applied entry. Later entries are not removed. */
-  append(entry: LogEntry, applied: number): void {
+  append(entry: LogEntry, operationBytes: number | null = null): void {
     this.#entries.push(entry)
-    // Let the log grow to twice the limit, then cut it. Cutting at each append would move `limit` entries each time.
-    const dispensable = Math.min(this.#entries.length - this.#limit, applied - this.#base.sequence)
-    if (dispensable > this.#limit) this.#cut(dispensable)
+    this.#sizes.push(operationBytes)
+  }
+
+  /** Removes old entries, but none after `sequence`. */
+  compact(sequence: number): void {
+    const { length } = this.#entries
+    const dispensable = Math.min(length - this.#limit, sequence - this.#base.sequence)
+    // A cut moves all remaining entries, so it has to remove more than remain.
+    if (2 * dispensable > length) this.#cut(dispensable)
   }
 
   at(sequence: number): LogEntry | undefined {
     return this.#entries[sequence - this.#base.sequence - 1]
   }
 
-  /**
-   * Returns at most `most` entries after `position`.
-   *
-   * @returns null if they were removed, or the position is in another history. Then the backup needs a snapshot.
-   */
-  after(position: Position, most: number): readonly LogEntry[] | null {
-    const index = position.sequence - this.#base.sequence
-    const known = index === 0 ? this.#base : this.#entries[index - 1]
-    return known?.epoch === position.epoch ? this.#entries.slice(index, index + most) : null
+  /** Whether this log continues from `position`. If that was removed, or is in another history, a backup needs a snapshot. */
+  has({ sequence, epoch }: Position): boolean {
+    const known = sequence === this.#base.sequence ? this.#base : this.at(sequence)
+    return known?.epoch === epoch
+  }
+
+  /** Returns the entries after `sequence` that fit into `maxBytes`, or a single larger one. */
+  batchAfter(sequence: number, maxBytes: number): { readonly entries: readonly LogEntry[]; readonly bytes: number } {
+    const entries: LogEntry[] = []
+    let bytes = 0
+    for (let entry = this.at(sequence + 1); entry !== undefined; entry = this.at(entry.sequence + 1)) {
+      const entryBytes = this.bytesAt(entry.sequence)
+      if (entries.length > 0 && bytes + entryBytes > maxBytes) break
+      entries.push(entry)
+      bytes += entryBytes
+    }
+    return { entries, bytes }
+  }
+
+  /** The estimated size of an entry of this log. */
+  bytesAt(sequence: number): number {
+    const index = sequence - this.#base.sequence - 1
+    this.#sizes[index] ??= estimateBytes(this.#entries[index]!.operation)
+    const bytes = this.#sizes[index]
+    return ENTRY_BYTES + (bytes < Infinity ? bytes : PART_BYTES)
+  }
+
+  /** The estimated size of the remaining entries after `from`, up to and including `to`. */
+  bytesBetween(from: number, to: number): number {
+    let bytes = 0
+    for (let sequence = Math.max(from, this.#base.sequence) + 1; sequence <= to; sequence++)
+      bytes += this.bytesAt(sequence)
+    return bytes
   }
 
   /** Returns the position of an entry, or of the last one that was removed. */
@@ -67,11 +103,13 @@ export class ReplicationLog {
   /** Removes all entries after `sequence`. */
   truncate(sequence: number): void {
     this.#entries.length = Math.max(0, sequence - this.#base.sequence)
+    this.#sizes.length = this.#entries.length
   }
 
   /** Clears the log after a snapshot. The next entry follows `position`. */
   reset(position: Position): void {
     this.#entries = []
+    this.#sizes = []
     this.#base = { sequence: position.sequence, epoch: position.epoch }
   }
 
@@ -79,6 +117,7 @@ export class ReplicationLog {
     const { sequence, epoch } = this.#entries[count - 1]!
     this.#base = { sequence, epoch }
     this.#entries = this.#entries.slice(count)
+    this.#sizes = this.#sizes.slice(count)
   }
 }
 

@@ -1,0 +1,233 @@
+/*
+ * Splits a value of any size into parts that each fit into a message. The joined value is the one that a single message would have
+ * delivered. Both directions work part by part, so the caller can let other work run in between.
+ */
+import { ActorRef, type AnyRef } from '../actor/ref.ts'
+import { NotSerializableError } from '../errors.ts'
+import { Cbor } from './cbor.ts'
+import { arrayOf, kindOf, REFUSED, Tagged, viewItem } from './forms.ts'
+import { MAX_DEPTH } from './well-formed.ts'
+
+/** An encoded part of a value. Its refs stay beside the bytes, so that the message which carries it exports them. */
+export interface ValuePart {
+  readonly bytes: Uint8Array
+  readonly refs: readonly AnyRef[]
+}
+
+/** A value that is too large for one part. A number is the tag of a typed array. */
+type Container = 'array' | 'set' | 'map' | 'object' | 'string' | 'bytes' | number
+
+/**
+ * A part is a list of steps: open a container, add children to the open one, or close it (null). The children of maps and objects
+ * are keys and values in turn. Those of strings and bytes are slices.
+ */
+type Step = Container | unknown[] | null
+
+/** Large enough to be sent in chunks, which do not delay heartbeats on a narrow link. */
+export const PART_BYTES: number = 256 * 1024
+const SLICE_LENGTH = PART_BYTES / 2
+/** The estimate for a number, or for the head of a larger item. */
+const ITEM_BYTES = 4
+/** Leaves room for the message around a value. */
+const MAX_NESTING = MAX_DEPTH - 8
+
+/**
+ * Estimates the encoded size of a value, without encoding it. A character counts as one byte, and may take three.
+ *
+ * @param limit the walk ends above this size
+ * @returns Infinity if only {@link split} can tell: for an iterator, a very deep value, or one that has no CBOR form
+ */
+export function estimateBytes(value: unknown, limit: number = Number.MAX_VALUE, depth = 0): number {
+  if (typeof value === 'string') return 1 + value.length
+  if (typeof value === 'bigint') return ITEM_BYTES + value.toString(16).length
+  if (typeof value === 'function' || typeof value === 'symbol' || depth > MAX_NESTING) return Infinity
+  if (typeof value !== 'object' || value === null) return ITEM_BYTES
+  let bytes = ITEM_BYTES
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length && bytes <= limit; i++) bytes += estimateBytes(value[i], limit - bytes, depth + 1)
+    return bytes
+  }
+  const shape = shapeOf(value)
+  if (shape === 'bytes') return bytes + (value as ArrayBuffer).byteLength
+  if (shape === 'date') return 3 * ITEM_BYTES
+  if (shape === 'atom') return 16 * ITEM_BYTES + String(value).length
+  // A walk would use up an iterator.
+  if (shape === 'refused' || (shape === 'array' && 'next' in value)) return Infinity
+  if (shape === 'json') return estimateBytes(jsonOf(value), limit, depth + 1)
+  if (shape === 'object') {
+    for (const key of Object.keys(value)) {
+      bytes += 1 + key.length + estimateBytes(value[key as keyof object], limit - bytes, depth + 1)
+      if (bytes > limit) break
+    }
+    return bytes
+  }
+  for (const child of value as Iterable<unknown>) {
+    bytes += estimateBytes(child, limit - bytes, depth + 2)
+    if (bytes > limit) break
+  }
+  return bytes
+}
+
+/**
+ * Encodes a value in parts of about {@link PART_BYTES}. The value must not change until the last part is taken.
+ *
+ * @param message name of the message, for the error
+ * @throws {NotSerializableError}
+ */
+export function* split(value: unknown, message: string): Generator<ValuePart, void> {
+  let refs: AnyRef[] = []
+  let steps: Step[] = []
+  let partBytes = 0
+  const cbor = new Cbor((ref) => ['', '', '', refs.push(ref) - 1])
+  const ancestors = new Set<unknown>()
+
+  function takePart(): ValuePart {
+    const part = { bytes: cbor.encode(steps, message).slice(), refs }
+    refs = []
+    steps = []
+    partBytes = 0
+    return part
+  }
+
+  function* add(children: Iterable<unknown>): Generator<ValuePart, void> {
+    for (const child of children) {
+      if (partBytes >= PART_BYTES) yield takePart()
+      const bytes = estimateBytes(child, PART_BYTES)
+      const opened = bytes > PART_BYTES ? open(child) : null
+      if (opened === null) {
+        const last = steps.at(-1)
+        if (Array.isArray(last)) last.push(child)
+        else steps.push([child])
+        partBytes += bytes
+        continue
+      }
+      if (ancestors.has(child)) throw new NotSerializableError('payload', 'a circular reference', message)
+      ancestors.add(child)
+      if (opened.container !== null) steps.push(opened.container)
+      partBytes += ITEM_BYTES
+      yield* add(opened.children)
+      if (opened.container !== null) steps.push(null)
+      ancestors.delete(child)
+    }
+  }
+
+  yield* add([value])
+  yield takePart()
+}
+
+/** Rebuilds a value from the parts of {@link split}, which must be added in order. */
+export class Joiner {
+  readonly #cbor = new Cbor()
+  /** The open containers, outermost first. The first one only holds the result. */
+  readonly #open: { readonly container: Container; readonly children: unknown[] }[] = [
+    { container: 'array', children: [] },
+  ]
+
+  /** The value, after its last part. */
+  get value(): unknown {
+    return this.#open[0]!.children[0]
+  }
+
+  /** @throws {MalformedFrameError} */
+  add({ bytes, refs }: ValuePart): void {
+    // Decoded byte strings are views, and receivers in one process may share a part.
+    for (const step of this.#cbor.decode(new Uint8Array(bytes), ({ uid }) => refs[uid]!) as Step[]) {
+      const { container, children } = this.#open.at(-1)!
+      if (Array.isArray(step)) {
+        for (const child of step) children.push(child)
+      } else if (step === null) {
+        this.#open.pop()
+        this.#open.at(-1)!.children.push(close(container, children))
+      } else {
+        this.#open.push({ container: step, children: [] })
+      }
+    }
+  }
+}
+
+type Shape = 'array' | 'set' | 'map' | 'object' | 'bytes' | 'json' | 'date' | 'atom' | 'refused'
+
+const SHAPES: Readonly<Record<string, Shape>> = {
+  Date: 'date',
+  Error: 'atom',
+  ArrayBuffer: 'bytes',
+  Set: 'set',
+  Map: 'map',
+}
+
+/** Classifies an object in the same order as `itemOf`. */
+function shapeOf(value: object): Shape {
+  if (Array.isArray(value)) return 'array'
+  const isPlain = Object.getPrototypeOf(value) === Object.prototype
+  if (!isPlain) {
+    if (value instanceof ActorRef) return 'atom'
+    if (ArrayBuffer.isView(value)) return 'bytes'
+    const kind = kindOf(value)
+    if (kind in REFUSED) return 'refused'
+    if (kind in SHAPES) return SHAPES[kind]!
+  }
+  if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return 'json'
+  if (isPlain) return 'object'
+  if (Symbol.iterator in value) return 'array'
+  return Symbol.asyncIterator in value ? 'refused' : 'object'
+}
+
+/** Calls `toJSON` once, as JSON does: the result's own `toJSON` is left out. */
+function jsonOf(value: object): unknown {
+  const json = (value as { toJSON(key: string): unknown }).toJSON('')
+  if (typeof json !== 'object' || json === null || shapeOf(json) !== 'json') return json
+  return Object.fromEntries(Object.entries(json).filter(([key]) => key !== 'toJSON'))
+}
+
+/** @returns null if the value cannot be divided. Without a container, the only child replaces the value */
+function open(value: unknown): { readonly container: Container | null; readonly children: Iterable<unknown> } | null {
+  if (typeof value === 'string') return { container: 'string', children: slicesOf(value) }
+  if (typeof value !== 'object' || value === null) return null
+  const shape = shapeOf(value)
+  if (shape === 'json') return { container: null, children: [jsonOf(value)] }
+  if (shape === 'array' || shape === 'set') return { container: shape, children: value as Iterable<unknown> }
+  if (shape === 'map') return { container: shape, children: entriesOf(value as Map<unknown, unknown>) }
+  if (shape === 'object') return { container: shape, children: fieldsOf(value) }
+  if (shape !== 'bytes') return null
+  const item = ArrayBuffer.isView(value) ? viewItem(value) : new Uint8Array(value as ArrayBuffer)
+  if (item instanceof Tagged) return { container: item.tag, children: slicesOf(item.content as Uint8Array) }
+  return item instanceof Uint8Array ? { container: 'bytes', children: slicesOf(item) } : open(item)
+}
+
+function* slicesOf(whole: string | Uint8Array): Generator<unknown> {
+  for (let at = 0; at < whole.length; at += SLICE_LENGTH) yield whole.slice(at, at + SLICE_LENGTH)
+}
+
+function* entriesOf(map: ReadonlyMap<unknown, unknown>): Generator<unknown> {
+  for (const [key, value] of map) {
+    yield key
+    yield value
+  }
+}
+
+function* fieldsOf(object: object): Generator<unknown> {
+  for (const key of Object.keys(object)) {
+    yield key
+    yield object[key as keyof object]
+  }
+}
+
+function close(container: Container, children: unknown[]): unknown {
+  if (container === 'array') return children
+  if (container === 'set') return new Set(children)
+  if (container === 'string') return children.join('')
+  if (container === 'map') return new Map(pairsOf(children))
+  if (container === 'object') return Object.fromEntries(pairsOf(children))
+  const slices = children as Uint8Array[]
+  const bytes = new Uint8Array(slices.reduce((sum, { length }) => sum + length, 0))
+  let at = 0
+  for (const slice of slices) {
+    bytes.set(slice, at)
+    at += slice.length
+  }
+  return container === 'bytes' ? bytes : arrayOf(container, bytes)
+}
+
+function* pairsOf(children: readonly unknown[]): Generator<[unknown, unknown]> {
+  for (let i = 0; i < children.length; i += 2) yield [children[i], children[i + 1]]
+}
