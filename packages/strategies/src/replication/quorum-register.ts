@@ -65,6 +65,8 @@ export class QuorumRegister<V = unknown> {
   readonly #writeBack: boolean
   /** The highest counter that this client has used. Concurrent writes must not share one. */
   #counter = 0
+  /** The first incarnation that this client has seen of each replica without a storage. */
+  readonly #incarnations = new Map<string, string>()
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: QuorumRegisterOptions) {
@@ -132,20 +134,35 @@ export class QuorumRegister<V = unknown> {
     await this.#ask(what, outcome, (replica, options) => replica.ask('write', { key, entry }, options))
   }
 
-  #ask<T extends { readonly replica: string }>(
+  #ask<T extends ReplicaAnswer>(
     what: string,
     outcome: 'not-sent' | 'unknown',
     ask: (replica: Ref<RegisterReplica>, options: { timeoutMs: number }) => Promise<T>,
   ): Promise<T[]> {
     const options = { timeoutMs: this.#timeoutMs }
-    return this.#replicas.ask(what, outcome, (replica) => ask(replica, options))
+    return this.#replicas.ask(
+      what,
+      outcome,
+      (replica) => ask(replica, options),
+      (answer) => this.#mayHaveForgotten(answer),
+    )
+  }
+
+  /** Whether a replica has restarted empty, and has not received the key since. */
+  #mayHaveForgotten({ replica, incarnation, entry = UNWRITTEN }: ReplicaAnswer): boolean {
+    if (incarnation === undefined) return false
+    if (!this.#incarnations.has(replica)) this.#incarnations.set(replica, incarnation)
+    return this.#incarnations.get(replica) !== incarnation && compareStamps(entry, UNWRITTEN) === 0
   }
 }
+
+type ReplicaAnswer = Pick<RegisterReading, 'replica'> & Partial<RegisterReading>
 
 const LINEARIZABLE: Guarantee = {
   acknowledged: 'A majority of the replicas has saved the write.',
   reads: 'Linearizable for each key: a read returns the last write acknowledged before it, or a concurrent write.',
-  losesWhen: 'A majority of the replicas loses its saved state.',
+  losesWhen:
+    'A majority of the replicas loses its saved state, or a replica that has lost the write answers in a majority that lacks it.',
 }
 
 const REGULAR: Guarantee = {
@@ -182,6 +199,8 @@ export interface RegisterReplica {
 
 export interface RegisterReading {
   readonly replica: string
+  /** Only from a replica without a storage. It differs after each restart. */
+  readonly incarnation?: string
   readonly entry: RegisterEntry
 }
 
@@ -192,6 +211,7 @@ export interface RegisterWrite {
 
 export interface RegisterListing {
   readonly replica: string
+  readonly incarnation?: string
   readonly keys: readonly (Stamp & { readonly key: string; readonly deleted: boolean })[]
 }
 
@@ -216,6 +236,7 @@ export function registerReplica(options: RegisterReplicaOptions = {}): Actor<Reg
     RegisterReplica,
     (ctx) => {
       const replica = options.id ?? `${ctx.self.address}${ctx.self.path}`
+      const sender = options.storage === undefined ? { replica, incarnation: ctx.self.id } : { replica }
       const kept = new KeptEntries(ctx, options.storage ?? null)
       const keep = async ({ key, entry }: RegisterWrite): Promise<{ readonly replica: string }> => {
         checkStamp(entry)
@@ -223,10 +244,10 @@ export function registerReplica(options: RegisterReplicaOptions = {}): Actor<Reg
         return { replica }
       }
       return {
-        read: (key) => kept.look((entries) => ({ replica, entry: entries.get(key) ?? UNWRITTEN })),
+        read: (key) => kept.look((entries) => ({ ...sender, entry: entries.get(key) ?? UNWRITTEN })),
         // A full disk rejects this write only; there may be room later.
         write: (request) => answerLater(ctx, keep(request)),
-        list: (prefix) => kept.look((entries) => ({ replica, keys: stampsOf(entries, prefix) })),
+        list: (prefix) => kept.look((entries) => ({ ...sender, keys: stampsOf(entries, prefix) })),
       }
     },
     { supervise: options.storage === undefined ? alwaysResume : unlessEntriesAreWrong },

@@ -31,13 +31,19 @@ export class ReplicaSet<P> {
     this.#size = size ?? this.#replicas().length
   }
 
-  /** Asks all replicas, and resolves with the answers of a majority. @throws {NoMajorityError} like {@link majority} */
+  /**
+   * Asks all replicas, and resolves with the answers of a majority.
+   *
+   * @param isDoubtful a majority that depends on such an answer waits for the remaining replicas
+   * @throws {NoMajorityError} like {@link majority}
+   */
   async ask<T extends { readonly replica: string }>(
     what: string,
     outcome: 'not-sent' | 'unknown',
     ask: (replica: Ref<P>) => Promise<T | null>,
+    isDoubtful: (answer: T) => boolean = () => false,
   ): Promise<T[]> {
-    const answers = await majority({ what, outcome, replicas: this.#replicas(), size: this.#size, ask })
+    const answers = await majority({ what, outcome, replicas: this.#replicas(), size: this.#size, ask, isDoubtful })
     for (const { replica } of answers) this.#met.add(replica)
     // With a size that is too small, two majorities may have no replica in common, and miss each other's writes.
     if (this.#met.size > this.#size) {
@@ -92,6 +98,7 @@ interface Round<P, T> {
   readonly size: number
   /** @returns null if the replica rejects the request, which counts as no answer */
   ask(replica: Ref<P>): Promise<T | null>
+  isDoubtful(answer: T): boolean
 }
 
 /**
@@ -104,9 +111,11 @@ function majority<P, T extends { readonly replica: string }>(round: Round<P, T>)
   const needed = (size >> 1) + 1
   return new Promise((resolve, reject) => {
     const answers = new Map<string, T>()
+    const doubtful = new Set<string>()
     let pending = replicas.length
     const check = (cause?: AskError): void => {
-      if (answers.size >= needed) resolve([...answers.values()])
+      const counted = pending === 0 ? answers.size : answers.size - doubtful.size
+      if (counted >= needed) resolve([...answers.values()])
       else if (answers.size + pending < needed) {
         const count = { unavailable: size - answers.size - pending, needed, size }
         reject(new NoMajorityError(what, outcome, count, { cause }))
@@ -116,7 +125,10 @@ function majority<P, T extends { readonly replica: string }>(round: Round<P, T>)
       round.ask(replica).then(
         (answer) => {
           pending--
-          if (answer !== null && answers.size < needed) answers.set(answer.replica, answer)
+          if (answer !== null) {
+            answers.set(answer.replica, answer)
+            if (round.isDoubtful(answer)) doubtful.add(answer.replica)
+          }
           check()
         },
         (error) => {

@@ -3,7 +3,16 @@ import { protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { Asynchronous, appoint, PrimaryBackup, replica, Synchronous } from './index.ts'
+import {
+  Asynchronous,
+  appoint,
+  PrimaryBackup,
+  QuorumRegister,
+  RegisterReplica,
+  registerReplica,
+  replica,
+  Synchronous,
+} from './index.ts'
 
 const REFUSED = { code: 'NOT_APPOINTED' }
 const kilobytes = (count) => new Uint8Array(count * 1_000).fill(count)
@@ -122,6 +131,31 @@ test('a group that was started again by mistake does not erase the first one', a
   await group.restart('b', 'c')
   await group.appoint('abc')
   t.deepEqual(group.items.b, ['x'])
+})
+
+test('a quorum register waits for the slow replica with a key that a restarted one has lost', async (t) => {
+  const world = new World({ mode: 'fifo' })
+  for (const id of ['a', 'b', 'c']) {
+    world.add(id, async (node) => {
+      const system = await node.createSystem({ seeds: node.others, log: false })
+      system.register(RegisterReplica, system.spawn(registerReplica({ id })))
+    })
+  }
+  await world.start()
+  await world.advance(500)
+  const { system } = world.nodes.get('c')
+  let replicas = system.findAll(RegisterReplica).filter(({ address }) => address !== system.address)
+  const register = new QuorumRegister({ replicas: () => replicas, size: 3, writer: 'w' })
+  await world.during(register.write('k', 'v'))
+  world.crash('b')
+  await world.during(world.boot('b'))
+  await world.advance(2_000)
+  replicas = system.findAll(RegisterReplica)
+  world.network.setModel({ minLatencyMs: 200 }, 'a', 'c')
+
+  t.is(replicas.length, 3)
+  t.deepEqual(await world.during(register.keys()), ['k'])
+  t.is(await world.during(register.read('k')), 'v')
 })
 
 // A state of any size reaches a backup
