@@ -310,6 +310,15 @@ slowTest('the bench of the cache server compares it with Redis, or says what is 
   else t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 4)
 })
 
+slowTest('the bench of replicas measures a lost backup and a distant one [real time]', async (t) => {
+  const { status, out, err } = await called('replicas', '--quick', '--rounds=1', '--json')
+
+  t.is(status, 0, err)
+  const { lostVsHealthy, distantMedianMs } = JSON.parse(out)
+  t.true(lostVsHealthy > 0)
+  t.true(distantMedianMs >= 75)
+})
+
 slowTest('the bench of replication compares a Raft group with etcd, or says that there is none', async (t) => {
   const { status, out, err } = await called('replication', '--quick', '--rounds=1', '--json')
 

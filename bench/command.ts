@@ -23,6 +23,7 @@ import { remote } from './remote/remote.ts'
 import { backup } from './replication/backup.ts'
 import { keyspace } from './replication/keyspace.ts'
 import { keyspaceChanges } from './replication/keyspace-changes.ts'
+import { replicas } from './replication/replicas.ts'
 import { replication } from './replication/replication.ts'
 import { room } from './room/room.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
@@ -47,6 +48,7 @@ const benches: readonly Bench[] = [
   growth,
   fileSystem,
   replication,
+  replicas,
   slowReceiver,
   fairness,
   soak,

@@ -1,0 +1,93 @@
+/** A process of the bench replicas. `primary` starts two backups, and runs the workload that it is sent. `backup PORT ADDRESS` is one. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createSystem, protocol } from '@troupe/core'
+import { appoint, PrimaryBackup, type Replica, replica } from '@troupe/strategies/replication'
+import { webSocketTransport } from '@troupe/transport-ws'
+import { freePort } from '../../scripts/testing/free-port.ts'
+import { TcpProxy } from '../../scripts/testing/tcp-proxy.ts'
+import { median } from '../bench.ts'
+import { killAll, start } from './processes.ts'
+
+export type Workload = 'healthy' | 'lost' | 'distant'
+
+export interface Figures {
+  /** Of the primary's process, per write. */
+  readonly cpuUs: number
+  readonly medianMs: number
+  readonly failures: number
+}
+
+type Put = readonly [key: number, value: string]
+
+const KEYS = 10_000
+const VALUE = 'x'.repeat(100)
+const WRITES_PER_SECOND = 1_500
+const ROUND_TRIP_MS = 80
+
+const tableAt = (address: string) => protocol<Replica<Put, void>>(`table at ${address}`)
+const table = replica<Put, void>(new PrimaryBackup(), () => {
+  let rows = new Map<number, string>()
+  return {
+    apply: ([key, value]) => void rows.set(key, value),
+    snapshot: () => new Map(rows),
+    restore: (snapshot) => {
+      rows = snapshot as Map<number, string>
+    },
+  }
+})
+
+const [role, port, advertise] = process.argv.slice(2) as ['primary' | 'backup', string, string]
+for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => process.exit(1))
+if (role === 'backup') {
+  const transport = webSocketTransport({ port: Number(port), advertise })
+  const system = await createSystem({ name: `backup-${port}`, transport, log: false })
+  system.register(tableAt(advertise), system.spawn(table))
+} else {
+  process.on('message', async (task: { workload: Workload; quick: boolean }) => {
+    process.send!(await measure(task.workload, task.quick))
+  })
+}
+process.send!('ready')
+
+async function measure(workload: Workload, quick: boolean): Promise<Figures> {
+  const backups = await Promise.all([0, 1].map(() => startBackup(workload === 'distant')))
+  const seeds = backups.map(({ address }) => address)
+  const system = await createSystem({ name: 'primary', transport: webSocketTransport(), seeds, log: false })
+  const others = await Promise.all(seeds.map((address) => system.find(tableAt(address))))
+  const { primary } = await appoint([system.spawn(table), ...others], 1, { minimum: 3, timeoutMs: 10_000 })
+  const put = (i: number): Promise<void> => primary.ask('write', [i % KEYS, VALUE])
+  if (workload === 'lost') await killAll([backups[1]!.child])
+  // This also puts the lost backup further behind than the log reaches.
+  for (let key = 0; key < (quick ? 500 : KEYS); key += 500)
+    await Promise.all(Array.from({ length: 500 }, (_, i) => put(key + i)))
+  return writeSteadily(put, quick ? 150 : 5 * WRITES_PER_SECOND)
+}
+
+async function startBackup(isDistant: boolean) {
+  const port = await freePort()
+  const proxy = isDistant ? await TcpProxy.to(port) : null
+  if (proxy !== null) proxy.delayMs = ROUND_TRIP_MS
+  const address = `ws://127.0.0.1:${proxy?.port ?? port}`
+  return { address, child: await start(process.argv[1]!, 'backup', String(port), address) }
+}
+
+/** Starts writes at a fixed rate, however long the earlier ones take. */
+async function writeSteadily(put: (i: number) => Promise<void>, count: number): Promise<Figures> {
+  let failures = 0
+  const timed = async (i: number): Promise<number> => {
+    const sentMs = performance.now()
+    await put(i).catch(() => failures++)
+    return performance.now() - sentMs
+  }
+  const writes: Promise<number>[] = []
+  const beganMs = performance.now()
+  const before = process.cpuUsage()
+  while (writes.length < count) {
+    const due = Math.min(count, ((performance.now() - beganMs) * WRITES_PER_SECOND) / 1_000)
+    while (writes.length < due) writes.push(timed(writes.length))
+    await sleep(1)
+  }
+  const timesMs = await Promise.all(writes)
+  const { user, system } = process.cpuUsage(before)
+  return { cpuUs: (user + system) / count, medianMs: median(timesMs), failures }
+}
