@@ -32,7 +32,7 @@ for (const [name, make] of Object.entries(large)) {
     const parts = [...split(make(), 'data')]
 
     t.true(parts.length > 1)
-    t.true(parts.every(({ bytes }) => bytes.length < 3 * PART_BYTES))
+    t.true(parts.every(({ bytes }) => bytes.length <= PART_BYTES))
     t.true(isDeepStrictEqual(join(parts), codec.decode(codec.encode(make()))))
   })
 }

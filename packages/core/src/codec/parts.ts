@@ -12,19 +12,27 @@ import { MAX_DEPTH } from './well-formed.ts'
 export interface ValuePart {
   readonly bytes: Uint8Array
   readonly refs: readonly AnyRef[]
+  /** False if it can be decoded only together with the next part. */
+  readonly endsSection: boolean
 }
 
-/** A value that is too large for one part. A number is the tag of a typed array. */
+/** A value that is too large for one section. A number is the tag of a typed array. */
 type Container = 'array' | 'set' | 'map' | 'object' | 'string' | 'bytes' | number
 
 /**
- * A part is a list of steps: open a container, add children to the open one, or close it (null). The children of maps and objects
+ * A section is a list of steps: open a container, add children to the open one, or close it (null). The children of maps and objects
  * are keys and values in turn. Those of strings and bytes are slices.
  */
 type Step = Container | unknown[] | null
 
-/** Large enough to be sent in chunks, which do not delay heartbeats on a narrow link. */
-export const PART_BYTES: number = 256 * 1024
+/**
+ * The maximum size of a part. A node may limit messages to 256 KiB. Above 128 KiB they travel in chunks, which do not delay
+ * heartbeats on a narrow link.
+ */
+export const PART_BYTES: number = 208 * 1024
+const PART_REFS = 64
+/** The estimated size of the data that is encoded at a time. */
+const SECTION_BYTES = 2 * PART_BYTES
 const SLICE_LENGTH = PART_BYTES / 2
 /** The estimate for a number, or for the head of a larger item. */
 const ITEM_BYTES = 4
@@ -69,7 +77,7 @@ export function estimateBytes(value: unknown, limit: number = Number.MAX_VALUE, 
 }
 
 /**
- * Encodes a value in parts of about {@link PART_BYTES}. The value must not change until the last part is taken.
+ * Encodes a value in parts of at most {@link PART_BYTES}. The value must not change until the last part is taken.
  *
  * @param message name of the message, for the error
  * @throws {NotSerializableError}
@@ -77,34 +85,42 @@ export function estimateBytes(value: unknown, limit: number = Number.MAX_VALUE, 
 export function* split(value: unknown, message: string): Generator<ValuePart, void> {
   let refs: AnyRef[] = []
   let steps: Step[] = []
-  let partBytes = 0
+  let sectionBytes = 0
   const cbor = new Cbor((ref) => ['', '', '', refs.push(ref) - 1])
   const ancestors = new Set<unknown>()
 
-  function takePart(): ValuePart {
-    const part = { bytes: cbor.encode(steps, message).slice(), refs }
+  function* endSection(): Generator<ValuePart, void> {
+    const bytes = cbor.encode(steps, message).slice()
+    const count = Math.ceil(Math.max(bytes.length / PART_BYTES, refs.length / PART_REFS))
+    const length = Math.ceil(bytes.length / count)
+    for (let i = 0; i < count; i++) {
+      yield {
+        bytes: bytes.subarray(i * length, (i + 1) * length),
+        refs: refs.slice(i * PART_REFS, (i + 1) * PART_REFS),
+        endsSection: i === count - 1,
+      }
+    }
     refs = []
     steps = []
-    partBytes = 0
-    return part
+    sectionBytes = 0
   }
 
   function* add(children: Iterable<unknown>): Generator<ValuePart, void> {
     for (const child of children) {
-      if (partBytes >= PART_BYTES) yield takePart()
+      if (sectionBytes >= SECTION_BYTES) yield* endSection()
       const bytes = estimateBytes(child, PART_BYTES)
       const opened = bytes > PART_BYTES ? open(child) : null
       if (opened === null) {
         const last = steps.at(-1)
         if (Array.isArray(last)) last.push(child)
         else steps.push([child])
-        partBytes += bytes
+        sectionBytes += bytes
         continue
       }
       if (ancestors.has(child)) throw new NotSerializableError('payload', 'a circular reference', message)
       ancestors.add(child)
       if (opened.container !== null) steps.push(opened.container)
-      partBytes += ITEM_BYTES
+      sectionBytes += ITEM_BYTES
       yield* add(opened.children)
       if (opened.container !== null) steps.push(null)
       ancestors.delete(child)
@@ -112,12 +128,13 @@ export function* split(value: unknown, message: string): Generator<ValuePart, vo
   }
 
   yield* add([value])
-  yield takePart()
+  yield* endSection()
 }
 
 /** Rebuilds a value from the parts of {@link split}, which must be added in order. */
 export class Joiner {
   readonly #cbor = new Cbor()
+  #section: ValuePart[] = []
   /** The open containers, outermost first. The first one only holds the result. */
   readonly #open: { readonly container: Container; readonly children: unknown[] }[] = [
     { container: 'array', children: [] },
@@ -129,9 +146,13 @@ export class Joiner {
   }
 
   /** @throws {MalformedFrameError} */
-  add({ bytes, refs }: ValuePart): void {
-    // Decoded byte strings are views, and receivers in one process may share a part.
-    for (const step of this.#cbor.decode(new Uint8Array(bytes), ({ uid }) => refs[uid]!) as Step[]) {
+  add(part: ValuePart): void {
+    this.#section.push(part)
+    if (!part.endsSection) return
+    const bytes = concat(this.#section.map(({ bytes }) => bytes))
+    const refs = this.#section.flatMap(({ refs }) => refs)
+    this.#section = []
+    for (const step of this.#cbor.decode(bytes, ({ uid }) => refs[uid]!) as Step[]) {
       const { container, children } = this.#open.at(-1)!
       if (Array.isArray(step)) {
         for (const child of step) children.push(child)
@@ -218,14 +239,18 @@ function close(container: Container, children: unknown[]): unknown {
   if (container === 'string') return children.join('')
   if (container === 'map') return new Map(pairsOf(children))
   if (container === 'object') return Object.fromEntries(pairsOf(children))
-  const slices = children as Uint8Array[]
+  const bytes = concat(children as Uint8Array[])
+  return container === 'bytes' ? bytes : arrayOf(container, bytes)
+}
+
+function concat(slices: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(slices.reduce((sum, { length }) => sum + length, 0))
   let at = 0
   for (const slice of slices) {
     bytes.set(slice, at)
     at += slice.length
   }
-  return container === 'bytes' ? bytes : arrayOf(container, bytes)
+  return bytes
 }
 
 function* pairsOf(children: readonly unknown[]): Generator<[unknown, unknown]> {

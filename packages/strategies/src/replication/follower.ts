@@ -11,8 +11,8 @@ import type { Transfer } from './transfer.ts'
 const MAX_IN_FLIGHT = 1_024
 const MAX_IN_FLIGHT_BYTES = 4 * 1024 * 1024
 const FEW_IN_FLIGHT = 8
-/** A larger operation is sent in parts. */
-const MAX_WHOLE_BYTES = 2 * 1024 * 1024
+/** A larger batch is sent in parts. A node may limit messages to 256 KiB, and the encoded size may be three times the estimate. */
+const MAX_WHOLE_BYTES = 80 * 1024
 /** The log keeps this much for a backup that lags, plus the size of the snapshot that it is getting. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024
 /** An interrupted transfer can resume for this long, and a rejected one is repeated at least this often. */
@@ -42,7 +42,7 @@ export class Follower {
   #attempt = 0
   #timer: Cancellable | null = null
   /** Since when the next answer has been awaited. */
-  #waitingSinceMs = 0
+  #waitingSinceMs = -Infinity
   /** The position of the backup once it has handled all entries in flight. */
   #sent: Position
   #inFlight = 0
@@ -165,11 +165,14 @@ export class Follower {
   #resume({ position, received }: Appended): void {
     this.#mode = 'streaming'
     this.#problem = null
-    this.#sent = position
     this.#goal = this.#copy.applied
     // With the option `messages`, the limits of a message also apply within a node.
     this.#takesParts = received !== undefined && (this.isRemote || this.#failures.has('unsendable'))
+    // Entries ahead of these may have been lost.
+    if (this.#sending?.transfer.isSnapshot === false && received?.transfer !== this.#sending.transfer.id)
+      this.#sending = null
     const sending = this.#sending
+    this.#sent = sending?.transfer.end ?? position
     if (sending !== null) sending.next = received?.transfer === sending.transfer.id ? received.count : 0
     else this.#backlog ??= { sequence: position.sequence, roomBytes: MAX_BACKLOG_BYTES }
   }
@@ -180,7 +183,7 @@ export class Follower {
     const transfer = this.#sending?.transfer
     if (transfer !== undefined && comparePositions(position, transfer.end) === 0) {
       this.#sending = null
-      this.#sent = position
+      this.#goal = this.#copy.applied
       if (backlog !== null) backlog.roomBytes += transfer.bytes
     }
     if (!log.has(position)) return
@@ -209,7 +212,7 @@ export class Follower {
     const { epoch, log, standing } = this.#copy
     const previous = this.#sent
     if (!log.has(previous)) return this.#inFlight === 0 && this.#sendSnapshot()
-    const { entries, bytes } = log.batchAfter(previous.sequence, PART_BYTES)
+    const { entries, bytes } = log.batchAfter(previous.sequence, this.#takesParts ? 2 * PART_BYTES : MAX_WHOLE_BYTES)
     if (entries.length === 0) return false
     const request = { epoch, previous, entries, floor: standing!.floor }
     this.#sent = log.positionAt(previous.sequence + entries.length)
@@ -238,6 +241,8 @@ export class Follower {
     const part = sending.transfer.part(sending.next)
     if (part === null) return false
     sending.next++
+    // Later entries follow immediately. Only a snapshot is worth keeping until the backup has confirmed it.
+    if (sending.next === part.count && !sending.transfer.isSnapshot) this.#sending = null
     this.#expect(this.#ref.ask('$part', part, PATIENT), part.content.bytes.length)
     return true
   }
@@ -270,7 +275,8 @@ export class Follower {
     }
     const mayResume = kind === 'unreachable' && this.#ctx.clock.now() - this.#waitingSinceMs < MAX_PAUSE_MS
     if (!mayResume || this.#backlog === null) this.#sending = null
-    if (this.#sending === null) this.#backlog = null
+    const isCatchingUp = this.#sending !== null || this.matched < this.#goal
+    if (!mayResume || !isCatchingUp) this.#backlog = null
     const { retryMs } = this.#timing
     // A probe costs nothing. After any other failure, each attempt may cost a snapshot.
     this.#pause(kind === 'unreachable' ? retryMs : Math.max(retryMs, Math.min(MAX_PAUSE_MS, retryMs * 2 ** before)))

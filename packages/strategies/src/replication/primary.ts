@@ -110,7 +110,7 @@ export class Primary {
     this.flush()
   }
 
-  /** Encodes an operation that is too large for one message. */
+  /** Encodes entries that may be too large for one message. */
   transferOf(request: Append, end: Position): Transfer {
     const transfer = new Transfer(++this.#transfers, request, end)
     transfer.encode(Infinity)

@@ -275,6 +275,12 @@ for (const [tripMs, size] of [
   })
 }
 
+slowTest('large writes to distant backups do not wait for each other', async (t) => {
+  const { world, local, items } = await started({ strategy: new Synchronous(), tripMs: 200 })
+  await world.during(Promise.all(Array.from({ length: 20 }, () => local.a.ask('write', kilobytes(300)))))
+  t.is(items.c.length, 20)
+})
+
 /** A group whose primary is a. */
 async function started(options) {
   const group = await start(options)

@@ -2,9 +2,10 @@ import { split, toError, type ValuePart } from '@troupe/core/internal'
 import type { Append, Install, Part } from './replica-protocol.ts'
 import type { Position } from './replication-log.ts'
 
-/** A snapshot or a large operation, as parts. Several backups can share one. */
+/** A snapshot or a large batch of entries, as parts. Several backups can share one. */
 export class Transfer {
   readonly id: number
+  readonly isSnapshot: boolean
   /** The position of a backup that has all parts. */
   readonly end: Position
   /** The size of the parts so far. */
@@ -21,7 +22,8 @@ export class Transfer {
     this.id = id
     this.end = end
     this.#epoch = request.epoch
-    this.#encoder = split(request, 'snapshot' in request ? '$install' : '$append')
+    this.isSnapshot = 'snapshot' in request
+    this.#encoder = split(request, this.isSnapshot ? '$install' : '$append')
   }
 
   get isEncoding(): boolean {
