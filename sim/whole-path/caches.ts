@@ -23,6 +23,7 @@ export function startCaches(node: SimulatedNode, site: Site): Ref<Cache<number>>
   const options: CacheOptions<number> = {
     ...(loadsAt !== 'fronts' && loader),
     save: (key, id, signal) => database.save(node, key, id!, signal),
+    onUnsaved: (writes) => site.ledger.handedOver(writes),
     reads: READS[terms.reads](),
     writes: WRITES[terms.writes](),
     ttlMs: terms.ttlMs,

@@ -64,10 +64,9 @@ export class Ledger {
     if (write?.landed === NEVER) write.holder = node
   }
 
-  /** A stopping cache has given the application a write that it could not save. */
-  handedOver(key: string, id: number | undefined): void {
-    const write = this.#find(key, id)
-    if (write !== undefined) write.isHandedOver = true
+  /** A stopping cache has given the application the writes that it could not save. */
+  handedOver(writes: ReadonlyMap<string, number | undefined>): void {
+    for (const [key, id] of writes) this.#find(key, id)!.isHandedOver = true
   }
 
   landed(key: string, id: number): void {

@@ -78,6 +78,15 @@ export class Redis {
         if (entry === undefined) return 0
         entry.expiresAtMs = this.#clock.now() + Number(rest[0])
         return 1
+      case 'PERSIST':
+        if (entry === undefined || !Number.isFinite(entry.expiresAtMs)) return 0
+        entry.expiresAtMs = Number.POSITIVE_INFINITY
+        return 1
+      case 'INCR': {
+        const count = Number(entry?.value ?? 0) + 1
+        this.#entries.set(key, { value: `${count}`, expiresAtMs: entry?.expiresAtMs ?? Number.POSITIVE_INFINITY })
+        return count
+      }
       case 'PTTL':
         if (entry === undefined) return -2
         return Number.isFinite(entry.expiresAtMs) ? Math.floor(entry.expiresAtMs - this.#clock.now()) : -1

@@ -3,7 +3,12 @@ import { warnLimited } from '@troupe/core/internal'
 import type { CacheOptions } from './cache-options.ts'
 import type { Count } from './cache-protocol.ts'
 import type { Cached, StoreFor, ValueOptions } from './cached.ts'
+import { SLOTS, slotOf } from './distributed/slots.ts'
 import type { ReadStrategy } from './patterns/read-strategy.ts'
+import { reportOutages } from './stores/shared/outages.ts'
+import { SharedStore } from './stores/shared/shared-store.ts'
+import type { Shareable } from './stores/shared/versions.ts'
+import { TagTimes } from './tag-times.ts'
 
 /**
  * The largest difference between clocks of machines that share a store. Entries from further ahead have a wrong time.
@@ -19,7 +24,11 @@ const STAMP_STEP_MS = 2 ** -10
  */
 export class CacheEntries {
   readonly store: StoreFor<unknown>
+  /** The same store, if other caches use it too. */
+  readonly shared: SharedStore | null
+  readonly #tags: TagTimes
   readonly #ctx: Context<unknown>
+  readonly #isOnWall: boolean
   readonly #count: Count
   readonly #ttlMs: number
   readonly #ttlJitter: number
@@ -33,28 +42,35 @@ export class CacheEntries {
   #wallReadAtMs = 0
   /** By key, until when changes have failed: the store may still have the entry from before. */
   readonly #undone = new TagTimes(Number.NEGATIVE_INFINITY)
+  /** By slot, until when entries are invalid. Null until a slot is dropped. */
+  #droppedAtMs: Float64Array | null = null
 
   constructor(
     ctx: Context<unknown>,
-    store: StoreFor<unknown>,
+    store: StoreFor<unknown> & Shareable,
     { ttlMs = Number.POSITIVE_INFINITY, ttlJitter = 0, absentTtlMs = 0 }: CacheOptions<unknown>,
     reads: readonly ReadStrategy[],
     count: Count,
   ) {
     this.#ctx = ctx
-    this.store = store
+    this.#isOnWall = store.time === 'wall'
     this.#count = count
     this.#ttlMs = ttlMs
     this.#ttlJitter = ttlJitter
     this.#absentTtlMs = absentTtlMs
     this.#keepMs = Math.max(0, ...reads.map(({ keepMs }) => keepMs))
     this.#startedAtMs = this.stamp()
+    this.#tags = new TagTimes(this.#startedAtMs)
+    const versions = store.sharedVersions
+    this.shared = versions === undefined ? null : new SharedStore(store, versions, this.#tags, () => this.stamp())
+    this.store = this.shared ?? store
+    if (versions !== undefined) reportOutages(ctx, store.name, versions, count)
   }
 
   now(): number {
     const { clock } = this.#ctx
     const nowMs = clock.now()
-    if (this.store.time !== 'wall') return nowMs
+    if (!this.#isOnWall) return nowMs
     // If the wall clock is set back, values must not live longer.
     this.#wallMs = Math.max(clock.wall(), this.#wallMs + nowMs - this.#wallReadAtMs)
     this.#wallReadAtMs = nowMs
@@ -117,6 +133,24 @@ export class CacheEntries {
     )
   }
 
+  invalidate(tags: readonly string[]): void | Promise<void> {
+    const atMs = this.stamp()
+    for (const tag of tags) this.#tags.invalidate(tag, atMs)
+    return this.shared?.invalidate(tags)
+  }
+
+  /** Whether this cache has invalidated a tag of the entry since a stamp. */
+  isInvalidated(cached: Cached, sinceMs: number): boolean {
+    return this.#tags.hasInvalidated(cached, sinceMs)
+  }
+
+  /** Makes all entries of some slots misses. */
+  dropSlots(slots: Iterable<number>): void {
+    this.#droppedAtMs ??= new Float64Array(SLOTS).fill(Number.NEGATIVE_INFINITY)
+    const atMs = this.stamp()
+    for (const slot of slots) this.#droppedAtMs[slot] = atMs
+  }
+
   /** Makes all entries misses that the store had before this cache started. */
   dropEarlier(): void {
     this.#undone.invalidateAll(this.#startedAtMs)
@@ -139,8 +173,10 @@ export class CacheEntries {
     const { freshUntilMs, storedAtMs, tags } = (found ?? {}) as Partial<Cached>
     if (typeof freshUntilMs !== 'number' || !Array.isArray(tags ?? [])) return undefined
     // An invalidation would have no effect on it before that time.
-    const isOnWall = this.store.time === 'wall'
-    if (isOnWall && storedAtMs! > Math.max(this.now(), this.#lastStampMs) + CLOCK_SKEW_MS) return undefined
+    if (this.#isOnWall && storedAtMs! > Math.max(this.now(), this.#lastStampMs) + CLOCK_SKEW_MS) return undefined
+    if (this.#droppedAtMs !== null && storedAtMs! <= this.#droppedAtMs[slotOf(key)]!) return undefined
+    // The entries of a shared store have stamps of other clocks. That store has checked their tags already.
+    if (tags && this.shared === null && this.#tags.hasInvalidated(found as Cached)) return undefined
     return this.#undone.isBefore(key, storedAtMs!) ? undefined : (found as Cached)
   }
 
@@ -169,48 +205,4 @@ type MaybeLater<T> = T | Promise<T>
 
 function nothing(result: unknown): void | Promise<void> {
   if (result instanceof Promise) return result.then(() => {})
-}
-
-/** Maximum number of tags. An entry older than the last forgotten tag counts as invalidated. */
-const MAX_TAGS = 100_000
-
-/**
- * The time at which each tag was last invalidated. It is checked when an entry is read, so an invalidation costs the
- * same for any number of entries.
- */
-export class TagTimes {
-  /** The tag that was invalidated first comes first. */
-  readonly #invalidatedAtMs = new Map<string, number>()
-  #floorMs: number
-
-  /** @param startedAtMs earlier entries may have been invalidated before this was created */
-  constructor(startedAtMs: number) {
-    this.#floorMs = startedAtMs
-  }
-
-  invalidate(tag: string, atMs: number): void {
-    const beforeMs = this.#invalidatedAtMs.get(tag) ?? atMs
-    this.#invalidatedAtMs.delete(tag)
-    this.#invalidatedAtMs.set(tag, Math.max(atMs, beforeMs))
-    if (this.#invalidatedAtMs.size <= MAX_TAGS) return
-    const [oldest, oldestAtMs] = this.#invalidatedAtMs.entries().next().value!
-    this.#invalidatedAtMs.delete(oldest)
-    this.invalidateAll(oldestAtMs)
-  }
-
-  /** Invalidates all tags. */
-  invalidateAll(atMs: number): void {
-    this.#floorMs = Math.max(this.#floorMs, atMs)
-  }
-
-  /** Whether one of its tags was invalidated since the entry was stored. */
-  hasInvalidated({ tags, storedAtMs }: Cached): boolean {
-    if (tags === null) return false
-    return tags.some((tag) => this.isBefore(tag, storedAtMs))
-  }
-
-  /** Whether a tag was invalidated then or later. */
-  isBefore(tag: string, storedAtMs: number): boolean {
-    return storedAtMs <= this.#floorMs || storedAtMs <= (this.#invalidatedAtMs.get(tag) ?? 0)
-  }
 }

@@ -18,7 +18,7 @@ export interface CacheOptions<V> {
   readonly loadMany?: (keys: readonly string[], signal: AbortSignal) => LoadedMany<V> | Promise<LoadedMany<V>>
   /**
    * Saves a value to the source; undefined removes it. The next write of the key waits for it. `signal` is aborted after
-   * `saveTimeoutMs`: end the request then, because one that arrives late would replace a newer value.
+   * `saveTimeoutMs`: end the request then, because newer values of the key wait for its end.
    */
   readonly save?: (key: string, value: V | undefined, signal: AbortSignal) => unknown
   /** Decides about expired values. The first strategy that returns a verdict counts. Default: they are loaded again. */
@@ -49,6 +49,11 @@ export interface CacheOptions<V> {
    * first writes by as much, because its predecessor may have lent values. Default 0: users hold no values.
    */
   readonly lendMs?: number
+  /**
+   * Receives the acknowledged writes that the cache gives up, such as those that a `WriteBehind` could not save during a stop. It
+   * has the last twentieth of `stopTimeoutMs` to keep them elsewhere. Undefined stands for a removal.
+   */
+  onUnsaved?(writes: ReadonlyMap<string, V | undefined>): unknown
   /** Called with the cause and the key for everything that `stats` counts. */
   readonly onEvent?: (cause: CacheCause, key: string) => void
 }
@@ -81,6 +86,7 @@ const CHECKS: Readonly<Record<keyof CacheOptions<unknown>, OptionCheck>> = {
   loadTimeoutMs: is.number(1),
   saveTimeoutMs: is.number(1),
   lendMs: is.number(0),
+  onUnsaved: is.function,
   onEvent: is.function,
 }
 

@@ -1,4 +1,5 @@
-import { type Protocol, protocol } from '@troupe/core'
+import { type Context, type Forwarded, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
+import { refuse } from '../relay.ts'
 import type { ValueOptions } from './cached.ts'
 
 /** The messages of a cache. */
@@ -13,7 +14,7 @@ export interface Cache<V> {
   delete: (key: string) => void
   /**
    * Invalidates all values that have one of these tags, at the same cost for any number of values. Tags are checked when a value
-   * is read. Tagged values that were stored by a previous cache instance are reloaded.
+   * is read. Except in Redis and Memcached, tagged values that were stored by a previous cache instance are reloaded.
    */
   invalidate: (tags: readonly string[]) => void
   /** Invalidates everything, including loads in progress. */
@@ -25,6 +26,11 @@ export interface Cache<V> {
 
 /** The protocol of all caches. Register a cache under it, or find others by it. */
 export const Cache: Protocol<Cache<unknown>> = protocol<Cache<unknown>>('cache')
+
+/** The timer message of a cache to itself. */
+export interface CacheTimer {
+  $lapsed: (task: () => void) => void
+}
 
 /** The payload of `set`. */
 export interface CacheWrite<V> extends ValueOptions {
@@ -59,7 +65,7 @@ export interface CacheCounts {
   /** Writes that the source has accepted. */
   saves: number
   saveFailures: number
-  /** Failed calls of the store. A failed read counts as a miss. */
+  /** Calls of the store that failed, or bypassed an unavailable server. A failed read counts as a miss. */
   storeFailures: number
 }
 
@@ -82,4 +88,21 @@ export function noCounts(): CacheCounts {
     saveFailures: 0,
     storeFailures: 0,
   }
+}
+
+const PAYLOADS = {
+  get: 'a key',
+  getMany: 'an array of keys',
+  set: '{ key, value }',
+  delete: 'a key',
+  invalidate: 'an array of tags',
+}
+
+/** Rejects a malformed message. An exception would count as a failure of the cache. */
+export function refuseMalformed(ctx: Context<unknown>, name: keyof typeof PAYLOADS, payload: unknown): Forwarded {
+  return refuse(ctx, name, new InvalidOptionError('cache', name, PAYLOADS[name], payload))
+}
+
+export function areKeys(value: unknown): boolean {
+  return Array.isArray(value) && value.every((key) => typeof key === 'string')
 }

@@ -713,8 +713,8 @@ test('write-behind: a save without an answer is tried again after saveTimeoutMs,
   await runtime.advance(100)
   t.true(signals[0]!.aborted, 'the request can be ended')
   t.deepEqual(saved, [])
-  // The second limit is twice as long: the source may be slow.
-  await runtime.advance(10 + 200 + 10)
+  // The newer value waits four times as long for the lost save. Its own limit is twice as long: the source may be slow.
+  await runtime.advance(400 + 200 + 20)
   t.deepEqual(saved, ['k=2'])
   t.like(await within(runtime, ref.ask('stats')), { unsaved: 0, saves: 1, saveFailures: 2 })
 })

@@ -39,7 +39,7 @@ export class CacheWritesFullError extends TroupeError {
   }
 }
 
-/** A distributed cache knows no cache for a key. Nothing was written. */
+/** A distributed cache knows no cache for a key. Nothing was read or written. */
 export class NoCachesError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.NoCachesError')
   override readonly name = 'NoCachesError'

@@ -14,7 +14,7 @@ import {
   distributedCache,
   MemoryStore,
 } from '../index.ts'
-import type { Borrowing, Lender } from './lending.ts'
+import type { Borrowing, Lender } from './messages.ts'
 
 const keys = Array.from({ length: 30 }, (_, i) => `key-${i}`)
 

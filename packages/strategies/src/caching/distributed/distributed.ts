@@ -9,33 +9,42 @@ import {
   type Protocol,
   requireOptions,
 } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
-import { areKeys, CacheActor, type CacheMessages } from '../cache.ts'
 import type { CacheOptions } from '../cache-options.ts'
-import { Cache, type CacheStats, type CacheWrite } from '../cache-protocol.ts'
+import {
+  areKeys,
+  Cache,
+  type CacheStats,
+  type CacheTimer,
+  type CacheWrite,
+  refuseMalformed,
+} from '../cache-protocol.ts'
+import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
+import { LocalCache } from '../local-cache.ts'
 import { MemoryStore } from '../stores/memory.ts'
-import { type Change, Changes, cacheOf } from './changes.ts'
-import type { Borrowing, Lease, LendingTimer, LentValue } from './lending.ts'
-import { OwnerLoader } from './owner-loader.ts'
-import { type Caches, type Owner, Owners } from './owners.ts'
+import type { Borrowing, Invalidation, LentValue } from './messages.ts'
+import { Changes } from './reader/changes.ts'
+import { OwnerLoader } from './reader/owner-loader.ts'
+import { type Caches, Owners } from './reader/owners.ts'
 
 /** The owners of a distributed cache, and what happens when one of them is unreachable. */
 export interface DistributedCacheOptions<V>
   extends Pick<CacheOptions<V>, 'load' | 'loadMany' | 'loadTimeoutMs' | 'onEvent'> {
-  /** The cache actors by name. The names must be the same for every user. Give a function if the actors change. */
+  /** The cache actors by name. The names must be the same for every reader. Give a function if the actors change. */
   readonly caches: Caches<V> | (() => Caches<V>)
-  /** How long an owner may take to answer, in ms. Then this user loads the values itself. Default 500. */
+  /** How long an owner may take to answer, in ms. Then it counts as unreachable. Default 500. */
   readonly timeoutMs?: number
   /** How long a silent owner gets no requests, in ms. Default 1,000. */
   readonly awayTimeoutMs?: number
   /**
    * Whether the next owner takes the changes of an unreachable one. If that is alive and only unreachable from here,
-   * other users may read old values from it until the connection is back. With false, such a change fails. Default
+   * other readers may read old values from it until the connection is back. With false, such a change fails. Default
    * true.
    */
   readonly failover?: boolean
-  /** Maximum number of values held by this user, if the owners lend any (`lendMs`). Default 1,000. */
+  /** Maximum number of values held by this reader, if the owners lend any (`lendMs`). Default 1,000. */
   readonly nearEntries?: number
   /**
    * The number of recent reads of a key from which on its value is held here. Default 2, because a value that is read
@@ -46,13 +55,13 @@ export interface DistributedCacheOptions<V>
 
 /**
  * Creates a cache that is spread over several cache actors. Hashing assigns each key to one of them, its owner, which
- * loads it once for the whole cluster: with its own loader, or with that of the first user that asks. Users also hold
+ * loads it once for the whole cluster: with its own loader, or with that of the first reader that asks. Readers also hold
  * values that they read often.
  *
- * - If an owner is unreachable, its entries are lost: users load the values themselves and do not store them.
- * - A write or an invalidation is complete when no user returns the old value any more. If the owner is unreachable,
- *   the next one takes it.
- * - A user never reads a value older than one that it has read or written before.
+ * - If an owner is unreachable, readers load its values themselves, or ask the next owner.
+ * - A change is complete when no reader returns the old value any more. If the owner is unreachable, the next one takes the change,
+ *   unless the first may still save an older value. The first is told when it is back.
+ * - A reader never reads a value older than one that it has read or written before.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -73,7 +82,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
   return actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
 }
 
-interface Messages extends Cache<unknown>, Borrowing, LoadTimer, LendingTimer {}
+interface Messages extends Cache<unknown>, Borrowing, LoadTimer, CacheTimer {}
 
 class DistributedCache {
   readonly #ctx: Context<Messages>
@@ -81,8 +90,8 @@ class DistributedCache {
   readonly #owners: Owners
   readonly #loader: OwnerLoader
   readonly #changes: Changes
-  /** The values held by this user, tagged with their lease. It loads them from the owners. */
-  readonly #near: CacheActor
+  /** The values held by this reader, tagged with their lease. It loads them from the owners. */
+  readonly #near: LocalCache
 
   constructor(ctx: Context<Messages>, options: DistributedCacheOptions<unknown>) {
     const { load: _load, loadMany: _loadMany, ...others } = options
@@ -97,60 +106,68 @@ class DistributedCache {
     } = others
     this.#ctx = ctx
     this.#timeoutMs = timeoutMs
-    this.#owners = new Owners(typeof caches === 'function' ? caches : () => caches)
-    const terms = { ...options, timeoutMs, awayTimeoutMs, nearAfter, failover }
-    this.#changes = new Changes(ctx, this.#owners, terms, () => this.#look())
-    this.#loader = new OwnerLoader(ctx, this.#owners, terms, (...lease) => this.#takeLease(...lease))
-    // It saves nothing and lends nothing, so it needs none of those messages.
-    const nearCtx = ctx as unknown as Context<CacheMessages>
-    this.#near = new CacheActor(nearCtx, new MemoryStore({ maxEntries: nearEntries ?? 1_000 }), {
-      ...ofNear,
-      loadMany: (keys, signal) => this.#loader.fetch(keys, signal),
+    this.#owners = new Owners(ctx, {
+      caches: typeof caches === 'function' ? caches : () => caches,
+      timeoutMs,
+      awayTimeoutMs,
+      failover,
+      loads: canLoad(options),
+      dropHeld: (invalidation) => void this.#near.invalidate(invalidation),
     })
+    this.#changes = new Changes(ctx, this.#owners)
+    this.#loader = new OwnerLoader(ctx, this.#owners, { ...options, nearAfter })
+    const { open } = this.#changes
+    this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries ?? 1_000 }), {
+      ...ofNear,
+      loadMany: async (keys, signal) => {
+        await open.whenSent(keys)
+        return this.#loader.fetch(keys, signal)
+      },
+    })
+    ctx.onStop(() => open.whenSent()?.then(() => {}))
   }
 
-  // The inner cache rejects messages without a valid key.
-
   get(key: string): unknown {
-    if (typeof key === 'string') this.#checkLeases([key])
+    if (typeof key !== 'string') return refuseMalformed(this.#ctx, 'get', key)
+    this.#checkLeases([key])
     return this.#near.get(key)
   }
 
-  getMany(keys: readonly string[]): ReturnType<CacheActor['getMany']> {
-    if (areKeys(keys)) this.#checkLeases(keys)
-    return this.#near.getMany(keys)
+  getMany(keys: readonly string[]): readonly unknown[] | Deferred<readonly unknown[]> | Forwarded {
+    if (!areKeys(keys)) return refuseMalformed(this.#ctx, 'getMany', keys)
+    this.#checkLeases(keys)
+    return this.#near.getMany(keys, (all) => all.map(({ value }) => value))
   }
 
-  set(write: CacheWrite<unknown>): ReturnType<CacheActor['set']> {
-    if (typeof write?.key !== 'string') return this.#near.set(write)
-    this.#look()
-    return this.#changed(write.key, this.#changes.one(write.key, write))
+  set(write: CacheWrite<unknown>): Deferred<void> | Forwarded {
+    if (typeof write?.key !== 'string') return refuseMalformed(this.#ctx, 'set', write)
+    return this.#change({ keys: [write.key] }, () => this.#changes.one(write.key, write))
   }
 
-  delete(key: string): ReturnType<CacheActor['delete']> {
-    if (typeof key !== 'string') return this.#near.delete(key)
-    this.#look()
-    return this.#changed(key, this.#changes.one(key, null))
+  delete(key: string): Deferred<void> | Forwarded {
+    if (typeof key !== 'string') return refuseMalformed(this.#ctx, 'delete', key)
+    return this.#change({ keys: [key] }, () => this.#changes.one(key, null))
   }
 
   invalidate(tags: readonly string[]): Deferred<void> | Forwarded {
-    return this.#changeAll((owner, options) => owner.ask('invalidate', tags, options), true)
+    if (!Array.isArray(tags)) return refuseMalformed(this.#ctx, 'invalidate', tags)
+    return this.#change({ tags }, () => this.#changes.all({ tags }))
   }
 
-  clear(): Deferred<void> | Forwarded {
-    return this.#changeAll((owner, options) => owner.ask('clear', undefined, options), true)
+  clear(): Deferred<void> {
+    return this.#change({ all: true }, () => this.#changes.all({ all: true }))
   }
 
-  flush(): Deferred<void> | Forwarded {
-    return this.#changeAll((owner, options) => owner.ask('flush', undefined, options), false)
+  flush(): Deferred<void> {
+    return this.#change({}, () => this.#changes.flush())
   }
 
   /** The counts of this actor: a load is a request to an owner. `entries` is the sum over all owners that answer. */
   stats(): Deferred<CacheStats> {
-    this.#look()
+    this.#owners.update()
     const near = this.#near.stats() as CacheStats
     const options = { timeoutMs: this.#timeoutMs }
-    const asked = this.#owners.all.map((owner) => cacheOf(owner).ask('stats', undefined, options))
+    const asked = this.#owners.all.map((owner) => owner.ref.ask('stats', undefined, options))
     const all = Promise.allSettled(asked).then((answers) => {
       const entries = answers.map((each) => (each.status === 'fulfilled' ? each.value.entries : 0))
       return { ...near, store: 'distributed', entries: entries.reduce((sum, each) => sum + each, 0) }
@@ -159,8 +176,11 @@ class DistributedCache {
   }
 
   $drop(key: string | null): void {
-    if (key === null) void this.#near.clear()
-    else void this.#near.delete(key)
+    void this.#near.invalidate(key === null ? { all: true } : { keys: [key] })
+  }
+
+  $relay({ to, claim }: Parameters<Borrowing['$relay']>[0]): Forwarded {
+    return this.#ctx.forward(to, '$claim', claim)
   }
 
   $load(keys: readonly string[]): Deferred<ReadonlyMap<string, LentValue>> {
@@ -175,56 +195,28 @@ class DistributedCache {
   }
 
   $check(call: LoadCall): void {
-    this.#near.$check(call)
+    this.#near.finder.check(call)
   }
 
-  // Writes
-
-  #changeAll(change: Change, isLostWithOwner: boolean): Deferred<void> {
-    this.#look()
-    return this.#changed(null, this.#changes.all(change, isLostWithOwner))
-  }
-
-  #changed(key: string | null, change: Promise<unknown>): Deferred<void> {
-    this.$drop(key)
+  #change(named: Invalidation, send: () => Promise<void>): Deferred<void> {
+    this.#owners.update()
+    this.#drop(named)
     // A value that was requested before the end of the change may be old. It only answers the gets that already wait.
-    return answerLater(
-      this.#ctx,
-      change.then(() => this.$drop(key)),
-    )
+    const changed = send().finally(() => this.#drop(named))
+    if (this.#ctx.remainingMs === null)
+      changed.catch((error) => warnLimited(this.#ctx, 'a change sent with tell has failed', error))
+    return answerLater(this.#ctx, changed)
   }
 
-  // Reads
-
-  /** Updates the list of owners. */
-  #look(): void {
-    if (this.#owners.place()) this.$drop(null)
+  #drop(named: Invalidation): void {
+    void this.#near.invalidate(named)
+    // Only the owner knows the tags of a requested value. Later gets join its load there.
+    if (named.tags !== undefined) this.#near.finder.forgetAll()
   }
 
-  /** Drops values whose lease has ended, and renews the leases in use. */
   #checkLeases(keys: readonly string[]): void {
-    this.#look()
+    this.#owners.update()
     const now = this.#ctx.clock.now()
-    for (const key of keys) {
-      const owner = this.#owners.of(key)
-      if (owner === null || owner.tag === null) continue
-      if (now >= owner.heldUntilMs) {
-        void this.#near.invalidate([owner.tag])
-        owner.tag = null
-      } else if (now >= owner.renewAtMs) void this.#renew(owner, now)
-    }
-  }
-
-  async #renew(owner: Owner, now: number): Promise<void> {
-    // One request for each lease, for any number of reads.
-    owner.renewAtMs = Number.POSITIVE_INFINITY
-    await null
-    const lease = await owner.ref.ask('$lease', this.#ctx.self, { timeoutMs: this.#timeoutMs }).catch(() => null)
-    if (lease !== null) this.#takeLease(owner, lease, now)
-  }
-
-  #takeLease(owner: Owner, lease: Lease, sentAtMs: number): void {
-    const isVoid = this.#owners.renew(owner, lease, sentAtMs)
-    if (isVoid !== null) void this.#near.invalidate([isVoid])
+    for (const key of keys) this.#owners.ranked(key)[0]?.checkLease(now)
   }
 }

@@ -1,14 +1,22 @@
 import { type Context, InvalidOptionError, is } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
-import { type CacheEntries, TagTimes } from '../cache-entries.ts'
+import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, LoadedMany, Loader } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'
 import { type Cached, Loaded } from '../cached.ts'
 import type { ReadStrategy, ReadVerdict } from '../patterns/read-strategy.ts'
-import type { Flight } from './flight.ts'
-import { type LoadCall, Loads, type LoadTimer, type ValueOf } from './loads.ts'
+import { signalFor } from '../signal-for.ts'
+import type { SharedStore } from '../stores/shared/shared-store.ts'
+import { Flight } from './flight.ts'
+import { Holds } from './holds.ts'
+import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
 
 const NOTHING = { value: undefined, freshUntilMs: 0, tags: null } as const
+
+interface LoadResult {
+  readonly flight: Flight
+  readonly cached: Cached
+}
 
 /** Finds values in the store, if the read strategies accept them, and otherwise loads and stores them. */
 export class Finder {
@@ -19,7 +27,8 @@ export class Finder {
   readonly #reads: readonly ReadStrategy[]
   readonly #backoffMs: number
   readonly #loads: Loads
-  readonly #tags: TagTimes
+  /** The reads of an asynchronous store that are in progress. */
+  readonly #lookups = new Map<string, Flight>()
   /** Keys whose source is not asked because there is an old value, and keys whose error is remembered. */
   readonly #backoffs = new Holds()
   readonly #errors = new Holds()
@@ -34,7 +43,6 @@ export class Finder {
     this.#reads = strategiesOf(options)
     this.#backoffMs = Math.max(0, ...this.#reads.map(({ backoffMs = 0 }) => backoffMs))
     const patienceMs = Math.min(...this.#reads.map(({ patienceMs = Number.POSITIVE_INFINITY }) => patienceMs))
-    this.#tags = new TagTimes(entries.stamp())
     this.#loads = new Loads(ctx, this, { timeoutMs: options.loadTimeoutMs ?? 10_000, patienceMs })
   }
 
@@ -65,40 +73,42 @@ export class Finder {
   }
 
   /** Calls the loader for all missing keys, with several at a time if it can. */
-  launch({ load, loadMany }: Loader = this.#options): void {
+  launch(loader: Loader = this.#options): void {
     if (this.#wanted.length === 0) return
+    const { load, loadMany } = loader
     const flights = this.#wanted
     this.#wanted = []
     for (const { key } of flights) this.#count('loads', key, 1)
     if (loadMany !== undefined && (flights.length > 1 || load === undefined)) {
       const keys = flights.map(({ key }) => key)
-      this.#loads.call(flights, async (signal) => eachOf(await loadMany(keys, signal)))
+      this.#loads.call(flights, loader, async (abort) =>
+        valuesOf(keys, await loadMany(keys, signalFor(loadMany, 1, abort))),
+      )
     } else {
-      for (const flight of flights) {
-        this.#loads.call([flight], async (signal) => {
-          const value = await load!(flight.key, signal)
-          return () => value
-        })
-      }
+      for (const flight of flights)
+        this.#loads.call([flight], loader, async (abort) => [await load!(flight.key, signalFor(load!, 1, abort))])
     }
   }
 
   /** Called when a key has changed. A pending value only answers the gets that already wait. */
   forget(key: string): void {
+    this.#lookups.delete(key)
     this.#loads.forget(key)
     this.#errors.release(key)
   }
 
-  forgetAll(): void {
-    this.#loads.forgetAll()
-    this.#errors.releaseAll()
+  forgetAll(isChanged: (key: string) => boolean = () => true): void {
+    const keys = [...this.#lookups.keys(), ...this.#errors.keys(), ...Array.from(this.#loads.flights, ({ key }) => key)]
+    for (const key of keys) if (isChanged(key)) this.forget(key)
   }
 
-  invalidate(tags: readonly string[]): void {
-    const now = this.#entries.stamp()
-    for (const tag of tags) this.#tags.invalidate(tag, now)
-    // Their tags are unknown until they are loaded.
-    this.#loads.forgetAll()
+  /** Called when tags were invalidated. The tags of a pending value are unknown until it is loaded. */
+  invalidated(): void {
+    for (const flight of this.#loads.flights) {
+      flight.doubt()
+      if (flight.fallback !== null && this.#entries.isInvalidated(flight.fallback, flight.startedAtMs))
+        flight.fallback = null
+    }
   }
 
   check(call: LoadCall): void {
@@ -107,49 +117,59 @@ export class Finder {
 
   #joinable(key: string): Flight | null {
     const flight = this.#loads.under(key)
-    return flight === null || flight.behind ? null : flight
+    if (flight !== null && !flight.behind) return flight
+    return this.#lookups.size === 0 ? null : (this.#lookups.get(key) ?? null)
   }
 
   /** Waits for an asynchronous store. */
   #lookUp(keys: readonly string[], found: Promise<readonly (Cached | undefined)[]>, loader: Loader): Flight[] {
     const startedAtMs = this.#entries.stamp()
-    const flights = keys.map((key) => this.#loads.begin(key, startedAtMs))
+    const lookups = keys.map((key) => new Flight(key, startedAtMs, false))
+    for (const lookup of lookups) this.#lookups.set(lookup.key, lookup)
     void found.then((all) => {
       if (this.#ctx.signal.aborted) return
-      flights.forEach((flight, i) => {
+      lookups.forEach((lookup, i) => {
+        const isCurrent = this.#lookups.get(lookup.key) === lookup
+        if (isCurrent) this.#lookups.delete(lookup.key)
         const cached = all[i]
-        if (cached === undefined || !this.#isGood(flight.key, cached, flight.waiting)) {
-          this.#want(flight, cached, loader)
-          return
-        }
-        this.#loads.land(flight)
-        flight.found(cached)
+        const isValid = cached !== undefined && !this.#entries.isInvalidated(cached, startedAtMs)
+        this.#resume(lookup, isValid ? cached : undefined, loader, isCurrent)
       })
       this.launch(loader)
     })
-    return flights
+    return lookups
   }
 
-  #judged(key: string, cached: Cached | undefined, loader: Loader): Cached | Flight {
-    if (cached !== undefined && this.#isGood(key, cached, 1)) return cached
+  /** Answers waiting gets with an entry, or with a load. @param isCurrent false if the key has changed while they waited */
+  #resume(waiting: Flight, cached: Cached | undefined, loader: Loader, isCurrent: boolean): void {
+    const { key } = waiting
+    const wasLoading = this.#loads.under(key) !== null
+    waiting.passTo(this.#judged(key, cached, loader, waiting.waiting))
+    // The new load must not replace a value that was set meanwhile.
+    if (!isCurrent && !wasLoading) this.#loads.forget(key)
+  }
+
+  #judged(key: string, cached: Cached | undefined, loader: Loader, askers = 1): Cached | Flight {
+    if (cached !== undefined && this.#isGood(key, cached, askers)) return cached
     // Without a usable value, wait for the load that was started in the background.
     const under = this.#loads.under(key)
     if (under !== null) return under
     const flight = this.#loads.begin(key, this.#entries.stamp())
-    this.#want(flight, cached, loader)
+    this.#want(flight, cached, loader, askers)
     return flight
   }
 
   /** Whether a value is the answer. A newer one may still be loaded in the background. */
   #isGood(key: string, cached: Cached, askers: number): boolean {
-    if (this.#tags.hasInvalidated(cached)) return false
     const now = this.#entries.now()
     const verdict = this.#verdict(cached, now)
     const isFresh = now < cached.freshUntilMs
     if (verdict === null && !isFresh) return false
     if (verdict !== null && this.#backoffs.of(key, now) === null && !this.#loads.under(key)?.behind) {
       if (verdict === 'fallback') return false
-      this.#wanted.push(this.#loads.begin(key, this.#entries.stamp(), true))
+      const refresh = this.#loads.begin(key, this.#entries.stamp(), true)
+      refresh.previous = cached
+      this.#wanted.push(refresh)
     }
     if (isFresh) this.#count('hits', key, askers)
     else this.#countStale(key, askers)
@@ -170,43 +190,94 @@ export class Finder {
   }
 
   /** Loads a pending value, unless there is no loader or the result is remembered. */
-  #want(flight: Flight, cached: Cached | undefined, loader: Loader): void {
+  #want(flight: Flight, cached: Cached | undefined, loader: Loader, askers: number): void {
     const now = this.#entries.now()
     const known = this.#errors.of(flight.key, now)
     if (known === null && canLoad(loader)) {
-      const isFallback =
-        cached !== undefined && !this.#tags.hasInvalidated(cached) && this.#verdict(cached, now) !== null
-      flight.fallback = isFallback ? cached : null
+      flight.previous = cached ?? null
+      flight.fallback = cached !== undefined && this.#verdict(cached, now) !== null ? cached : null
       this.#wanted.push(flight)
       return
     }
     this.#loads.land(flight)
-    this.#count('misses', flight.key, Math.max(1, flight.waiting))
+    this.#count('misses', flight.key, askers)
     if (known === null) flight.found({ ...NOTHING, storedAtMs: flight.startedAtMs })
     else flight.failed(known.error)
   }
 
   // Calls of the loads
 
-  /**
-   * A loader has returned a value.
-   *
-   * @param isCurrent false if the key was invalidated since the load began, so that the value may be old
-   */
-  loaded(flight: Flight, loaded: unknown, isCurrent: boolean): void {
-    const { key } = flight
-    const { value, options } = loaded instanceof Loaded ? loaded : new Loaded(loaded)
-    let cached: Cached
-    try {
-      cached = this.#entries.entry(value, options, flight.startedAtMs)
-    } catch (error) {
-      return void this.failed(flight, error)
+  /** The loader is called when the result has settled. */
+  beforeLoad(flights: readonly Flight[]): Promise<void> | undefined {
+    return this.#entries.shared?.beforeLoad(flights).then((tickets) => {
+      flights.forEach((flight, i) => {
+        // An aborted loader of the same flight may still return first, so the oldest ticket counts.
+        flight.ticket ??= tickets[i]!
+        flight.doubt()
+      })
+    })
+  }
+
+  /** A loader has returned the value of each flight. */
+  loaded({ flights, loader }: LoadCall, values: readonly unknown[]): void {
+    const results: LoadResult[] = []
+    flights.forEach((flight, i) => {
+      if (flight.isOver) return
+      const loaded = values[i]
+      const { value, options } = loaded instanceof Loaded ? loaded : new Loaded(loaded)
+      try {
+        results.push({ flight, cached: this.#entries.entry(value, options, flight.startedAtMs) })
+        this.#backoffs.release(flight.key)
+      } catch (error) {
+        this.#loads.land(flight)
+        this.failed(flight, error)
+      }
+    })
+    const { shared } = this.#entries
+    if (shared !== null) return void this.#finishShared(shared, results, loader)
+    for (const result of results) this.#finish(result, result.cached, loader)
+    this.launch(loader)
+  }
+
+  /** Checks first what other caches have done during the load. */
+  async #finishShared(shared: SharedStore, results: readonly LoadResult[], loader: Loader): Promise<void> {
+    const checkedAtMs = this.#entries.stamp()
+    const [checked, stored] = await Promise.all([
+      shared.afterLoad(results.map(({ flight, cached }) => ({ ticket: flight.ticket!, cached }))),
+      this.#entries.getMany(results.map(({ flight }) => flight.key)),
+    ])
+    if (this.#ctx.signal.aborted) return
+    for (const [i, result] of results.entries()) {
+      const { flight } = result
+      const other = stored[i]
+      if (flight.isOver) continue
+      const isNew = other !== undefined && other.storedAtMs !== flight.previous?.storedAtMs
+      if (isNew && other.freshUntilMs > checkedAtMs && !this.#entries.isInvalidated(other, checkedAtMs)) {
+        // Another cache was faster. Its value stays, because readers may have seen it.
+        this.#loads.land(flight)
+        this.#count('misses', flight.key, flight.waiting)
+        flight.found(other)
+      } else this.#finish(result, checked[i]!, loader)
     }
-    this.#backoffs.release(key)
+    this.launch(loader)
+  }
+
+  /** Stores a loaded value, and answers its gets. @param entry null if another cache has invalidated the value */
+  #finish({ flight, cached }: LoadResult, entry: Cached | null, loader: Loader): void {
+    const { key } = flight
+    const isCurrent = this.#loads.land(flight)
+    const isValid = entry !== null && !this.#entries.isInvalidated(cached, flight.startedAtMs)
+    const late = isValid ? null : flight.takeLate()
     this.#count('misses', key, flight.waiting)
-    if (isCurrent) void this.#entries.put(key, cached)
-    else this.#count('discarded', key, 1)
-    flight.found(isCurrent ? cached : { ...cached, freshUntilMs: 0 })
+    if (isCurrent && isValid) {
+      // A read of the store that is in progress would give later gets the previous value.
+      this.#lookups.delete(key)
+      void this.#entries.put(key, entry)
+      return void flight.found(cached)
+    }
+    this.#count('discarded', key, 1)
+    flight.found({ ...cached, freshUntilMs: 0 })
+    if (late !== null) this.#resume(late, undefined, loader, isCurrent)
   }
 
   failed(flight: Flight, error: unknown): void {
@@ -249,45 +320,8 @@ export function strategiesOf({ reads = [] }: CacheOptions<unknown>): readonly Re
 }
 
 /** @throws {InvalidOptionError} if it is not a map */
-function eachOf(values: LoadedMany<unknown>): ValueOf {
+function valuesOf(keys: readonly string[], values: LoadedMany<unknown>): unknown[] {
   const wrong = is.objectWith('a function that returns a Map', 'get')(values)
   if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
-  return (key) => values.get(key)
-}
-
-/** Maximum number of keys. The oldest one is forgotten, and its source is asked a little too early. */
-const MAX_HELD = 10_000
-
-interface Hold {
-  readonly error: unknown
-  readonly untilMs: number
-}
-
-/** Keys whose load has failed, and that are not loaded again for a while. */
-class Holds {
-  readonly #holds = new Map<string, Hold>()
-
-  /** @param untilMs when the key may be loaded again */
-  hold(key: string, error: unknown, untilMs: number): void {
-    this.#holds.delete(key)
-    this.#holds.set(key, { error, untilMs })
-    if (this.#holds.size > MAX_HELD) this.#holds.delete(this.#holds.keys().next().value!)
-  }
-
-  release(key: string): void {
-    this.#holds.delete(key)
-  }
-
-  releaseAll(): void {
-    this.#holds.clear()
-  }
-
-  /** The error of the last load, until the key may be loaded again. */
-  of(key: string, nowMs: number): { readonly error: unknown } | null {
-    const hold = this.#holds.get(key)
-    if (hold === undefined) return null
-    if (nowMs < hold.untilMs) return hold
-    this.#holds.delete(key)
-    return null
-  }
+  return keys.map((key) => values.get(key))
 }

@@ -1,4 +1,5 @@
 import type { Cached } from '../cached.ts'
+import type { Ticket } from '../stores/shared/shared-store.ts'
 
 /** A get that waits for a key. */
 interface Waiter {
@@ -11,6 +12,10 @@ export class Flight {
   readonly key: string
   /** The value is at least as new as this stamp of the cache. */
   readonly startedAtMs: number
+  /** The entry that the value is to replace. */
+  previous: Cached | null = null
+  /** With a shared store: the versions from before the load. */
+  ticket: Ticket | null = null
   /** The answer if the load fails or takes too long. */
   fallback: Cached | null = null
   /** The value is loaded in the background: gets may still return the old one. */
@@ -20,6 +25,8 @@ export class Flight {
   /** The latest deadline of all gets that wait, by the clock of the actor. */
   untilMs = 0
   #waiting: Waiter[] = []
+  /** The number of gets that joined before the value may have been invalidated. */
+  #early = Number.POSITIVE_INFINITY
   #outcome: ((waiter: Waiter) => void) | null = null
 
   constructor(key: string, startedAtMs: number, behind: boolean) {
@@ -43,11 +50,31 @@ export class Flight {
     this.untilMs = Math.max(this.untilMs, untilMs)
   }
 
+  /** The value may be invalidated from now on, which only the end of the load can tell. Further gets are late. */
+  doubt(): void {
+    this.#early = Math.min(this.#early, this.#waiting.length)
+  }
+
+  /** Removes the late gets, because the value is too old for them. @returns a flight that holds them, or null without any */
+  takeLate(): Flight | null {
+    if (this.#waiting.length <= this.#early) return null
+    const late = new Flight(this.key, this.startedAtMs, false)
+    for (const waiter of this.#waiting.splice(this.#early)) late.join(waiter, this.untilMs)
+    return late
+  }
+
+  /** Answers the waiting gets, or moves them to another flight. */
+  passTo(found: Cached | Flight): void {
+    if (found instanceof Flight) this.#end((waiter) => found.join(waiter, this.untilMs))
+    else this.found(found)
+  }
+
   /** Answers the gets that wait now, and continues loading. @returns how many there were */
   answerEarly(cached: Cached): number {
     const early = this.#waiting
     this.#waiting = []
     this.behind = true
+    if (this.#early !== Number.POSITIVE_INFINITY) this.#early = 0
     for (const waiter of early) waiter.found(cached)
     return early.length
   }

@@ -1,4 +1,5 @@
 import type { Cancellable, Context } from '@troupe/core'
+import type { Loader } from '../cache-options.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
 import type { Finder } from './finder.ts'
 import { Flight } from './flight.ts'
@@ -18,6 +19,7 @@ interface LoadLimits {
 /** One call of a loader, for one key or several. */
 export interface LoadCall {
   readonly flights: readonly Flight[]
+  readonly loader: Loader
   readonly abort: AbortController
   readonly startedMs: number
   timer: Cancellable | null
@@ -70,8 +72,9 @@ export class Loads {
     this.#flights.delete(key)
   }
 
-  forgetAll(): void {
-    this.#flights.clear()
+  /** The pending values that may still be stored. */
+  get flights(): Iterable<Flight> {
+    return this.#flights.values()
   }
 
   /** Removes a pending value from the list. @returns whether it was still there, and not invalidated */
@@ -83,12 +86,13 @@ export class Loads {
    * Calls a loader after the present message has been handled. Its asks serve all gets that wait, and must not end
    * with the deadline of that message.
    *
-   * @param load returns a function that gives the value of each key
+   * @param load returns the value of each flight
    */
-  call(flights: readonly Flight[], load: (signal: AbortSignal) => Promise<ValueOf>): void {
+  call(flights: readonly Flight[], loader: Loader, load: Load): void {
     const startedMs = this.#ctx.clock.now()
     const call: LoadCall = {
       flights,
+      loader,
       abort: new AbortController(),
       startedMs,
       timer: null,
@@ -97,16 +101,19 @@ export class Loads {
     }
     this.#calls.add(call)
     this.#arm(call)
-    const { signal } = call.abort
-    Promise.resolve()
-      .then(() => {
-        signal.throwIfAborted()
-        return load(signal)
-      })
-      .then(
-        (valueFor) => this.#loaded(call, valueFor),
-        (error) => this.#failed(call, () => error),
-      )
+    void this.#run(call, load)
+  }
+
+  async #run(call: LoadCall, load: Load): Promise<void> {
+    let values: readonly unknown[]
+    try {
+      await this.#finder.beforeLoad(call.flights)
+      if (call.over || call.abandoned || this.#ctx.signal.aborted) return void this.#failed(call, () => null)
+      values = await load(call.abort)
+    } catch (error) {
+      return void this.#failed(call, () => error)
+    }
+    if (this.#end(call)) this.#finder.loaded(call, values)
   }
 
   /** Checks a call for time-outs. */
@@ -146,26 +153,13 @@ export class Loads {
     call.timer = this.#ctx.after(atMs - this.#ctx.clock.now(), '$check', call)
   }
 
-  #loaded(call: LoadCall, valueFor: ValueOf): void {
-    if (!this.#end(call)) return
-    for (const flight of call.flights) {
-      if (flight.isOver) continue
-      const isCurrent = this.land(flight)
-      let value: unknown
-      try {
-        value = valueFor(flight.key)
-      } catch (error) {
-        this.#finder.failed(flight, error)
-        continue
-      }
-      this.#finder.loaded(flight, value, isCurrent)
-    }
-  }
-
   #failed(call: LoadCall, errorOf: (flight: Flight) => unknown): void {
     if (!this.#end(call)) return
     // An aborted loader that has ended as requested.
-    if (call.abandoned) return
+    if (call.abandoned) {
+      for (const flight of call.flights) if (flight.abandoned) this.land(flight)
+      return
+    }
     for (const flight of call.flights) {
       this.land(flight)
       if (!flight.isOver) this.#finder.failed(flight, errorOf(flight))
@@ -181,7 +175,7 @@ export class Loads {
   }
 }
 
-export type ValueOf = (key: string) => unknown
+type Load = (abort: AbortController) => Promise<readonly unknown[]>
 
 function isPatient({ fallback, behind }: Flight): boolean {
   return fallback !== null && !behind

@@ -2,12 +2,13 @@ import { createHash, randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { is, requireOptions } from '@troupe/core'
 import { exactKey } from './exact-key.ts'
-import { ServerStore, type ServerStoreOptions, serverStoreChecks, type ValueServer, type Walk } from './server-store.ts'
+import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
+import { type ValueServer, VERSION, type Walk } from './shared/server-client.ts'
 
 /** The methods of a Memcached client, as in memjs. */
 export interface MemcachedClient {
   get(key: string): Promise<{ readonly value: Uint8Array | null }>
-  /** @param options.expires in s; 0 for never */
+  /** @param options.expires in s; 0 for never @returns false if the server has refused it */
   set(key: string, value: Buffer, options: { expires: number }): Promise<boolean>
   delete(key: string): Promise<boolean>
 }
@@ -45,81 +46,119 @@ export class MemcachedStore<V = unknown> extends ServerStore<V> {
 
 /**
  * Names a key `NAMESPACE/kKEY`, or `NAMESPACE/hHASH`. Preview 1 had no slash. Its entries are still read,
- * replaced and deleted. The id of the generation, `life`, still has the same name.
+ * replaced and deleted. The id of the generation, `life`, still has the same name. A version is named `NAMESPACE/vkNAME`,
+ * and has no expiry, because Memcached evicts unused items by itself.
  */
 class MemcachedServer implements ValueServer {
-  readonly #client: MemcachedClient
+  readonly increment: ValueServer['increment']
+  readonly #client: MemcachedClient & AtomicCommands
   readonly #namespace: string
   readonly #lifeName: string
   /** By name, the write in progress. A client may repeat a failed write, which must not happen after a later one. */
   readonly #writes = new Map<string, Promise<unknown>>()
+  /** The results of those writes that are an `add`. */
+  readonly #adds = new WeakMap<Promise<unknown>, Promise<void>>()
 
   constructor(client: MemcachedClient, namespace: string) {
     this.#client = client
     this.#namespace = namespace
     this.#lifeName = `${namespace}life`
+    this.increment = this.#client.increment === undefined ? null : (name) => this.#increment(name)
     if (isMemjs(client)) for (const server of client.servers) renewAfterEachConnection(client, server)
   }
 
-  async get(keys: readonly string[]): Promise<readonly (Uint8Array | null)[]> {
-    const names = keys.map((key) => `${this.#namespace}/${shortened(key)}`)
-    const [life, ...found] = await Promise.all([this.#lifeName, ...names].map((name) => this.#get(name)))
-    if (life === null || life === undefined) return keys.map(() => null)
-    const oldOf = async (key: string): Promise<Uint8Array | null> =>
-      contentOf(await this.#get(this.#oldName(key)), life)
-    return Promise.all(found.map((value, i) => contentOf(value ?? null, life) ?? oldOf(keys[i]!)))
+  get(names: readonly string[]): Promise<readonly (Uint8Array | null)[]> {
+    let readingLife: Promise<Buffer | null> | undefined
+    const getOne = async (name: string): Promise<Uint8Array | null> => {
+      if (name.startsWith(VERSION)) return this.#get(this.#nameOf(name))
+      readingLife ??= this.#get(this.#lifeName)
+      const [present, value] = await Promise.all([readingLife, this.#get(this.#nameOf(name))])
+      // The write of this value may have started the first generation.
+      const life = present ?? (value && (await this.#get(this.#lifeName)))
+      if (life === null) return null
+      return contentOf(value, life) ?? contentOf(await this.#get(this.#oldName(name)), life)
+    }
+    return Promise.all(names.map(getOne))
   }
 
-  set(key: string, bytes: Uint8Array, ttlMs: number | null): Promise<void> {
-    const name = `${this.#namespace}/${shortened(key)}`
-    return this.#write(name, async () => {
+  set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<void> {
+    const item = this.#nameOf(name)
+    return this.#write(item, async () => {
+      if (name.startsWith(VERSION)) return this.#set(item, Buffer.from(bytes), null)
       // Read it again: another process may have cleared the cache, or the server may have restarted.
-      const [present, old] = await Promise.all([this.#get(this.#lifeName), this.#get(this.#oldName(key))])
+      const [present, old] = await Promise.all([this.#get(this.#lifeName), this.#get(this.#oldName(name))])
       const life = present ?? (await this.#begin())
-      // Rounded up: the entry has its exact expiry.
-      const ttlS = ttlMs === null ? 0 : Math.ceil(ttlMs / 1_000)
-      const value = Buffer.concat([life, bytes])
-      await this.#client.set(name, value, { expires: ttlS > MAX_TTL_S ? 0 : ttlS })
-      if (contentOf(old, life) !== null) await this.#client.delete(this.#oldName(key))
+      await this.#set(item, Buffer.concat([life, bytes]), ttlMs)
+      if (contentOf(old, life) !== null) await this.#client.delete(this.#oldName(name))
     })
   }
 
-  async delete(keys: readonly string[]): Promise<number> {
-    const deleteOne = async (key: string): Promise<boolean> => {
-      const name = `${this.#namespace}/${shortened(key)}`
-      return this.#write(name, async () => {
-        const oldName = this.#oldName(key)
-        const asked = [this.#client.delete(name), this.#get(this.#lifeName), this.#get(oldName)] as const
+  add(name: string, bytes: Uint8Array): Promise<void> {
+    return this.#add(this.#nameOf(name), Buffer.from(bytes))
+  }
+
+  async delete(names: readonly string[]): Promise<number> {
+    const deleteOne = async (name: string): Promise<boolean> => {
+      const item = this.#nameOf(name)
+      return this.#write(item, async () => {
+        if (name.startsWith(VERSION)) return this.#client.delete(item)
+        const oldName = this.#oldName(name)
+        const asked = [this.#client.delete(item), this.#get(this.#lifeName), this.#get(oldName)] as const
         const [isDeleted, life, old] = await Promise.all(asked)
         const isOldOurs = life !== null && contentOf(old, life) !== null
         return (isOldOurs && (await this.#client.delete(oldName))) || isDeleted
       })
     }
-    return (await Promise.all(keys.map(deleteOne))).filter(Boolean).length
+    return (await Promise.all(names.map(deleteOne))).filter(Boolean).length
   }
 
   async *clear(): Walk<void> {
-    await this.#write(this.#lifeName, () => this.#client.set(this.#lifeName, newLife(), { expires: 0 }))
+    await this.#write(this.#lifeName, () => this.#set(this.#lifeName, newLife(), null))
   }
 
-  // biome-ignore lint/correctness/useYield: a walk of no steps
-  async *size(): Walk<number> {
-    return Number.NaN
+  concernsValue(error: unknown): boolean {
+    return error instanceof Error && /too large/i.test(error.message)
   }
 
   /** Starts the first generation. @returns the one that is valid, which may be that of another process */
   async #begin(): Promise<Buffer> {
     const life = newLife()
-    const client = this.#client as MemcachedClient & { readonly add?: MemcachedClient['set'] }
-    await this.#write(this.#lifeName, async () => {
-      if (client.add !== undefined) await client.add(this.#lifeName, life, { expires: 0 })
-      else if ((await client.get(this.#lifeName)).value === null) await client.set(this.#lifeName, life, { expires: 0 })
-    })
+    await this.#add(this.#lifeName, life)
     return (await this.#get(this.#lifeName)) ?? life
   }
 
-  #oldName(key: string): string {
-    return `${this.#namespace}${shortened(key)}`
+  async #set(item: string, value: Buffer, ttlMs: number | null): Promise<void> {
+    // The server's clock counts whole seconds, so an item expires up to a second early. The entry has its exact expiry.
+    const ttlS = ttlMs === null ? 0 : Math.ceil(ttlMs / 1_000) + 1
+    const isStored = await this.#client.set(item, value, { expires: ttlS > MAX_TTL_S ? 0 : ttlS })
+    if (isStored === false) throw new Error('the Memcached server refused to store a value')
+  }
+
+  #add(item: string, value: Buffer): Promise<void> {
+    // Many loads may need the same item at once. They share one command, instead of waiting in line for one each.
+    const before = this.#writes.get(item)
+    const known = before && this.#adds.get(before)
+    if (known !== undefined) return known
+    const adding = this.#write(item, async () => {
+      if (this.#client.add !== undefined) await this.#client.add(item, value, { expires: 0 })
+      else if ((await this.#client.get(item)).value === null) await this.#set(item, value, null)
+    })
+    this.#adds.set(this.#writes.get(item)!, adding)
+    return adding
+  }
+
+  async #increment(name: string): Promise<number> {
+    const item = this.#nameOf(name)
+    await this.#writes.get(item)
+    return Number((await this.#client.increment!(item, 1, { initial: 0, expires: 0 })).value)
+  }
+
+  #nameOf(name: string): string {
+    return `${this.#namespace}/${name.startsWith(VERSION) ? 'v' : ''}${shortened(name.slice(1))}`
+  }
+
+  #oldName(name: string): string {
+    return `${this.#namespace}${shortened(name.slice(1))}`
   }
 
   async #get(name: string): Promise<Buffer | null> {
@@ -138,6 +177,16 @@ class MemcachedServer implements ValueServer {
     this.#writes.set(name, settled)
     return writing
   }
+}
+
+/** Further methods of memjs. Without them, concurrent loads and invalidations cause more misses. */
+interface AtomicCommands {
+  readonly add?: MemcachedClient['set']
+  increment?(
+    key: string,
+    amount: number,
+    options: { initial: number; expires: number },
+  ): Promise<{ readonly value?: unknown }>
 }
 
 /** A client of memjs, with the parts of it that {@link renewAfterEachConnection} needs. */

@@ -10,14 +10,17 @@ import { createSystem, InvalidOptionError } from '@troupe/core'
 import test, { registerCompletionHandler } from 'ava'
 import fc from 'fast-check'
 import { Redis } from 'ioredis'
+import { Redis as Valkey } from 'iovalkey'
 import { Client as Memjs } from 'memjs'
 import { createClient } from 'redis'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { sharedCacheRules } from '../../testing/shared-cache-rules.ts'
 import { cacheStoreContract } from '../../testing.ts'
 import { type CacheStore, cache } from '../index.ts'
 import { MemcachedStore } from './memcached.ts'
 import { RedisStore } from './redis.ts'
-import { ServerStore, type ServerStoreOptions, type ValueServer, type Walk } from './server-store.ts'
+import { ServerStore, type ServerStoreOptions } from './server-store.ts'
+import type { ValueServer, Walk } from './shared/server-client.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** So long that no test takes a busy machine for a server that is away. */
@@ -162,6 +165,63 @@ redisTest('a store whose client never connects answers in time', async (t) => {
 
   t.is(await away.get('a', 0), undefined)
   t.false(await away.set('a', 1, NEVER, 0))
+})
+
+// Caches that share a server
+
+const sharers = {
+  ioredis: async () => {
+    const client = new Redis({ path: redisSocket, db: 15, keyPrefix: 'app:' })
+    closings.push(() => client.disconnect())
+    return client
+  },
+  iovalkey: async () => {
+    const client = new Valkey({ path: redisSocket, db: 15 })
+    closings.push(() => client.disconnect())
+    return client
+  },
+  'node-redis': async () => {
+    const client = await createClient({ socket: { path: redisSocket, tls: false }, database: 15 }).connect()
+    closings.push(() => client.destroy())
+    return client
+  },
+}
+for (const [title, rule] of Object.entries(sharedCacheRules)) {
+  for (const [name, connectTo] of Object.entries(sharers))
+    redisTest(`${name}: ${title} (C3)`, async (t) => {
+      await redisEngine.store()
+      const namespace = `${++namespaces}:`
+      await rule(t, async () => new RedisStore({ client: await connectTo(), namespace, ...patient }))
+    })
+  memcachedTest(`memjs: ${title} (C3)`, async (t) => {
+    const namespace = `${++namespaces}:`
+    await rule(t, async () => new MemcachedStore({ client: await memcached(), namespace, ...patient }))
+  })
+}
+
+redisTest('versions outlive their entries, and expire too', async (t) => {
+  const client = await redis()
+  const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
+  const ref = system.spawn(cache(new RedisStore({ client, ...patient }), { save: () => {} }))
+  for (const [key, ttlMs] of [
+    ['long', 86_400_000],
+    ['short', 60_000],
+  ])
+    await ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })
+  await ref.ask('set', { key: 'forever', value: 1 })
+  const ttlOf = (name) => client.pttl(`cache:\x01\x03${name}`)
+  t.true((await ttlOf('key:long')) > 86_400_000 && (await ttlOf('tag:t')) > 86_400_000)
+  t.true((await ttlOf('key:short')) > 60_000)
+  t.is(await ttlOf('key:forever'), -1)
+  await ref.ask('clear')
+  t.is(await client.dbsize(), 0)
+  await system.stop()
+})
+
+memcachedTest('values that are too large do not make the store bypass the server', async (t) => {
+  const store = await memcachedEngine.store()
+  for (let i = 0; i < 4; i++) t.false(await store.set('large', new Uint8Array(2 ** 21), NEVER, 0))
+  t.true(await store.set('small', 1, NEVER, 0))
 })
 
 // Namespaces
@@ -354,12 +414,12 @@ slowTest(
   async (t) => {
     const server = new MapServer()
     const store = new ServerStore<number>('test', server, { awayTimeoutMs: 0 })
-    await surviveOutage(t.is, store, 10_100, (isAway) => {
+    await surviveOutage(t.is, store, 20_100, (isAway) => {
       server.isDown = isAway
     })
 
     while (server.entries.size > 1) await sleep(10)
-    t.deepEqual([...server.entries.keys()], ['k3'])
+    t.deepEqual([...server.entries.keys()], ['ek3'])
   },
 )
 

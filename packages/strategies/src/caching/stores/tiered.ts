@@ -2,6 +2,7 @@ import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { StoreOf } from '../cached.ts'
 import { MemoryStore } from './memory.ts'
 import type { MemoryStoreOptions } from './memory-options.ts'
+import type { Shareable, Versions } from './shared/versions.ts'
 import type { CacheStore, Removal } from './store.ts'
 
 /** An entry of the lower store, with its expiry, because a store does not return that. */
@@ -58,9 +59,10 @@ export function tiered<V = unknown>(
   return new TieredStore(memory, below, options.writeThrough ?? false)
 }
 
-class TieredStore<V> implements Tiered<V> {
+class TieredStore<V> implements Tiered<V>, Shareable {
   readonly name: string
   readonly time: CacheStore['time']
+  readonly sharedVersions: Versions | undefined
   readonly #memory: MemoryStore<Held<V>>
   readonly #below: StoreOf<Demoted<V>>
   readonly #writesThrough: boolean
@@ -83,6 +85,7 @@ class TieredStore<V> implements Tiered<V> {
     this.#writesThrough = writesThrough
     this.name = `memory over ${below.name}`
     this.time = below.time
+    this.sharedVersions = (below as Shareable).sharedVersions
   }
 
   get(key: string, nowMs: number): V | undefined | Promise<V | undefined> {
@@ -130,6 +133,10 @@ class TieredStore<V> implements Tiered<V> {
     const above = this.#memory.delete(key)
     const below = this.#below.delete(key)
     return below instanceof Promise ? below.then((deleted) => deleted || above) : below || above
+  }
+
+  dropLocalCopy(key: string): void {
+    this.#memory.delete(key)
   }
 
   clear(): void | Promise<void> {

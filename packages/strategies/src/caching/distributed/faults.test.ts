@@ -1,0 +1,267 @@
+import { createSystem, protocol, SeededRandom } from '@troupe/core'
+import { manualRuntime } from '@troupe/core/testing'
+import { simulatedNetwork } from '@troupe/transport-memory/simulated'
+import test from 'ava'
+import { cache, distributedCache, Loaded, MemoryStore, WriteBehind } from '../index.ts'
+
+const KEYS = Array.from({ length: 12 }, (_, i) => `order ${i}`)
+const OWNERS = ['red', 'green', 'blue']
+const all = (value) => KEYS.map(() => value)
+
+/** Three owners on nodes of their own, in front of one table. Readers list the first two, unless their `names` change. */
+async function stage(ownerOptions = {}, systemOptions = {}) {
+  const runtime = manualRuntime()
+  const network = simulatedNetwork({ random: new SeededRandom(1) })
+  const done = async (work) => {
+    let isOver = false
+    void Promise.allSettled([work]).then(() => {
+      isOver = true
+    })
+    for (let i = 0; !isOver && i < 1_000; i++) await runtime.advance(20)
+    return work
+  }
+  const start = (name, seeds = []) =>
+    done(createSystem({ name, runtime, transport: network.transport(name), seeds, log: false, ...systemOptions }))
+  const source = { rows: new Map(KEYS.map((key) => [key, 1])), loads: 0, saveMs: { red: 1, green: 1, blue: 1 } }
+  const load = async (key) => {
+    source.loads++
+    return new Loaded(source.rows.get(key), { tags: ['orders', key] })
+  }
+  const systems = {}
+  for (const name of OWNERS) {
+    const save = async (key, value) => {
+      await new Promise((resolve) => runtime.scheduler.after(source.saveMs[name], resolve))
+      source.rows.set(key, value)
+    }
+    systems[name] = await start(name)
+    systems[name].register(
+      protocol(name),
+      systems[name].spawn(cache(new MemoryStore(), { load, save, ...ownerOptions })),
+    )
+  }
+  const reader = async (name, options = {}, names = ['red', 'green']) => {
+    const system = await start(
+      name,
+      OWNERS.map((each) => `sim://${each}`),
+    )
+    await runtime.advance(500)
+    const caches = () => Object.fromEntries(names.map((each) => [each, system.findAll(protocol(each))[0]]))
+    const ref = system.spawn(distributedCache({ caches, ...options }))
+    const each = (ask) => done(Promise.all(KEYS.map((key) => ask(key).catch((error) => error.outcome))))
+    const read = () => each((key) => ref.ask('get', key))
+    const write = (value) => each((key) => ref.ask('set', { key, value }).then(() => 'ok'))
+    await read()
+    return { system, ref, names, each, read, write }
+  }
+  const cut = (one, ...others) => {
+    for (const other of others) {
+      network.cut(one, other)
+      network.cut(other, one)
+    }
+  }
+  const rows = () => [...source.rows.values()]
+  const update = (value) => {
+    for (const key of KEYS) source.rows.set(key, value)
+  }
+  return { runtime, network, done, source, systems, load, reader, cut, rows, update }
+}
+
+const behind = { writes: new WriteBehind({ delayMs: 60_000 }) }
+
+for (const [name, options] of [
+  ['write-through', {}],
+  ['write-behind', behind],
+]) {
+  test(`${name}: a write that is stuck in a link does not overtake the next one (C1)`, async (t) => {
+    const { runtime, network, reader, rows } = await stage(options)
+    const front = await reader('front')
+    network.hold('front', 'red')
+    runtime.scheduler.after(1_000, () => network.release('front', 'red'))
+    t.deepEqual([await front.write(2), await front.write(3)], [all('ok'), all('ok')])
+    await runtime.advance(61_000)
+    t.deepEqual(rows(), all(3))
+  })
+
+  test(`${name}: a write that has timed out does not replace the later write of another reader (C1)`, async (t) => {
+    const { runtime, network, reader, rows } = await stage(options)
+    const [second, first] = [await reader('second'), await reader('first')]
+    network.hold('first', 'red')
+    const outcomes = await first.each((key) => first.ref.ask('set', { key, value: 2 }, { timeoutMs: 800 }))
+    t.true(outcomes.includes('unknown'))
+    t.deepEqual(await second.write(3), all('ok'))
+    network.release('first', 'red')
+    await runtime.advance(61_000)
+    t.deepEqual(rows(), all(3))
+  })
+
+  test(`${name}: the next owner takes the writes of one that has stopped`, async (t) => {
+    const { runtime, done, systems, reader, rows, load } = await stage(options)
+    const front = await reader('front', { load })
+    await front.write(2)
+    await done(systems.red.stop())
+    t.deepEqual([await front.write(3), await front.read()], [all('ok'), all(3)])
+    await runtime.advance(61_000)
+    t.deepEqual(rows(), all(3))
+  })
+
+  test(`${name}: writes that nobody awaits keep their order through a change of owners (C1)`, async (t) => {
+    const { runtime, done, reader, rows, source } = await stage(options)
+    const front = await reader('front')
+    source.saveMs.red = 200
+    for (let value = 2; value <= 30; value++) {
+      for (const key of KEYS) front.ref.tell('set', { key, value })
+      if (value === 10) front.names[0] = 'blue'
+      await runtime.advance(10)
+    }
+    await done(front.ref.ask('flush'))
+    t.deepEqual(rows(), all(30))
+  })
+}
+
+test('no reader fails over a key that an isolated owner is still saving (C1)', async (t) => {
+  const { runtime, reader, cut, rows, source } = await stage()
+  const [first, second] = [await reader('first'), await reader('second')]
+  source.saveMs.red = 3_000
+  runtime.scheduler.after(100, () => cut('red', 'first', 'second', 'green'))
+  await first.each((key) => first.ref.ask('set', { key, value: 2 }, { timeoutMs: 700 }))
+  const outcomes = await second.each((key) => second.ref.ask('set', { key, value: 3 }, { timeoutMs: 2_000 }))
+  await runtime.advance(5_000)
+  t.true(outcomes.includes('not-sent'))
+  t.deepEqual(
+    rows(),
+    outcomes.map((outcome) => (outcome === undefined ? 3 : 2)),
+  )
+})
+
+test('write-through fails over while an owner is isolated', async (t) => {
+  const { runtime, network, reader, cut } = await stage()
+  const [front, other] = [await reader('front'), await reader('other')]
+  cut('red', 'front', 'other', 'green')
+  t.deepEqual([await front.write(2), await front.read()], [all('ok'), all(2)])
+  network.heal()
+  await runtime.advance(2_000)
+  t.deepEqual(await other.read(), all(2))
+})
+
+test('write-behind refuses the keys of an isolated owner, also after its node is marked as down (C1)', async (t) => {
+  const { runtime, reader, cut, rows, load } = await stage(behind)
+  const front = await reader('front', { load })
+  await front.write(2)
+  cut('red', 'front', 'green')
+  t.deepEqual(new Set(await front.read()), new Set([2, 'not-sent']))
+  await runtime.advance(40_000)
+  const outcomes = await front.write(3)
+  t.deepEqual(new Set(outcomes), new Set(['ok', 'not-sent']))
+  await runtime.advance(61_000)
+  t.deepEqual(
+    rows(),
+    outcomes.map((outcome) => (outcome === 'ok' ? 3 : 2)),
+  )
+  front.names.shift()
+  t.deepEqual(await front.write(4), all('ok'))
+})
+
+for (const [what, names] of [
+  ['joins', OWNERS],
+  ['leaves', ['green']],
+  ['is replaced', ['green', 'blue']],
+])
+  test(`readers with different lists see each other's unsaved writes when an owner ${what} (C1)`, async (t) => {
+    const { runtime, reader, rows } = await stage(behind)
+    const before = await reader('before')
+    await before.write(2)
+    const after = await reader('after', {}, names)
+    t.deepEqual(await after.read(), all(2))
+    t.deepEqual([await after.write(3), await before.read()], [all('ok'), all(3)])
+    t.deepEqual([await before.write(4), await after.read()], [all('ok'), all(4)])
+    await runtime.advance(61_000)
+    t.deepEqual(rows(), all(4))
+  })
+
+test('owners that cannot reach each other hand keys over through a reader (C1)', async (t) => {
+  const { runtime, reader, cut } = await stage(behind)
+  cut('red', 'green')
+  const front = await reader('front')
+  await runtime.advance(30_000)
+  t.deepEqual(await front.write(2), all('ok'))
+  front.names.shift()
+  t.deepEqual(await front.read(), all(2))
+})
+
+for (const [name, change] of [
+  ['delete', (ref, key) => ref.ask('delete', key)],
+  ['invalidate', (ref, key) => ref.ask('invalidate', [key])],
+])
+  test(`${name} reaches an isolated owner within 2 s of the healing, although its writer has stopped (C2)`, async (t) => {
+    const { runtime, network, done, reader, cut, source, update } = await stage({ lendMs: 200 })
+    const [writer, other] = [await reader('writer'), await reader('other')]
+    cut('red', 'writer', 'other', 'green')
+    update(2)
+    await done(Promise.all(KEYS.slice(6).map((key) => change(writer.ref, key))))
+    await done(writer.system.stop(writer.ref))
+    network.heal()
+    await runtime.advance(2_000)
+    t.deepEqual(
+      await other.read(),
+      KEYS.map((_, i) => (i < 6 ? 1 : 2)),
+    )
+    t.is(source.loads, KEYS.length + 6)
+  })
+
+test('an owner reloads its values if all nodes that knew of a delete are lost (C2)', async (t) => {
+  const { runtime, reader, cut, update } = await stage()
+  const [writer, other] = [await reader('writer'), await reader('other')]
+  cut('red', 'writer', 'green')
+  cut('other', 'writer', 'green')
+  update(2)
+  t.deepEqual(await writer.each((key) => writer.ref.ask('delete', key)), all(undefined))
+  await runtime.advance(60_000)
+  t.deepEqual(await other.read(), all(2))
+})
+
+test('a second failover does not return the values of the first (C2)', async (t) => {
+  const { runtime, network, reader, cut } = await stage()
+  const [front, writer] = [await reader('front'), await reader('writer')]
+  for (const value of [2, 3]) {
+    await writer.write(value)
+    cut('front', 'red')
+    t.deepEqual(await front.read(), all(value))
+    network.heal()
+    await runtime.advance(3_000)
+  }
+})
+
+for (const failover of [true, false])
+  test(`a read fails if no owner of its key answers, with failover ${failover} (C2)`, async (t) => {
+    const { reader, cut } = await stage()
+    const front = await reader('front', { failover })
+    cut('front', 'red', 'green')
+    t.deepEqual(await front.read(), all('not-sent'))
+  })
+
+test('a read during a stall destroys no value of a cache without a source', async (t) => {
+  const { runtime, network, reader, cut } = await stage({ load: undefined, save: undefined })
+  const front = await reader('front')
+  await front.write(2)
+  cut('front', 'red')
+  t.deepEqual(new Set(await front.read()), new Set([2, undefined]))
+  network.heal()
+  await runtime.advance(3_000)
+  t.deepEqual(await front.read(), all(2))
+  front.names.push('blue')
+  await front.write(3)
+  t.deepEqual(await front.read(), all(3))
+})
+
+test('an invalidation recalls only the copies that have its tag (C2)', async (t) => {
+  const { done, reader, update } = await stage({ lendMs: 400 })
+  const [writer, front] = [await reader('writer'), await reader('front', { nearAfter: 1 })]
+  update(2)
+  await done(writer.ref.ask('invalidate', [KEYS[0]]))
+  await done(front.ref.ask('invalidate', [KEYS[1]]))
+  t.deepEqual(
+    await front.read(),
+    KEYS.map((_, i) => (i < 2 ? 2 : 1)),
+  )
+  t.like(await done(front.ref.ask('stats')), { hits: KEYS.length - 2 })
+})

@@ -1,0 +1,45 @@
+import { AskError, type Clock, type Ref } from '@troupe/core'
+import type { Loader } from '../../cache-options.ts'
+import { Loaded } from '../../cached.ts'
+import type { Borrowing } from '../messages.ts'
+
+/** Longer than the longest load. */
+const LENT_LOAD_TIMEOUT_MS = 60_000
+
+/** The loaders of readers, for an owner that has none. */
+export class BorrowedLoaders {
+  readonly #clock: Clock
+  /** Readers that asked recently and can load, the latest last. */
+  readonly #askers = new Map<string, { readonly ref: Ref<Borrowing>; readonly untilMs: number }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Lets the first reader that asked load the values. If that one stops, another waiting reader does it. */
+  of(first: Ref<Borrowing>, waitsMs: number): Loader {
+    const now = this.#clock.now()
+    const askers = this.#askers
+    askers.delete(first.id)
+    askers.set(first.id, { ref: first, untilMs: now + waitsMs })
+    for (const [id, { untilMs }] of askers) {
+      if (untilMs > now) break
+      askers.delete(id)
+    }
+    const loadMany: Loader['loadMany'] = async (keys) => {
+      const tried = new Set<string>()
+      for (let ref = first; ; ) {
+        tried.add(ref.id)
+        try {
+          const lent = await ref.ask('$load', keys, { timeoutMs: LENT_LOAD_TIMEOUT_MS })
+          return new Map([...lent].map(([key, { value, ...options }]) => [key, new Loaded(value, options)]))
+        } catch (error) {
+          const next = [...askers.values()].find((asker) => !tried.has(asker.ref.id))
+          if (!(error instanceof AskError) || error.outcome === 'failed' || next === undefined) throw error
+          ref = next.ref
+        }
+      }
+    }
+    return { loadMany }
+  }
+}

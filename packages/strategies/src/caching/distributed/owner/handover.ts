@@ -1,0 +1,211 @@
+import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
+import type { CacheTimer } from '../../cache-protocol.ts'
+import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner, Roster } from '../messages.ts'
+import { SLOTS, slotOf } from '../slots.ts'
+import type { OwnerService } from './owner-service.ts'
+import { Peer } from './peer.ts'
+
+/** The messages of a cache as an owner. */
+export interface OwnerMessages extends Lender, CacheTimer {
+  $peerEnded: (notice: Terminated) => void
+}
+
+/**
+ * Whether this owner may use a slot, from best to worst: it has all permits; one is at a silent peer; that peer may also be saving a
+ * write of the slot; a peer is still saving or recalling the slot; an answer is on its way.
+ */
+const STANDINGS = ['ours', 'silent', 'in-doubt', 'refused', 'claimed'] as const
+export type Standing = (typeof STANDINGS)[number]
+
+/** Maximum number of remembered peers that have ended. */
+const MAX_ENDED = 1_000
+
+/**
+ * Moves slots between owners, so that one owner at a time has the entries and unsaved writes of a key, whichever owners the readers
+ * choose. Each pair of owners shares one permit for each slot, and an owner needs those of all its peers. Before it gives one away, it
+ * saves the slot's writes, drops its entries and recalls their copies.
+ *
+ * An owner may bypass a silent peer where that endangers no write. Its claim then stays open, and both drop the slot when it arrives.
+ * The permits are the forks of the dining philosophers.
+ */
+export class Handover {
+  /** The name of this owner, once a reader or a peer has told it. */
+  name: string | null = null
+  /** How long readers wait for a peer, in ms. */
+  patienceMs = 250
+  readonly #ctx: Context<OwnerMessages>
+  readonly #owner: OwnerService
+  /** By the id of their ref. */
+  readonly #peers = new Map<string, Peer>()
+  readonly #ended = new Map<string, { readonly name: string; readonly reason: TerminationReason }>()
+  /** The slots that this owner has ever used, and those of them that may have entries now. */
+  readonly #used = new Set<number>()
+  readonly #filled = new Set<number>()
+  /** Slots whose copies are being recalled from readers. */
+  readonly #recalls = new Set<ReadonlySet<number>>()
+
+  constructor(ctx: Context<OwnerMessages>, owner: OwnerService) {
+    this.#ctx = ctx
+    this.#owner = owner
+    ctx.onStop(() => {
+      for (const peer of this.#peers.values()) peer.leave()
+    })
+  }
+
+  /** Whether the first answer of some peer is on its way. */
+  get isMeeting(): boolean {
+    return [...this.#peers.values()].some(({ isAwaited }) => isAwaited)
+  }
+
+  introduce({ name, peers }: Roster, reader: Ref<Borrowing>): void {
+    this.name ??= name
+    for (const owner of peers) {
+      // A node that is down for this one may still serve that reader.
+      const reason = this.#ended.get(owner.ref.id)?.reason ?? 'node-down'
+      if (reason === 'node-down' && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner).addRelay(reader)
+    }
+  }
+
+  hearOf(owner: NamedOwner): void {
+    if (!this.#ended.has(owner.ref.id) && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner)
+  }
+
+  /** Whether the owner of that name takes part in handovers, or is known to have stopped. */
+  accountsFor(name: string): boolean {
+    if ([...this.#peers.values()].some((peer) => peer.name === name)) return true
+    const last = [...this.#ended.values()].findLast((each) => each.name === name)
+    return last !== undefined && last.reason !== 'node-down'
+  }
+
+  /** Claims the missing permits of some slots. @returns the worst standing */
+  claim(slots: readonly number[]): Standing {
+    let worst = 0
+    for (const peer of this.#peers.values()) {
+      for (const slot of slots)
+        if (!peer.permits(slot)) worst = Math.max(worst, STANDINGS.indexOf(claimFrom(peer, slot)))
+    }
+    return STANDINGS[worst]!
+  }
+
+  /** Records that this owner reads or writes some slots, with or without their permits. */
+  use(slots: readonly number[]): void {
+    for (const slot of slots) {
+      this.#used.add(slot)
+      this.#filled.add(slot)
+      for (const peer of this.#peers.values()) if (!peer.permits(slot)) peer.want(slot).isBypassed = true
+    }
+  }
+
+  markUsed(slot: number): void {
+    this.#used.add(slot)
+  }
+
+  doubt(key: string, ownerId: string): void {
+    this.#peers.get(ownerId)?.doubts.add(slotOf(key))
+  }
+
+  /**
+   * Passes an invalidation on to the peers that may have its values.
+   *
+   * @param reached the ids of owners that the reader tells itself
+   * @returns when each peer has it, or is silent
+   */
+  async forward(invalidation: Invalidation, reached: readonly string[]): Promise<void> {
+    const { keys = [], tags = [], all = false } = invalidation
+    const slots = keys.map(slotOf)
+    for (const slot of slots) this.#used.add(slot)
+    const isConcerned = (peer: Peer): boolean => all || tags.length > 0 || !slots.every((slot) => peer.permits(slot))
+    const peers = [...this.#peers.values()].filter((peer) => isConcerned(peer) && !reached.includes(peer.ref.id))
+    await Promise.all(peers.map((peer) => peer.invalidate(invalidation)))
+  }
+
+  /** An owner that nobody here knows has missed an invalidation. It will drop all its entries when it meets this one. */
+  missedBy(name: string): void {
+    if (!this.accountsFor(name)) for (let slot = 0; slot < SLOTS; slot++) this.#used.add(slot)
+  }
+
+  /** Answers the claim of a peer. */
+  grant({ from, to, slots: claimed, isFirst }: Claim): Grant {
+    this.name ??= to
+    const peer = this.#peerOf(from)
+    const yielded = new Set(claimed.filter((slot) => peer.yields(slot)))
+    this.drop(yielded)
+    const busy = [this.#owner.save(yielded), ...this.#recalls]
+    const slots = [...yielded].filter((slot) => !busy.some((each) => each.has(slot)))
+    for (const slot of slots) peer.granted(slot)
+    return {
+      name: this.name,
+      slots,
+      used: isFirst ? [...this.#used] : slots.filter((slot) => this.#used.has(slot)),
+      peers: [...this.#peers.values()].filter(({ isMet }) => isMet).map(({ name, ref }) => ({ name, ref })),
+    }
+  }
+
+  /** Drops the entries of some slots, and recalls their copies. */
+  drop(slots: Iterable<number>): void {
+    const filled = new Set([...slots].filter((slot) => this.#filled.delete(slot)))
+    const recalled = filled.size === 0 ? null : this.#owner.drop(filled)
+    if (recalled === null) return
+    this.#recalls.add(filled)
+    const done = (): void => void this.#recalls.delete(filled)
+    recalled.then(done, done)
+  }
+
+  /** A peer has answered, fallen silent or ended. */
+  changed(): void {
+    this.#owner.resume()
+  }
+
+  /**
+   * Ends a peer if another process has answered at its address since. The watch tells that only if this node has known the
+   * earlier process before the later one.
+   */
+  async checkReplaced({ name, ref }: Peer): Promise<void> {
+    const self: NamedOwner = { name: this.name!, ref: this.#ctx.self }
+    const others = [self, ...this.#peers.values()].filter(
+      (other) =>
+        other.name === name &&
+        ref.address !== '' &&
+        other.ref.address === ref.address &&
+        nodeOf(other.ref) !== nodeOf(ref),
+    )
+    const isReplaced = await Promise.any(others.map((other) => other.ref.ask('$ping'))).then(
+      () => true,
+      () => false,
+    )
+    if (isReplaced && !this.#ctx.signal.aborted) this.ended(ref, 'node-restarted')
+  }
+
+  terminated({ ref, reason }: Terminated): void {
+    if (reason === 'node-down') this.#peers.get(ref.id)?.markDown()
+    else this.ended(ref, reason)
+  }
+
+  ended(ref: AnyRef, reason: TerminationReason): void {
+    const peer = this.#peers.get(ref.id)
+    if (peer === undefined) return
+    const isNews = !this.#ended.has(ref.id)
+    this.#ctx.unwatch(ref)
+    this.#peers.delete(ref.id)
+    this.#ended.set(ref.id, { name: peer.name, reason })
+    if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value!)
+    this.#owner.lostPeer(peer.end(), isNews && reason !== 'stopped' ? [...this.#filled] : [])
+  }
+
+  #peerOf(owner: NamedOwner): Peer {
+    let peer = this.#peers.get(owner.ref.id)
+    if (peer === undefined) {
+      peer = new Peer(this.#ctx, this, owner)
+      this.#peers.set(owner.ref.id, peer)
+      this.#ctx.watch(owner.ref, '$peerEnded')
+    }
+    return peer
+  }
+}
+
+function claimFrom(peer: Peer, slot: number): Standing {
+  const { isRefused } = peer.want(slot)
+  if (!peer.isSilent) return isRefused ? 'refused' : 'claimed'
+  return isRefused || peer.doubts.has(slot) ? 'in-doubt' : 'silent'
+}

@@ -1,0 +1,197 @@
+import { hash32 } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
+import type { Loadable, LoadedMany, Loader } from '../../cache-options.ts'
+import { Loaded } from '../../cached.ts'
+import { NoCachesError } from '../../errors.ts'
+import { type Fetched, isUnanswered, POLL_MS } from '../messages.ts'
+import type { Sent } from './floors.ts'
+import type { Owner, ReaderContext } from './owner.ts'
+import type { Owners } from './owners.ts'
+
+interface OwnerLoaderOptions extends Loader {
+  readonly nearAfter: number
+}
+
+/** The values of one call so far, and the signal of that call. */
+interface Reading {
+  readonly found: Map<string, Loaded<unknown>>
+  readonly signal: AbortSignal
+}
+
+/** How many answers that are too old an owner may give before it counts as unreachable. */
+const MAX_TRIES = 3
+/** A read waits for a handover for this multiple of `timeoutMs`. */
+const HANDOVER_FACTOR = 4
+
+/** Requests values from their owners. If an owner is unreachable, this reader loads them, or asks the next owner. */
+export class OwnerLoader {
+  readonly #ctx: ReaderContext
+  readonly #owners: Owners
+  readonly #options: OwnerLoaderOptions
+  readonly #hot = new HotKeys()
+
+  constructor(ctx: ReaderContext, owners: Owners, options: OwnerLoaderOptions) {
+    this.#ctx = ctx
+    this.#owners = owners
+    this.#options = options
+  }
+
+  /** Returns the values of some keys, each with the time for which it may be held here. */
+  async fetch(keys: readonly string[], signal: AbortSignal): Promise<LoadedMany<unknown>> {
+    const reading: Reading = { found: new Map(), signal }
+    await this.#fetchAll(keys, reading, [])
+    return reading.found
+  }
+
+  /** @param passed the owners that have not answered */
+  async #fetchAll(keys: readonly string[], reading: Reading, passed: readonly Owner[]): Promise<void> {
+    const byOwner = new Map<Owner | undefined, string[]>()
+    for (const key of keys) {
+      const owner = this.#owners.ranked(key).find((each) => !passed.includes(each))
+      if (!byOwner.has(owner)) byOwner.set(owner, [])
+      byOwner.get(owner)!.push(key)
+    }
+    const parts = [...byOwner].map(async ([owner, some]) => {
+      if (owner === undefined) return this.#withoutOwner(some, reading, passed)
+      const missing = await this.#fetchFrom(owner, some, reading, passed.length > 0)
+      if (missing.length === 0) return
+      if (this.#mayLoadHere) return this.#loadHere(missing, reading)
+      return this.#fetchAll(missing, reading, [...passed, owner])
+    })
+    await Promise.all(parts)
+  }
+
+  /** @returns the keys without an answer that is new enough */
+  async #fetchFrom(
+    owner: Owner,
+    keys: readonly string[],
+    reading: Reading,
+    isFailover: boolean,
+  ): Promise<readonly string[]> {
+    const { clock } = this.#ctx
+    const { floors, terms } = this.#owners
+    const patientUntilMs = clock.now() + HANDOVER_FACTOR * terms.timeoutMs
+    let missing = keys
+    let fresh: readonly string[] = []
+    for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut; ) {
+      reading.signal.throwIfAborted()
+      if (!owner.isCurrent) {
+        if (await owner.greet()) continue
+        break
+      }
+      const sent = floors.now()
+      const { source } = owner
+      let fetched: Fetched | 'refused' | null
+      try {
+        fetched = await owner.fetch({ keys: missing, fresh, isFailover }, terms.timeoutMs)
+      } catch (error) {
+        await this.#failed(owner, error, sent)
+        break
+      }
+      fresh = []
+      if (fetched === 'refused') {
+        if (clock.now() >= patientUntilMs)
+          throw this.#owners.ranked(keys[0]!)[0]?.unreachable('get') ?? new NoCachesError()
+        await this.#ctx.sleep(POLL_MS)
+      } else if (fetched !== null && source === owner.source) {
+        missing = this.#accept(owner, missing, fetched, sent, reading, isFailover)
+        fresh = missing
+        tries++
+      }
+    }
+    return missing
+  }
+
+  /** With write-behind the source may be out of date, and only an owner can tell. */
+  get #mayLoadHere(): boolean {
+    return this.#owners.terms.loads && !this.#owners.writeBehind
+  }
+
+  /** @throws the error, unless the values may be found without this owner */
+  async #failed(owner: Owner, error: unknown, sent: Sent): Promise<void> {
+    const isOverdue = this.#ctx.clock.now() >= sent.atMs + this.#owners.terms.timeoutMs
+    if (!isUnanswered(error) || error.reason === 'link-lost' || (error.reason === 'timeout' && isOverdue))
+      return owner.missed(error)
+    // The owner passes on the failed asks of its loader, and those look like its own silence.
+    if ((await owner.greet()) && !this.#mayLoadHere) throw error
+  }
+
+  /** @returns the keys whose value is too old */
+  #accept(
+    owner: Owner,
+    keys: readonly string[],
+    { found, askedAtMs }: Fetched,
+    sent: Sent,
+    reading: Reading,
+    isFailover: boolean,
+  ): string[] {
+    const elapsedMs = this.#ctx.clock.now() - sent.atMs
+    return keys.filter((key, i) => {
+      const { value, storedAtMs, ttlMs, tags } = found[i]!
+      // A miss in a cache without a source has no age.
+      if (value === undefined && owner.facts?.loads === false) {
+        if (isFailover) this.#missWithout(this.#owners.ranked(key)[0])
+        return false
+      }
+      if (!this.#owners.floors.accepts(key, storedAtMs, owner.source, { sent, askedAtMs })) return true
+      const isHeld = owner.tag !== null && !isFailover && this.#hot.read(key) >= this.#options.nearAfter
+      const held = isHeld
+        ? { ttlMs: Math.max(0, ttlMs - elapsedMs), tags: [owner.tag!, ...(tags ?? [])] }
+        : { ttlMs: 0 }
+      reading.found.set(key, new Loaded(value, held))
+      return false
+    })
+  }
+
+  async #withoutOwner(keys: readonly string[], reading: Reading, passed: readonly Owner[]): Promise<void> {
+    const { terms, writeBehind, former } = this.#owners
+    const isSourceCurrent = !writeBehind || [...passed, ...former].every(({ hasEnded }) => hasEnded)
+    if (terms.loads && isSourceCurrent) return this.#loadHere(keys, reading)
+    this.#missWithout(passed[0])
+  }
+
+  /** @throws unless the cache is known to have no source, so that undefined only means "not cached" */
+  #missWithout(owner: Owner | undefined): void {
+    const known = [...this.#owners.all, ...this.#owners.former].flatMap(({ facts }) => facts ?? [])
+    if (known.length === 0 || known.some(({ loads }) => loads)) throw owner?.unreachable('get') ?? new NoCachesError()
+    warnLimited(this.#ctx, 'keys are misses while their owner is unreachable', owner?.unreachable('get'))
+  }
+
+  /** Loads values without the owner. They are not held here, because no recall would reach this reader. */
+  async #loadHere(keys: readonly string[], { found, signal }: Reading): Promise<void> {
+    const loaded = await this.load(keys, signal)
+    for (const key of keys) {
+      this.#owners.floors.loaded(key)
+      found.set(key, new Loaded(loaded.get(key)?.value, { ttlMs: 0 }))
+    }
+  }
+
+  async load(keys: readonly string[], signal: AbortSignal): Promise<Map<string, Loaded<unknown>>> {
+    const { load, loadMany } = this.#options
+    const whole = (value: Loadable<unknown>): Loaded<unknown> => (value instanceof Loaded ? value : new Loaded(value))
+    if (loadMany !== undefined && (keys.length > 1 || load === undefined))
+      return new Map([...(await loadMany(keys, signal))].map(([key, value]) => [key, whole(value)]))
+    return new Map(await Promise.all(keys.map(async (key) => [key, whole(await load!(key, signal))] as const)))
+  }
+}
+
+const COUNTERS = 4_096
+/** All counts are halved after this many reads, so that old reads stop counting. */
+const HALVED_EVERY = 8 * COUNTERS
+
+/**
+ * Counts reads by the hash of their key, in 4 KiB for any number of keys. Two keys share a counter with a probability
+ * of 1 in 4,096.
+ */
+class HotKeys {
+  readonly #counts = new Uint8Array(COUNTERS)
+  #reads = 0
+
+  /** Counts a read. @returns the recent reads of the key, including this one, at most 255 */
+  read(key: string): number {
+    if (++this.#reads % HALVED_EVERY === 0) for (let i = 0; i < COUNTERS; i++) this.#counts[i]! >>= 1
+    const at = hash32(key, 1) % COUNTERS
+    if (this.#counts[at]! < 255) this.#counts[at]!++
+    return this.#counts[at]!
+  }
+}

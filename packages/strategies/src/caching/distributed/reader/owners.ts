@@ -1,0 +1,116 @@
+import type { Ref } from '@troupe/core'
+import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
+import type { Cache } from '../../cache-protocol.ts'
+import type { Invalidation, Roster } from '../messages.ts'
+import { SLOTS, slotOf } from '../slots.ts'
+import { Floors } from './floors.ts'
+import { Owner, type ReaderContext } from './owner.ts'
+
+/**
+ * The cache actors by name. The names must be the same for every reader. With undefined, the last actor of that name
+ * keeps its keys.
+ */
+export type Caches<V> = Readonly<Record<string, Ref<Cache<V>> | undefined>>
+
+/** The settings of a reader. */
+interface Terms {
+  readonly caches: () => Caches<unknown>
+  readonly timeoutMs: number
+  readonly awayTimeoutMs: number
+  readonly failover: boolean
+  /** Whether the reader has a loader. */
+  readonly loads: boolean
+  /** Drops values that the reader holds. */
+  readonly dropHeld: (invalidation: Invalidation) => void
+}
+
+/** The owners that a reader knows, and their order for each key. */
+export class Owners {
+  readonly terms: Terms
+  readonly floors: Floors
+  all: readonly Owner[] = []
+  /** Owners that have left the list. They may have unsaved writes, and may return with their entries. */
+  former: readonly Owner[] = []
+  /** Listed names that have never had a ref. */
+  unknown: readonly string[] = []
+  /** Counts the changes of the list. */
+  version = 0
+  readonly #ctx: ReaderContext
+  #placedFor: Caches<unknown> | null = null
+  /** Over all listed names. */
+  #placement: RendezvousSharding | null = null
+  /** By slot, filled at its first use. */
+  #ranked: (readonly Owner[] | undefined)[] = []
+
+  constructor(ctx: ReaderContext, terms: Terms) {
+    this.#ctx = ctx
+    this.terms = terms
+    this.floors = new Floors(ctx.clock)
+  }
+
+  get mayFailOver(): boolean {
+    return this.terms.failover && this.all.length > 1
+  }
+
+  /** Whether an owner may have values that are newer than the source. */
+  get writeBehind(): boolean {
+    return this.all.some(writesBehind) || this.former.some(writesBehind)
+  }
+
+  /** The owner of a key first, then the caches that replace it while it is unreachable. */
+  ranked(key: string): readonly Owner[] {
+    const slot = slotOf(key)
+    this.#ranked[slot] ??= this.#namesOf(slot)
+      .flatMap((name) => this.all.find((owner) => owner.name === name) ?? [])
+      .slice(0, this.terms.failover ? undefined : 1)
+    return this.#ranked[slot]
+  }
+
+  /** The names that rank before an owner for a key. */
+  namesBefore(key: string, owner: Owner): readonly string[] {
+    if (this.unknown.length === 0 && this.ranked(key)[0] === owner) return []
+    const names = this.#namesOf(slotOf(key))
+    return names.slice(0, names.indexOf(owner.name))
+  }
+
+  rosterFor(owner: Owner): Roster {
+    const peers = [...this.former, ...this.all].filter((each) => each !== owner && !each.hasEnded)
+    return { name: owner.name, peers: peers.map(({ name, ref }) => ({ name, ref })) }
+  }
+
+  /** Reads the list of caches again. */
+  update(): void {
+    const caches = this.terms.caches()
+    if (caches === this.#placedFor) return
+    this.#placedFor = caches
+    const names = Object.keys(caches)
+    const owners = names.flatMap((name) => this.#ownerFor(name, caches[name]) ?? [])
+    // A function may return a new object for each call.
+    const isSame = owners.length === this.all.length && owners.every((owner) => this.all.includes(owner))
+    if (isSame && names.length === owners.length + this.unknown.length && this.unknown.every((name) => name in caches))
+      return
+    const previous = [...this.former, ...this.all]
+    this.former = previous.filter((owner) => !owners.includes(owner) && !owner.hasEnded)
+    this.all = owners
+    this.unknown = names.filter((name) => !owners.some((owner) => owner.name === name))
+    this.#placement = names.length === 0 ? null : new RendezvousSharding(names)
+    this.#ranked = new Array(SLOTS).fill(undefined)
+    this.version++
+    this.terms.dropHeld({ all: true })
+    for (const owner of [...this.all, ...this.former]) owner.catchUp()
+  }
+
+  #ownerFor(name: string, ref: Ref<Cache<unknown>> | undefined): Owner | undefined {
+    // While a cache restarts, its keys must not move to others and back.
+    const isIt = (owner: Owner): boolean => owner.name === name && (ref === undefined || owner.ref.id === ref.id)
+    return this.all.find(isIt) ?? this.former.findLast(isIt) ?? (ref && new Owner(this.#ctx, this, name, ref))
+  }
+
+  #namesOf(slot: number): string[] {
+    return this.#placement?.owners(`${slot}`, Number.POSITIVE_INFINITY) ?? []
+  }
+}
+
+function writesBehind({ facts }: Owner): boolean {
+  return facts?.writes === 'taken'
+}

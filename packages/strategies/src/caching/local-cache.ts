@@ -1,0 +1,173 @@
+import type { Context, Deferred, Forwarded } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
+import { answerLater } from '../relay.ts'
+import { CacheEntries } from './cache-entries.ts'
+import type { CacheOptions, Loader } from './cache-options.ts'
+import {
+  type CacheCause,
+  type CacheCounts,
+  type CacheStats,
+  type CacheTimer,
+  type CacheWrite,
+  noCounts,
+} from './cache-protocol.ts'
+import type { Cached, StoreFor } from './cached.ts'
+import type { Invalidation } from './distributed/messages.ts'
+import { Lending } from './distributed/owner/lending.ts'
+import { Finder, strategiesOf } from './loading/finder.ts'
+import { Flight } from './loading/flight.ts'
+import { Gathering } from './loading/gathering.ts'
+import type { LoadTimer } from './loading/loads.ts'
+import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
+import { Saves } from './saving/saves.ts'
+import { Source } from './saving/source.ts'
+
+/** The values of one actor. It combines the store, the loads, the saves and the leases of readers, and answers the present message. */
+export class LocalCache {
+  readonly entries: CacheEntries
+  readonly finder: Finder
+  readonly lending: Lending
+  readonly loader: Loader
+  /** Null without a `save`. */
+  readonly saves: Saves | null
+  /** When a write is acknowledged. Null without a `save`. */
+  readonly writes: WriteStrategy['acknowledges'] | null
+  readonly #ctx: Context<LoadTimer & CacheTimer>
+  readonly #counts: CacheCounts = noCounts()
+
+  constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown>) {
+    const { save, saveTimeoutMs = 10_000, writes = new WriteThrough(), onEvent } = options
+    const count = (cause: CacheCause, key: string, times: number): void => {
+      this.#counts[cause] += times
+      if (onEvent === undefined) return
+      // An error of the listener must not fail a get or a set.
+      const failed = (error: unknown): void => warnLimited(ctx, 'the onEvent callback failed', error)
+      try {
+        for (let i = 0; i < times; i++) {
+          const heard: unknown = onEvent(cause, key)
+          if (heard instanceof Promise) heard.catch(failed)
+        }
+      } catch (error) {
+        failed(error)
+      }
+    }
+    this.#ctx = ctx
+    this.loader = options
+    this.lending = new Lending(ctx, options.lendMs ?? 0)
+    this.entries = new CacheEntries(ctx, store, options, strategiesOf(options), count)
+    this.finder = new Finder(ctx, this.entries, options, count)
+    this.writes = save === undefined ? null : writes.acknowledges
+    const source = new Source(
+      ctx,
+      { ...options, writes },
+      { shared: this.entries.shared, count, replace: (key, cached) => this.#replace(key, cached) },
+    )
+    this.saves = save === undefined ? null : new Saves(ctx, writes, source, saveTimeoutMs)
+  }
+
+  get(key: string): unknown {
+    const found = this.#hitUnsaved(key) ?? this.finder.find(key)
+    if (found instanceof Flight) return this.#answer([found], ([cached]) => cached!.value, this.loader)
+    this.finder.launch()
+    return found.value
+  }
+
+  /** @param shape makes the answer from the entries */
+  getMany<R>(
+    keys: readonly string[],
+    shape: (found: readonly Cached[]) => R,
+    loader: Loader = this.loader,
+  ): R | Deferred<R> | Forwarded {
+    const found = new Map<string, Cached | Flight | null>(keys.map((key) => [key, this.#hitUnsaved(key)]))
+    const others = [...found.keys()].filter((key) => found.get(key) === null)
+    this.finder.findAll(others, loader).forEach((each, i) => void found.set(others[i]!, each))
+    return this.#answer(
+      keys.map((key) => found.get(key)!),
+      shape,
+      loader,
+    )
+  }
+
+  /** @param answer acknowledges the write */
+  set<R>(write: CacheWrite<unknown>, answer: R): R | Deferred<R> | Forwarded {
+    const { key, value } = write
+    let done: void | Promise<void>
+    try {
+      const cached = this.entries.entry(value, write, this.entries.stamp())
+      if (this.writes === 'taken') this.saves!.write(key, cached, null)
+      done =
+        this.writes === 'saved'
+          ? new Promise((resolve, reject) => this.saves!.write(key, cached, { resolve, reject }))
+          : this.#replace(key, cached)
+    } catch (error) {
+      if (this.#ctx.remainingMs === null) this.#warnOfTell(error)
+      return this.#ctx.replyError(error)
+    }
+    if (!(done instanceof Promise)) return answer
+    if (this.#ctx.remainingMs === null) done.catch((error) => this.#warnOfTell(error))
+    const reply = this.#ctx.reply<R>()
+    done.then(
+      () => reply.resolve(answer),
+      (error) => reply.reject(error),
+    )
+    return reply
+  }
+
+  /** @returns when the store and all readers have dropped the values, unless they have already */
+  invalidate({ keys = [], tags = [], all = false }: Invalidation): void | Promise<void> {
+    const ends: unknown[] = keys.map((key) => this.#replace(key, null))
+    if (tags.length > 0) {
+      ends.push(this.entries.invalidate(tags), this.lending.recallTagged(tags))
+      this.finder.invalidated()
+    }
+    if (all) {
+      this.finder.forgetAll()
+      ends.push(this.entries.clear(), this.lending.recall(null))
+    }
+    if (ends.some((end) => end instanceof Promise)) return Promise.all(ends).then(() => {})
+  }
+
+  stats(): CacheStats | Deferred<CacheStats> {
+    const { store } = this.entries
+    const unsaved = this.saves?.pending ?? 0
+    const report = (entries: number): CacheStats => ({ store: store.name, entries, unsaved, ...this.#counts })
+    const size = this.entries.size()
+    return size instanceof Promise ? answerLater(this.#ctx, size.then(report)) : report(size)
+  }
+
+  /** The last acknowledged write of a key that is not saved yet. The store may have evicted it, and the source has an older value. */
+  unsaved(key: string): Cached | null {
+    return this.writes === 'taken' ? this.saves!.latest(key) : null
+  }
+
+  #hitUnsaved(key: string): Cached | null {
+    const written = this.unsaved(key)
+    if (written !== null) this.#counts.hits++
+    return written
+  }
+
+  #answer<R>(
+    found: (Cached | Flight)[],
+    shape: (found: readonly Cached[]) => R,
+    loader: Loader,
+  ): R | Deferred<R> | Forwarded {
+    const { remainingMs, clock } = this.#ctx
+    // A get without a caller, a tell, loads the key for later.
+    const untilMs = remainingMs === null ? Number.POSITIVE_INFINITY : clock.now() + remainingMs
+    const gathering = new Gathering(found, untilMs)
+    this.finder.launch(loader)
+    return gathering.answer(this.#ctx, shape)
+  }
+
+  /** Replaces the value of a key, or deletes it. @returns when no reader holds the old one, unless none does now */
+  #replace(key: string, cached: Cached | null): void | Promise<void> {
+    this.finder.forget(key)
+    const stored = cached === null ? this.entries.delete(key) : this.entries.put(key, cached)
+    const recalled = this.lending.recall(key)
+    return recalled === null ? stored : Promise.all([stored, recalled]).then(() => {})
+  }
+
+  #warnOfTell(error: unknown): void {
+    warnLimited(this.#ctx, 'a write sent with tell was rejected', error)
+  }
+}

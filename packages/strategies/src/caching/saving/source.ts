@@ -1,0 +1,81 @@
+import type { Context } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
+import type { CacheOptions } from '../cache-options.ts'
+import type { Count } from '../cache-protocol.ts'
+import type { Cached } from '../cached.ts'
+import type { WriteStrategy } from '../patterns/write-strategy.ts'
+import { signalFor } from '../signal-for.ts'
+import type { SharedStore } from '../stores/shared/shared-store.ts'
+
+/** The number of lost keys in one line of the log. */
+const KEYS_PER_LINE = 500
+
+/** The parts of a cache that saves affect. */
+interface SavingCache {
+  readonly shared: SharedStore | null
+  readonly count: Count
+  /** Replaces the cached value of a key, or deletes it. */
+  replace(key: string, cached: Cached | null): void | Promise<void>
+}
+
+type SourceOptions = CacheOptions<unknown> & { readonly writes: WriteStrategy }
+
+/** Calls the user's `save`, and applies each outcome to the cache. */
+export class Source {
+  readonly #ctx: Context<unknown>
+  readonly #options: SourceOptions
+  readonly #cache: SavingCache
+  readonly #isBehind: boolean
+
+  constructor(ctx: Context<unknown>, options: SourceOptions, cache: SavingCache) {
+    this.#ctx = ctx
+    this.#options = options
+    this.#cache = cache
+    this.#isBehind = options.writes.acknowledges === 'taken'
+  }
+
+  async save(key: string, cached: Cached, abort: AbortController): Promise<unknown> {
+    const save = this.#options.save!
+    // An ask in a handler inherits the deadline of the message. This save serves later writers and flushes too.
+    await null
+    if (!this.#isBehind && this.#options.writes.keeps) await this.#cache.shared?.beforeSave(key, cached)
+    return save(key, cached.value, signalFor(save, 2, abort))
+  }
+
+  /** The write is acknowledged when this is done. @param cached null if the cache must not keep the value */
+  saved(key: string, cached: Cached | null): void | Promise<void> {
+    this.#cache.count('saves', key, 1)
+    // Another cache may have loaded the key while the source was behind.
+    if (this.#isBehind) return this.#cache.shared?.invalidateLoaded(key)
+    return this.#cache.replace(key, this.#options.writes.keeps ? cached : null)
+  }
+
+  /** Called after each failed save, whether it is repeated or not. */
+  failed(key: string, error: unknown): void {
+    this.#cache.count('saveFailures', key, 1)
+    if (this.#isBehind) warnLimited(this.#ctx, `${JSON.stringify(key)} is not saved yet`, error, 'unsaved')
+    // The value in the source is unknown now.
+    else void this.#cache.replace(key, null)
+  }
+
+  /** An overdue save has ended. It may have replaced the value that was loaded since. */
+  endedLate(key: string): void {
+    if (!this.#isBehind) void this.#cache.replace(key, null)
+  }
+
+  /** Hands over acknowledged writes that the cache will not save. The log gets their keys, but never their values. */
+  async lost(writes: readonly (readonly [key: string, cached: Cached])[], error: unknown): Promise<void> {
+    const { log } = this.#ctx
+    const { onUnsaved } = this.#options
+    const fate = onUnsaved === undefined ? 'are lost; set onUnsaved to keep them' : 'go to onUnsaved'
+    for (let at = 0; at < writes.length; at += KEYS_PER_LINE) {
+      const keys = writes.slice(at, at + KEYS_PER_LINE).map(([key]) => JSON.stringify(key))
+      log.error(`${writes.length} writes could not be saved, and ${fate}. Keys: ${keys.join(', ')}`, error)
+    }
+    try {
+      await onUnsaved?.(new Map(writes.map(([key, { value }]) => [key, value])))
+    } catch (thrown) {
+      log.error('the onUnsaved callback failed', thrown)
+    }
+  }
+}

@@ -1,0 +1,248 @@
+import type { Scheduler } from '@troupe/core'
+import type { CircuitBreaker } from './circuit-breaker.ts'
+import { GENERATION } from './versions.ts'
+
+/** The first character of a name says whether the rest is the key of an entry, or the name of a version. */
+export const ENTRY = 'e'
+export const VERSION = 'v'
+
+/** A key-value server. Each call and each step of a walk may fail or never settle. Calls for one name take effect in order. */
+export interface ValueServer {
+  get(names: readonly string[]): Promise<readonly (Uint8Array | null)[]>
+  /** @param ttlMs how long the server must keep the value; null for no limit */
+  set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown>
+  /** Sets a version, unless it exists. */
+  add(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown>
+  delete(names: readonly string[]): Promise<number>
+  readonly increment: ((name: string) => Promise<number>) | null
+  /** Lets a version live at least so long. A server without this method keeps versions until it evicts them. */
+  prolong?(name: string, ttlMs: number | null): Promise<unknown>
+  /** Deletes all entries, except those for whose name `isKept` returns true at that moment. */
+  clear(isKept: (name: string) => boolean): Walk<void>
+  size?(): Walk<number>
+  /** Whether an error concerns one value, and says nothing about the server. */
+  concernsValue?(error: unknown): boolean
+}
+
+/** Work in steps, between which the server can handle other requests. */
+export type Walk<R> = AsyncGenerator<void, R>
+
+type Values = readonly (Uint8Array | null)[]
+
+/** Reads that share one command, with the place of each name in it. */
+interface Reads {
+  readonly places: Map<string, number>
+  readonly values: Promise<Values | undefined>
+}
+
+/** Maximum number of remembered stale names, which is two for each of 10,000 keys. With more, all entries are deleted. */
+const MAX_STALE = 20_000
+/** Maximum number of new names until all old ones are deleted. Further ones are not stored. */
+const MAX_KEPT = 10_000
+/** Names in one command. */
+const BATCH = 1_000
+/** The delay before stale values are deleted again, unless the server is bypassed, in ms. */
+const RETRY_MS = 100
+
+/**
+ * Uses a server through its outages. Names that change meanwhile are stale on the server. They have no value here until they are
+ * deleted there, which begins when the server is back, and delays neither reads nor writes.
+ */
+export class ServerClient {
+  readonly #server: ValueServer
+  readonly #breaker: CircuitBreaker
+  readonly #scheduler: Scheduler
+  /** The reads that are not sent yet. Each write ends them, so that no read overtakes it. */
+  #reads: Reads | null = null
+  /** Names whose value on the server is older than their last change, with the number of that change. */
+  readonly #stale = new Map<string, number>()
+  #lastChange = 0
+  /** Names that were set since `clear`; null when the server has deleted all others. */
+  #kept: Set<string> | null = null
+  /** Callers of `clear` that wait for a walk that has not begun. */
+  readonly #clearing: (() => void)[] = []
+  /** Whether stale values must be deleted, beyond the calls in progress. */
+  #isOwing = false
+  #isDeleting = false
+  #isRetrying = false
+
+  constructor(server: ValueServer, breaker: CircuitBreaker, scheduler: Scheduler) {
+    this.#server = server
+    this.#breaker = breaker
+    this.#scheduler = scheduler
+  }
+
+  /** @returns undefined when the server is unavailable */
+  async get(names: readonly string[]): Promise<Values | undefined> {
+    if (names.length === 0) return []
+    if (this.#reads === null || this.#reads.places.size >= BATCH) this.#reads = this.#beginReads(names[0]!)
+    const { places, values } = this.#reads
+    const asked = names.map((name) => {
+      if (!places.has(name)) places.set(name, places.size)
+      return this.#isStale(name) ? null : places.get(name)!
+    })
+    const found = await values
+    return found && asked.map((place) => (place === null ? null : (found[place] ?? null)))
+  }
+
+  /** @returns false if the server has not stored it, or the outcome is unknown */
+  async set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<boolean> {
+    if (this.#kept !== null && this.#kept.size >= MAX_KEPT && !this.#kept.has(name)) return false
+    this.#reads = null
+    // A deletion that starts from here on either reaches the server before this value or does not include it.
+    this.#stale.delete(name)
+    this.#kept?.add(name)
+    if (await this.#breaker.call('set', name, () => this.#server.set(name, bytes, ttlMs).then(() => true))) return true
+    this.#markStale(name)
+    this.#owe()
+    return false
+  }
+
+  add(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown> {
+    if (this.#isStale(name)) return this.set(name, bytes, ttlMs)
+    this.#reads = null
+    return this.#breaker.call('set', name, () => this.#server.add(name, bytes, ttlMs))
+  }
+
+  async increment(name: string): Promise<number | undefined> {
+    if (this.#server.increment === null) return undefined
+    this.#reads = null
+    return this.#breaker.call('other', name, () => this.#server.increment!(name))
+  }
+
+  async prolong(name: string, ttlMs: number | null): Promise<void> {
+    if (this.#server.prolong === undefined || this.#breaker.isAway) return
+    await this.#breaker.call('other', name, () => this.#server.prolong!(name, ttlMs))
+  }
+
+  async delete(name: string): Promise<boolean> {
+    const deleted = await this.#deleteNames([[name, this.#markStale(name)]])
+    if (deleted === undefined) this.#owe()
+    return deleted !== undefined && deleted > 0
+  }
+
+  async clear(): Promise<void> {
+    this.#stale.clear()
+    this.#kept = new Set()
+    const cleared = this.#breaker.isAway ? undefined : this.#nextWalk()
+    this.#owe()
+    await cleared
+  }
+
+  async size(): Promise<number> {
+    // Do not count cleared entries.
+    if (this.#kept !== null && !this.#breaker.isAway) {
+      const cleared = this.#nextWalk()
+      void this.#deleteStale()
+      await cleared
+    }
+    if (this.#server.size === undefined || this.#breaker.isAway) return Number.NaN
+    return (await this.#walk(this.#server.size()))?.result ?? Number.NaN
+  }
+
+  catchUp(): Promise<boolean> | null {
+    if (!this.#isOwing) return null
+    this.#breaker.endPause()
+    return this.#deleteAll()
+  }
+
+  #beginReads(first: string): Reads {
+    const places = new Map<string, number>()
+    // Queued before the command, and also if that is bypassed.
+    void Promise.resolve().then(() => {
+      if (this.#reads?.places === places) this.#reads = null
+    })
+    return { places, values: this.#breaker.call('get', first, () => this.#server.get([...places.keys()])) }
+  }
+
+  // Stale values
+
+  get #isClean(): boolean {
+    return this.#stale.size === 0 && this.#kept === null
+  }
+
+  #isStale(name: string): boolean {
+    return this.#stale.has(name) || (this.#kept !== null && !this.#kept.has(name))
+  }
+
+  #markStale(name: string): number {
+    this.#kept?.delete(name)
+    this.#stale.set(name, ++this.#lastChange)
+    return this.#lastChange
+  }
+
+  /** Schedules the deletion of stale values. */
+  #owe(): void {
+    this.#isOwing = true
+    if (this.#stale.size > MAX_STALE) {
+      this.#stale.clear()
+      this.#kept = new Set()
+    }
+    void this.#deleteStale()
+  }
+
+  /** @returns when the next walk that clears has ended, or the server is unavailable */
+  #nextWalk(): Promise<void> {
+    return new Promise((resolve) => void this.#clearing.push(resolve))
+  }
+
+  /** Deletes stale values, now or when the server is back. Until then, other processes may read them. */
+  async #deleteStale(): Promise<void> {
+    if (!this.#isOwing || this.#isDeleting) return
+    if (!this.#breaker.isAway) {
+      this.#isDeleting = true
+      await this.#deleteAll()
+      this.#isDeleting = false
+      this.#isOwing = !this.#isClean
+      for (const resolve of this.#clearing.splice(0)) resolve()
+    }
+    if (!this.#isOwing || this.#isRetrying) return
+    this.#isRetrying = true
+    const again = (): void => {
+      this.#isRetrying = false
+      void this.#deleteStale()
+    }
+    this.#scheduler.after(RETRY_MS, again, true)
+  }
+
+  async #deleteAll(): Promise<boolean> {
+    while (!this.#isClean) if (!(await this.#deleteSome())) return false
+    return true
+  }
+
+  /** @returns false when the server is unavailable */
+  async #deleteSome(): Promise<boolean> {
+    const kept = this.#kept
+    if (kept === null) return (await this.#deleteNames([...this.#stale].slice(0, BATCH))) !== undefined
+    const waiting = this.#clearing.splice(0)
+    // The generation ends the loads in progress of all caches, which a walk would miss.
+    const generation = VERSION + GENERATION
+    const ends = await Promise.all([
+      kept.has(generation) ? 0 : this.#deleteNames([[generation, this.#markStale(generation)]]),
+      this.#walk(this.#server.clear((name) => !this.#isStale(name))),
+    ])
+    const isCleared = !ends.includes(undefined)
+    // `clear` was called again meanwhile, and there may be new entries in the part that this walk has passed.
+    if (isCleared && this.#kept === kept) this.#kept = null
+    for (const resolve of waiting) resolve()
+    return isCleared
+  }
+
+  /** @returns the number of deleted values, or undefined when the server is unavailable */
+  async #deleteNames(changes: readonly (readonly [name: string, change: number])[]): Promise<number | undefined> {
+    const names = changes.map(([name]) => name)
+    const deleted = await this.#breaker.call('delete', names[0]!, () => this.#server.delete(names))
+    if (deleted === undefined) return undefined
+    for (const [name, change] of changes) if (this.#stale.get(name) === change) this.#stale.delete(name)
+    return deleted
+  }
+
+  /** @returns undefined when a step fails or takes too long */
+  async #walk<R>(steps: Walk<R>): Promise<{ readonly result: R } | undefined> {
+    for (;;) {
+      const step = await this.#breaker.call('other', '', () => steps.next())
+      if (step === undefined) return undefined
+      if (step.done === true) return { result: step.value }
+    }
+  }
+}
