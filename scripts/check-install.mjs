@@ -84,7 +84,7 @@ function checkSize(home) {
   const files = readdirSync(join(home, 'node_modules', manifest.name), { recursive: true })
   const unwanted = files.filter(
     (file) =>
-      !/^dist[\\/]templates[\\/]|^examples[\\/](?!.*\.(test|browser)\.)/.test(file) &&
+      !/^dist[\\/]templates[\\/]|^examples[\\/]in-a-page|^examples[\\/](?!.*\.(test|browser)\.)/.test(file) &&
       /\.test\.|(^|[\\/])(sim|bench|scripts)([\\/]|$)|(?<!\.d)\.ts$/.test(file),
   )
   if (unwanted.length > 0) fail('the package holds what no user needs', unwanted.join('\n'))

@@ -11,7 +11,7 @@ import test, { type ExecutionContext } from 'ava'
 import { explain } from '../packages/console/src/manual.ts'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../packages/core/src/system-options.ts'
-import { examplePages } from './example-pages.mjs'
+import { examplePages, exampleTables } from './example-pages.mjs'
 import { anchorOf, contents, entryPoints, movedPages, movedSections } from './manual.mjs'
 import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
@@ -72,6 +72,11 @@ test('the page of each example has a summary, a command and a link into the manu
     t.true(text.includes(`npm run example -- ${name}`), name)
     t.regex(text, /\]\(\.\.\/[\w/-]+\.md/, name)
   }
+})
+
+test('examples/README.md lists each example with its summary', (t) => {
+  const index = readFileSync(join(root, 'examples', 'README.md'), 'utf8')
+  t.is(index.slice(index.indexOf('## Applications')), exampleTables())
 })
 
 test('the examples import Troupe as users do', (t) => {

@@ -6,22 +6,30 @@ import { contents, examples } from './manual.mjs'
 const root = new URL('..', import.meta.url)
 const read = (file) => readFileSync(new URL(file, root), 'utf8').replaceAll('\r\n', '\n')
 
-/** @returns the page of each example, `hello` first. Links start in the site's folder examples/. */
+/** The first application, and the first program. */
+const FIRST = ['in-a-page', 'hello']
+
+/** @returns the page of each example. Links start in the site's folder examples/. */
 export function examplePages() {
   return [...examples()]
-    .sort(([a], [b]) => Number(b === 'hello') - Number(a === 'hello'))
+    .sort(([a], [b]) => Number(FIRST.includes(b)) - Number(FIRST.includes(a)))
     .map(([name, main]) => (main.endsWith('/main.ts') ? applicationPage(name) : programPage(name, main)))
 }
 
-/** @returns examples/README.md, followed by a table for each kind of example */
+/** @returns examples/README.md, with links to the pages instead of the files */
 export function examplesIndex() {
+  return relinked(read('examples/README.md')).replace(/\]\(([\w-]+)(?:\.ts|\/README\.md)\)/g, ']($1.md)')
+}
+
+/** @returns the end of examples/README.md: a table for each kind of example */
+export function exampleTables() {
   const tables = ['Applications', 'Programs'].map((group) => {
     const rows = examplePages()
       .filter((page) => page.group === group)
-      .map(({ name, summary }) => `| [${name}](${name}.md) | ${summary} |\n`)
+      .map(({ name, summary }) => `| [${name}](${name}${group === 'Programs' ? '.ts' : '/README.md'}) | ${summary} |\n`)
     return `## ${group}\n\n| example | shows |\n| --- | --- |\n${rows.join('')}`
   })
-  return [relinked(read('examples/README.md')), ...tables].join('\n')
+  return tables.join('\n')
 }
 
 /** The head comment has a summary, and a line `@see docs/PAGE.md` for each page of the manual that explains the program. */

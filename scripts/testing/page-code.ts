@@ -10,6 +10,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 /** Guides whose blocks are excerpts, each with the folder of the tested project that it quotes. All paths start at the root. */
 export const QUOTING_PAGES: ReadonlyMap<string, string> = new Map([
   ['docs/chat.md', 'packages/cli/templates/chat'],
+  ['docs/guides/in-a-page.md', 'examples/in-a-page'],
   ['docs/guides/next.md', 'packages/cli/templates/next'],
 ])
 

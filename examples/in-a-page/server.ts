@@ -1,0 +1,7 @@
+/** One server process. `startNode` reads its name, its address and the seeds from the environment. */
+import { startNode } from 'troupe/server'
+import { SERVER, serve } from './cluster.ts'
+import { commandLineFlags } from './flags.ts'
+
+const flags = commandLineFlags('server')
+serve(await startNode(SERVER), flags)
