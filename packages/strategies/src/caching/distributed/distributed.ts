@@ -190,6 +190,8 @@ class DistributedCache {
     return answerLater(this.#ctx, lent)
   }
 
+  $ping(): void {}
+
   $lapsed(done: () => void): void {
     done()
   }

@@ -9,8 +9,13 @@ export const RETRY_MS = 500
 /** The delay before a reader repeats a refused request, in ms. */
 export const POLL_MS = 25
 
+/** An actor of 0.2.0 lacks this message. */
+export interface Pingable {
+  $ping: () => void
+}
+
 /** The messages that a cache sends to readers that hold its values. */
-export interface Borrowing {
+export interface Borrowing extends Pingable {
   /** Loads values for a cache that has no loader, and for all readers that wait there. */
   $load: (keys: readonly string[]) => ReadonlyMap<string, LentValue>
   /** Returns when the reader no longer holds the value of the key, or any value if `key` is null. */
@@ -41,7 +46,7 @@ export interface Lease {
 }
 
 /** The messages of a cache as an owner. A cache of 0.2.0 has only the first two. */
-export interface Lender {
+export interface Lender extends Pingable {
   /** Returns null while a value is being loaded. Ask again without `fresh`. */
   $fetch: (question: Question) => Fetched | 'refused' | null
   $lease: (borrower: Ref<Borrowing>) => Lease
@@ -49,7 +54,6 @@ export interface Lender {
   $invalidate: (request: InvalidationRequest) => Stamped
   /** Says that another owner may still save a write of the key. */
   $doubt: (doubt: { readonly key: string; readonly ownerId: string }) => void
-  $ping: () => void
   $claim: (claim: Claim) => Grant
 }
 

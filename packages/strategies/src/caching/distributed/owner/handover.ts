@@ -1,7 +1,7 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
-import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner, Roster } from '../messages.ts'
+import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
 import { SLOTS, slotOf } from '../slots.ts'
 import type { OwnerService } from './owner-service.ts'
 import { Peer } from './peer.ts'
@@ -18,8 +18,8 @@ export interface OwnerMessages extends Lender, CacheTimer {
 const STANDINGS = ['ours', 'silent', 'in-doubt', 'refused', 'claimed'] as const
 export type Standing = (typeof STANDINGS)[number]
 
-/** Maximum number of remembered peers that have ended. */
-const MAX_ENDED = 1_000
+/** Maximum number of remembered readers, and of peers that have ended. */
+const MAX_REMEMBERED = 1_000
 
 /**
  * Moves slots between owners, so that one owner at a time has the entries and unsaved writes of a key, whichever owners the readers
@@ -39,6 +39,8 @@ export class Handover {
   /** By the id of their ref. */
   readonly #peers = new Map<string, Peer>()
   readonly #ended = new Map<string, { readonly name: string; readonly reason: TerminationReason }>()
+  /** The latest reader at each address. */
+  readonly #readers = new Map<string, Ref<Borrowing>>()
   /** The slots that this owner has ever used, and those of them that may have entries now. */
   readonly #used = new Set<number>()
   readonly #filled = new Set<number>()
@@ -60,6 +62,7 @@ export class Handover {
 
   introduce({ name, peers }: Roster, reader: Ref<Borrowing>): void {
     this.name ??= name
+    remember(this.#readers, reader.address, reader)
     for (const owner of peers) {
       // A node that is down for this one may still serve that reader.
       const reason = this.#ended.get(owner.ref.id)?.reason ?? 'node-down'
@@ -161,16 +164,16 @@ export class Handover {
    * Ends a peer if another process has answered at its address since. The watch tells that only if this node has known the
    * earlier process before the later one.
    */
-  async checkReplaced({ name, ref }: Peer): Promise<void> {
-    const self: NamedOwner = { name: this.name!, ref: this.#ctx.self }
-    const others = [self, ...this.#peers.values()].filter(
-      (other) =>
-        other.name === name &&
-        ref.address !== '' &&
-        other.ref.address === ref.address &&
-        nodeOf(other.ref) !== nodeOf(ref),
-    )
-    const isReplaced = await Promise.any(others.map((other) => other.ref.ask('$ping'))).then(
+  async checkReplaced({ ref }: Peer): Promise<void> {
+    if (ref.address === '') return
+    const known: Ref<Pingable>[] = [
+      this.#ctx.self,
+      ...this.#readers.values(),
+      ...Array.from(this.#peers.values(), (peer) => peer.ref),
+    ]
+    const others = known.filter((other) => other.address === ref.address && nodeOf(other) !== nodeOf(ref))
+    if (others.length === 0) return
+    const isReplaced = await Promise.any(others.map((other) => other.ask('$ping'))).then(
       () => true,
       () => false,
     )
@@ -188,8 +191,7 @@ export class Handover {
     const isNews = !this.#ended.has(ref.id)
     this.#ctx.unwatch(ref)
     this.#peers.delete(ref.id)
-    this.#ended.set(ref.id, { name: peer.name, reason })
-    if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value!)
+    remember(this.#ended, ref.id, { name: peer.name, reason })
     this.#owner.lostPeer(peer.end(), isNews && reason !== 'stopped' ? [...this.#filled] : [])
   }
 
@@ -208,4 +210,9 @@ function claimFrom(peer: Peer, slot: number): Standing {
   const { isRefused } = peer.want(slot)
   if (!peer.isSilent) return isRefused ? 'refused' : 'claimed'
   return isRefused || peer.doubts.has(slot) ? 'in-doubt' : 'silent'
+}
+
+function remember<T>(map: Map<string, T>, key: string, value: T): void {
+  map.set(key, value)
+  if (map.size > MAX_REMEMBERED) map.delete(map.keys().next().value!)
 }

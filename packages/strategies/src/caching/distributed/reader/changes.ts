@@ -33,7 +33,7 @@ export class Changes {
     return this.open.ofKey(key, write, this.#deadline(), async (change) => {
       const tried = new Set<Owner>()
       const attempt = (timeoutMs: number): Promise<Owner | null> => this.#offerInTurn(key, change, tried, timeoutMs)
-      const taker = await this.#repeat(change, attempt, () => this.#owners.ranked(key)).catch((error) => {
+      const taker = await this.#repeat(change, attempt, () => this.#owners.candidates(key)).catch((error) => {
         // The source has changed before a delete, even if the delete fails.
         if (write === null) for (const owner of tried) owner.catchUp({ keys: [key] })
         throw error
@@ -42,7 +42,7 @@ export class Changes {
       if (tried.size === 1) return
       await this.#untilNothingIsLent(taker)
       // An owner that was restarted since may have loaded the old value before the change.
-      const [present] = this.#owners.ranked(key)
+      const [present] = this.#owners.candidates(key)
       if (present !== undefined && !tried.has(present)) await this.#inform(present, { keys: [key] }, change)
     })
   }
@@ -123,7 +123,7 @@ export class Changes {
 
   /** @returns the owner that has taken the change, or null */
   async #offerInTurn(key: string, change: Change, tried: Set<Owner>, timeoutMs: number): Promise<Owner | null> {
-    const ranked = this.#owners.ranked(key)
+    const ranked = this.#owners.candidates(key)
     for (const owner of ranked) {
       tried.add(owner)
       if (this.#avoids(owner, ranked)) continue

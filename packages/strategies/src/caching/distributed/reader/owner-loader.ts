@@ -47,7 +47,9 @@ export class OwnerLoader {
   async #fetchAll(keys: readonly string[], reading: Reading, passed: readonly Owner[]): Promise<void> {
     const byOwner = new Map<Owner | undefined, string[]>()
     for (const key of keys) {
-      const owner = this.#owners.ranked(key).find((each) => !passed.includes(each))
+      // Even without failover, another owner may have unsaved writes from a reader with another list.
+      const owners = this.#owners.writeBehind ? this.#owners.ranked(key) : this.#owners.candidates(key)
+      const owner = owners.find((each) => !passed.includes(each))
       if (!byOwner.has(owner)) byOwner.set(owner, [])
       byOwner.get(owner)!.push(key)
     }

@@ -60,10 +60,13 @@ export class Owners {
   /** The owner of a key first, then the caches that replace it while it is unreachable. */
   ranked(key: string): readonly Owner[] {
     const slot = slotOf(key)
-    this.#ranked[slot] ??= this.#namesOf(slot)
-      .flatMap((name) => this.all.find((owner) => owner.name === name) ?? [])
-      .slice(0, this.terms.failover ? undefined : 1)
+    this.#ranked[slot] ??= this.#namesOf(slot).flatMap((name) => this.all.find((owner) => owner.name === name) ?? [])
     return this.#ranked[slot]
+  }
+
+  /** The owners that may take a change of a key, in their order. */
+  candidates(key: string): readonly Owner[] {
+    return this.terms.failover ? this.ranked(key) : this.ranked(key).slice(0, 1)
   }
 
   /** The names that rank before an owner for a key. */
