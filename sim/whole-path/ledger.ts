@@ -114,8 +114,14 @@ export class Ledger {
   /** Judges all reads, and the final rows of the source. */
   audit(rows: ReadonlyMap<string, number>, running: readonly SimulatedNode[], healedAtMs: number): void {
     // Write-behind loses its unsaved writes with its process. `stopped` has judged the graceful stops.
-    const isKept = ({ landed, holder }: Write): boolean =>
-      this.#terms.writes !== 'behind' || landed < NEVER || holder === null || running.includes(holder)
+    const isLost = ({ landed, holder }: Write): boolean =>
+      this.#terms.writes === 'behind' && landed === NEVER && holder !== null && !running.includes(holder)
+    // A reader acknowledges a waiting write together with the later one that replaces it.
+    const takenFor = (write: Write): Write[] =>
+      write.holder !== null || write.landed < NEVER
+        ? [write]
+        : this.#writesOf(write.key).filter(({ began }) => began > write.began && began < write.ended)
+    const isKept = (write: Write): boolean => !takenFor(write).some(isLost)
     for (const key of this.#writes.keys()) if (wayOf(key) === 'set') this.#auditRow(key, rows.get(key) ?? 0, isKept)
     for (const read of this.#reads) {
       const newer = this.#newerThan(read.write).filter(isKept)
@@ -133,7 +139,11 @@ export class Ledger {
 
   #auditOldRead({ reader, write, began, beganAtMs }: Read, newer: readonly Write[], healedAtMs: number): void {
     const what = `${reader.name} read ${write.key} = ${write.id} at ${Math.round(beganAtMs)} ms`
-    const seen = this.#reads.find((read) => read.reader === reader && read.ended < began && newer.includes(read.write))
+    // Redis may lose an unsaved write, which then only its own cache has.
+    const isPrivate = ({ write: { holder, landed }, began }: Read): boolean =>
+      this.#terms.layout !== 'distributed' && holder !== null && holder !== reader && landed > began
+    const earlier = this.#reads.filter((read) => read.reader === reader && read.ended < began)
+    const seen = earlier.find((read) => newer.includes(read.write) && !isPrivate(read))
     if (seen !== undefined) {
       const state = seen.write.acknowledgedAtMs < beganAtMs ? 'acknowledged' : 'unacknowledged'
       this.#violate('reader-goes-back', `${what}, after it had read the newer, ${state} ${seen.write.id}`)

@@ -7,7 +7,7 @@ import { startCaches } from './caches.ts'
 import { KEYS, tagOf, wayOf } from './database.ts'
 import { MESSAGE_BYTES } from './journal.ts'
 import { type Site, siteOf } from './site.ts'
-import { NODES, REPLICA_NODES } from './terms.ts'
+import { NODES, pick, REPLICA_NODES } from './terms.ts'
 
 interface Change {
   readonly key: string
@@ -46,6 +46,18 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   if (REPLICA_NODES.includes(node.name)) site.journal.startReplica(node)
   system.register(Service, system.spawn(hosted(serviceOf(node, site)), { name: 'service' }))
   observeStop(node, site)
+  if (site.terms.hasHotKeys) useHotKeys(node, site)
+}
+
+function useHotKeys(node: SimulatedNode, site: Site): void {
+  const { random, system } = node
+  system.after(random.below(100), () => {
+    if (site.isHealing) return
+    const key = pick(random, KEYS.slice(0, 3))
+    const using = random.below(4) === 0 ? change(node, site, { key, id: --site.lastHotId }) : read(node, site, [key])
+    using.catch(() => {})
+    useHotKeys(node, site)
+  })
 }
 
 export function read(node: SimulatedNode, site: Site, keys: readonly string[]): Promise<ReturnType<Service['read']>> {
@@ -69,6 +81,7 @@ export async function change(node: SimulatedNode, site: Site, { key, id }: Chang
   try {
     if (way === 'set') await front.ask('set', { key, value: id, tags: [tagOf(key)] })
     else if (way === 'delete') await front.ask('delete', key)
+    else if (id % 16 === 0) await front.ask('clear')
     else await front.ask('invalidate', [tagOf(key)])
   } catch (error) {
     if (error instanceof AskError && error.outcome === 'not-sent') ledger.end(write, 'not-sent')

@@ -30,6 +30,8 @@ export class Site {
   isHealing = false
   /** The number of troubles in progress; null until they are planned. */
   troubles: number | null = null
+  /** The writes of hot keys count down, and those of callers up. */
+  lastHotId = 0
 
   constructor(first: Machine, clock: Clock) {
     this.terms = drawTerms(first.random.stream('terms'))

@@ -1,7 +1,14 @@
 /** The strategies and options that a seed draws. */
 import type { Random } from '@troupe/core'
 import * as balancing from '@troupe/strategies/balancing'
-import { RefreshAhead, WriteAround, WriteBehind, WriteThrough } from '@troupe/strategies/caching'
+import {
+  Grace,
+  RefreshAhead,
+  StaleWhileRevalidate,
+  WriteAround,
+  WriteBehind,
+  WriteThrough,
+} from '@troupe/strategies/caching'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'] as const
@@ -17,7 +24,12 @@ export const BALANCING = {
   weighted: () => new balancing.Weighted(),
 } satisfies Record<string, (random: Random) => balancing.BalancingStrategy>
 
-export const READS = { plain: () => [], 'refresh-ahead': () => [new RefreshAhead()] }
+export const READS = {
+  plain: () => [],
+  'refresh-ahead': () => [new RefreshAhead()],
+  'stale-while-revalidate': () => [new StaleWhileRevalidate({ staleMs: 60_000 })],
+  grace: () => [new Grace({ graceMs: 60_000, patienceMs: 200 })],
+}
 
 export const WRITES = {
   through: () => new WriteThrough(),
@@ -51,6 +63,8 @@ export interface Terms {
   readonly logLimit: number
   /** Whether the replicated state is larger than a message may be. */
   readonly isLarge: boolean
+  /** Whether all nodes also compete for three keys. */
+  readonly hasHotKeys: boolean
 }
 
 export function drawTerms(random: Random): Terms {
@@ -73,6 +87,7 @@ export function drawTerms(random: Random): Terms {
     replication: pickName(random, REPLICATION),
     logLimit: pick(random, [4, 1_000]),
     isLarge: random.below(4) === 0,
+    hasHotKeys: random.below(3) === 0,
   }
 }
 
