@@ -3,6 +3,7 @@ import { actors } from './actors/actors.ts'
 import { balance } from './balance/balance.ts'
 import type { Bench, Report } from './bench.ts'
 import { bundleSize } from './browser/bundle-size.ts'
+import { cacheActor } from './cache/actor.ts'
 import { cache } from './cache/cache.ts'
 import { cacheServer } from './cache-server/cache-server.ts'
 import { checker } from './checker/checker.ts'
@@ -65,6 +66,7 @@ const benches: readonly Bench[] = [
   checker,
   balance,
   cache,
+  cacheActor,
   bundleSize,
   dashboard,
   cacheServer,

@@ -9,13 +9,13 @@ export const RELEASE = 'b66f6e00'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 /**
- * Bundles a program with the packages of the previous release, from the Git history.
+ * Bundles a program with the packages of a commit, by default the previous release, from the Git history.
  *
  * @param folder gets those packages and the bundle. The program finds `lmdb` only if this folder is in the repository
  * @returns the path of the bundle
  */
-export async function releasedProgram(file: string, folder: string): Promise<string> {
-  const archive = execFileSync('git', ['archive', RELEASE, 'packages'], { cwd: ROOT, maxBuffer: 2 ** 30 })
+export async function releasedProgram(file: string, folder: string, commit: string = RELEASE): Promise<string> {
+  const archive = execFileSync('git', ['archive', commit, 'packages'], { cwd: ROOT, maxBuffer: 2 ** 30 })
   execFileSync('tar', ['-x', '-C', folder], { input: archive })
   const sourceOf = (specifier: string): string => {
     const [, name, ...entry] = specifier.split('/')
