@@ -55,12 +55,22 @@ async function measure(workload: Workload, quick: boolean): Promise<Figures> {
   const system = await createSystem({ name: 'primary', transport: webSocketTransport(), seeds, log: false })
   const others = await Promise.all(seeds.map((address) => system.find(tableAt(address))))
   const { primary } = await appoint([system.spawn(table), ...others], 1, { minimum: 3, timeoutMs: 10_000 })
-  const put = (i: number): Promise<void> => primary.ask('write', [i % KEYS, VALUE])
   if (workload === 'lost') await killAll([backups[1]!.child])
+  let failures = 0
+  const timesMs: number[] = []
+  const put = async (i: number): Promise<void> => {
+    const sentMs = performance.now()
+    await primary.ask('write', [i % KEYS, VALUE]).catch(() => failures++)
+    timesMs.push(performance.now() - sentMs)
+  }
   // This also puts the lost backup further behind than the log reaches.
-  for (let key = 0; key < (quick ? 500 : KEYS); key += 500)
-    await Promise.all(Array.from({ length: 500 }, (_, i) => put(key + i)))
-  return writeSteadily(put, quick ? 150 : 5 * WRITES_PER_SECOND)
+  await writeInWaves(put, quick ? 500 : KEYS, 500)
+  timesMs.length = 0
+  const before = process.cpuUsage()
+  if (workload === 'distant') await writeSteadily(put, quick ? 150 : 5 * WRITES_PER_SECOND)
+  else await writeInWaves(put, quick ? 160 : 40_000, 16)
+  const { user, system: kernel } = process.cpuUsage(before)
+  return { cpuUs: (user + kernel) / timesMs.length, medianMs: median(timesMs), failures }
 }
 
 async function startBackup(isDistant: boolean) {
@@ -71,23 +81,20 @@ async function startBackup(isDistant: boolean) {
   return { address, child: await start(process.argv[1]!, 'backup', String(port), address) }
 }
 
+/** Waves keep the size of batches, and so the CPU time, independent of the machine's speed. */
+async function writeInWaves(put: (i: number) => Promise<void>, count: number, wave: number): Promise<void> {
+  for (let first = 0; first < count; first += wave)
+    await Promise.all(Array.from({ length: wave }, (_, i) => put(first + i)))
+}
+
 /** Starts writes at a fixed rate, however long the earlier ones take. */
-async function writeSteadily(put: (i: number) => Promise<void>, count: number): Promise<Figures> {
-  let failures = 0
-  const timed = async (i: number): Promise<number> => {
-    const sentMs = performance.now()
-    await put(i).catch(() => failures++)
-    return performance.now() - sentMs
-  }
-  const writes: Promise<number>[] = []
+async function writeSteadily(put: (i: number) => Promise<void>, count: number): Promise<void> {
+  const writes: Promise<void>[] = []
   const beganMs = performance.now()
-  const before = process.cpuUsage()
   while (writes.length < count) {
     const due = Math.min(count, ((performance.now() - beganMs) * WRITES_PER_SECOND) / 1_000)
-    while (writes.length < due) writes.push(timed(writes.length))
+    while (writes.length < due) writes.push(put(writes.length))
     await sleep(1)
   }
-  const timesMs = await Promise.all(writes)
-  const { user, system } = process.cpuUsage(before)
-  return { cpuUs: (user + system) / count, medianMs: median(timesMs), failures }
+  await Promise.all(writes)
 }
