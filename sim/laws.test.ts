@@ -188,19 +188,19 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'primary-backup is not linearizable: a primary that was replaced still answers reads',
     replicatedList('primary-backup', new PrimaryBackup(), () => 2, [oneSet], ['partition']),
     'one-set',
-    274,
+    513,
   ],
   [
     'synchronous replication is not linearizable: a primary that was replaced still answers reads',
     replicatedList('synchronous', new Synchronous(), (viewSize) => viewSize, [oneSet], ['partition']),
     'one-set',
-    322,
+    409,
   ],
   [
     'a register with regular reads is not linearizable',
     votingRegisters('regular-register', 'regular', [linearizable(registerModel())]),
     'linearizable register',
-    907,
+    993,
   ],
   [
     'Paxos is not linearizable if acceptors keep their state in memory only, and crash',
