@@ -110,3 +110,27 @@ test('repeated ejections grow longer at one request in 10 s', async (t) => {
   const longestMs = Math.max(...timesMs.slice(1).map((ms, i) => ms - timesMs[i]))
   t.true(longestMs >= 150_000, `${longestMs} ms`)
 })
+
+test('a node whose service forwards to a stopped actor is avoided, and returns when it works again', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const backend = (name) => system.spawn(actor('backend', () => ({ get: () => name })))
+  const backends = [backend('broken'), backend('fine')]
+  const targets = [0, 1].map((i) =>
+    system.spawn(node(actor('service', (ctx) => ({ get: () => ctx.forward(backends[i]) })))),
+  )
+  const front = system.spawn(balancer({ strategy: new RoundRobin(), targets, slowStart: false }))
+  const answers = async () => {
+    const asked = []
+    for (let i = 0; i < 10; i++) {
+      asked.push(front.ask('get'))
+      await runtime.advance(1_000)
+    }
+    return [...new Set(await Promise.all(asked))].sort()
+  }
+  void system.stop(backends[0])
+  t.deepEqual(await answers(), ['fine'])
+  backends[0] = backend('repaired')
+  await runtime.advance(120_000)
+  t.deepEqual(await answers(), ['fine', 'repaired'])
+})

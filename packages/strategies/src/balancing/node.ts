@@ -13,7 +13,7 @@ import {
   relayed,
   type Supervision,
 } from '@troupe/core'
-import { askingFor, defined, hosted } from '@troupe/core/internal'
+import { askingFor, defined, hosted, isStopping } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
@@ -237,7 +237,9 @@ class Node {
   #refusalFor(error: unknown): NodeFullError | NodeDrainingError | null {
     if (!(error instanceof AskError) || error.outcome !== 'not-sent') return null
     const verdict = verdictOf(error)
-    if (verdict === 'away') return new NodeDrainingError(this.#ctx.self.path)
+    // A running service has forwarded the request to an actor that is away.
+    const isEnding = this.#ctx.signal.aborted || isStopping(this.#service)
+    if (verdict === 'away' && isEnding) return new NodeDrainingError(this.#ctx.self.path)
     return verdict === 'full' ? this.#fullError() : null
   }
 

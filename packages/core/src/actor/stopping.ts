@@ -1,3 +1,4 @@
+import { STOPPING } from '../supervision/states.ts'
 import { Cell } from './cell/cell.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import type { AnyRef } from './ref.ts'
@@ -17,4 +18,13 @@ export function timeToStopMs(ref: AnyRef): number | null {
     if (cell.endLimit !== null) limitsMs.push(cell.host.timers.remainingMs(cell.endLimit))
   }
   return limitsMs.length === 0 ? null : Math.max(0, Math.min(...limitsMs))
+}
+
+/**
+ * Whether an actor of this node is stopping, or has stopped.
+ *
+ * @internal for the nodes of `@troupe/strategies`
+ */
+export function isStopping(ref: AnyRef): boolean {
+  return ref instanceof LocalRef && (!(ref.target instanceof Cell) || ref.target.state >= STOPPING)
 }
