@@ -33,10 +33,13 @@ export const wholePath: Scenario = scenario({
     if (site?.troubles === null && cluster.nodes.size === NODES.length) planTroubles(cluster, site)
     return null
   },
-  converged(cluster) {
+  async converged(cluster) {
     const site = siteIn(cluster)!
     site.isHealing = true
-    return !site.troubles && isLinked(cluster)
+    // A node that was paused begins its stop only now.
+    await cluster.sleep(10)
+    const isStopping = [...cluster.nodes.values()].some((node) => site.stopping.has(node))
+    return !site.troubles && !isStopping && isLinked(cluster)
   },
   settle: audit,
   checkers,

@@ -121,11 +121,12 @@ function coded(message: string, code: string): Error {
 }
 
 /** The simulator stops a node with `system.stop()`, and nothing else calls it. The ledger needs the duration of that call. */
-function observeStop(node: SimulatedNode, { ledger }: Site): void {
+function observeStop(node: SimulatedNode, { ledger, stopping }: Site): void {
   const { system, runtime } = node
   const stop = system.stop.bind(system)
   system.stop = async () => {
     const beganMs = runtime.clock.now()
+    stopping.add(node)
     await stop()
     ledger.stopped(node, runtime.clock.now() - beganMs)
   }

@@ -25,6 +25,8 @@ export class Site {
   readonly owners: Map<string, readonly string[]> = new Map(NODES.map((name) => [name, NODES]))
   /** The nodes whose service fails each request. */
   readonly failing: Map<string, Failure> = new Map()
+  /** The processes that have begun a graceful stop. */
+  readonly stopping: Set<SimulatedNode> = new Set()
   readonly warnings: { readonly node: string; readonly path: string }[] = []
   /** The start of the phase without faults has been seen, so no further trouble begins. */
   isHealing = false
