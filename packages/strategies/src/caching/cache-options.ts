@@ -59,7 +59,19 @@ export interface CacheOptions<V> {
 }
 
 /** The options of a cache that load values. */
-export type Loader = Pick<CacheOptions<unknown>, 'load' | 'loadMany'>
+export interface Loader extends Pick<CacheOptions<unknown>, 'load' | 'loadMany'> {
+  /** The `loadMany` of a reader, which rarely needs the signal, and so saves its cost. */
+  readonly request?: (keys: readonly string[], load: RunningLoad) => Promise<LoadedMany<unknown>>
+}
+
+/** One call of a loader. */
+export interface RunningLoad {
+  readonly abort: AbortController
+  /** No get waits any more. */
+  readonly abandoned: boolean
+  /** It has ended, or timed out. */
+  readonly over: boolean
+}
 
 /** The result of a loader. Undefined means that there is no value. */
 export type Loadable<V> = V | Loaded<V> | undefined

@@ -35,7 +35,7 @@ export class LocalCache {
   readonly #ctx: Context<LoadTimer & CacheTimer>
   readonly #counts: CacheCounts = noCounts()
 
-  constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown>) {
+  constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown> & Loader) {
     const { save, saveTimeoutMs = 10_000, writes = new WriteThrough(), onEvent } = options
     const count = (cause: CacheCause, key: string, times: number): void => {
       this.#counts[cause] += times

@@ -11,7 +11,7 @@ import {
 } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
-import type { CacheOptions } from '../cache-options.ts'
+import type { CacheOptions, LoadedMany } from '../cache-options.ts'
 import {
   areKeys,
   Cache,
@@ -119,9 +119,9 @@ class DistributedCache {
     const { open } = this.#changes
     this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries ?? 1_000 }), {
       ...ofNear,
-      loadMany: async (keys, signal) => {
-        await open.whenSent(keys)
-        return this.#loader.fetch(keys, signal)
+      request: (keys, load) => {
+        const request = (): Promise<LoadedMany<unknown>> => this.#loader.fetch(keys, load)
+        return open.whenSent(keys)?.then(request) ?? request()
       },
     })
     ctx.onStop(() => open.whenSent()?.then(() => {}))

@@ -75,18 +75,21 @@ export class Finder {
   /** Calls the loader for all missing keys, with several at a time if it can. */
   launch(loader: Loader = this.#options): void {
     if (this.#wanted.length === 0) return
-    const { load, loadMany } = loader
+    const { load, loadMany, request } = loader
     const flights = this.#wanted
     this.#wanted = []
     for (const { key } of flights) this.#count('loads', key, 1)
-    if (loadMany !== undefined && (flights.length > 1 || load === undefined)) {
+    if (request !== undefined) {
       const keys = flights.map(({ key }) => key)
-      this.#loads.call(flights, loader, async (abort) =>
+      this.#loads.call(flights, loader, async (running) => valuesOf(keys, await request(keys, running)))
+    } else if (loadMany !== undefined && (flights.length > 1 || load === undefined)) {
+      const keys = flights.map(({ key }) => key)
+      this.#loads.call(flights, loader, async ({ abort }) =>
         valuesOf(keys, await loadMany(keys, signalFor(loadMany, 1, abort))),
       )
     } else {
       for (const flight of flights)
-        this.#loads.call([flight], loader, async (abort) => [await load!(flight.key, signalFor(load!, 1, abort))])
+        this.#loads.call([flight], loader, async ({ abort }) => [await load!(flight.key, signalFor(load!, 1, abort))])
     }
   }
 
@@ -311,8 +314,8 @@ export class Finder {
   }
 }
 
-export function canLoad({ load, loadMany }: Loader): boolean {
-  return load !== undefined || loadMany !== undefined
+export function canLoad({ load, loadMany, request }: Loader): boolean {
+  return load !== undefined || loadMany !== undefined || request !== undefined
 }
 
 export function strategiesOf({ reads = [] }: CacheOptions<unknown>): readonly ReadStrategy[] {

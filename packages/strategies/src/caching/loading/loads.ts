@@ -1,5 +1,5 @@
 import type { Cancellable, Context } from '@troupe/core'
-import type { Loader } from '../cache-options.ts'
+import type { Loader, RunningLoad } from '../cache-options.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
 import type { Finder } from './finder.ts'
 import { Flight } from './flight.ts'
@@ -17,10 +17,9 @@ interface LoadLimits {
 }
 
 /** One call of a loader, for one key or several. */
-export interface LoadCall {
+export interface LoadCall extends RunningLoad {
   readonly flights: readonly Flight[]
   readonly loader: Loader
-  readonly abort: AbortController
   readonly startedMs: number
   timer: Cancellable | null
   abandoned: boolean
@@ -109,7 +108,7 @@ export class Loads {
     try {
       await this.#finder.beforeLoad(call.flights)
       if (call.over || call.abandoned || this.#ctx.signal.aborted) return void this.#failed(call, () => null)
-      values = await load(call.abort)
+      values = await load(call)
     } catch (error) {
       return void this.#failed(call, () => error)
     }
@@ -175,7 +174,7 @@ export class Loads {
   }
 }
 
-type Load = (abort: AbortController) => Promise<readonly unknown[]>
+type Load = (load: RunningLoad) => Promise<readonly unknown[]>
 
 function isPatient({ fallback, behind }: Flight): boolean {
   return fallback !== null && !behind

@@ -1,6 +1,6 @@
 import { hash32 } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
-import type { Loadable, LoadedMany, Loader } from '../../cache-options.ts'
+import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'
 import { type Fetched, isUnanswered, POLL_MS } from '../messages.ts'
@@ -12,10 +12,10 @@ interface OwnerLoaderOptions extends Loader {
   readonly nearAfter: number
 }
 
-/** The values of one call so far, and the signal of that call. */
+/** The values of one call so far. */
 interface Reading {
   readonly found: Map<string, Loaded<unknown>>
-  readonly signal: AbortSignal
+  readonly load: RunningLoad
 }
 
 /** How many answers that are too old an owner may give before it counts as unreachable. */
@@ -37,8 +37,8 @@ export class OwnerLoader {
   }
 
   /** Returns the values of some keys, each with the time for which it may be held here. */
-  async fetch(keys: readonly string[], signal: AbortSignal): Promise<LoadedMany<unknown>> {
-    const reading: Reading = { found: new Map(), signal }
+  async fetch(keys: readonly string[], load: RunningLoad): Promise<LoadedMany<unknown>> {
+    const reading: Reading = { found: new Map(), load }
     await this.#fetchAll(keys, reading, [])
     return reading.found
   }
@@ -76,7 +76,8 @@ export class OwnerLoader {
     let missing = keys
     let fresh: readonly string[] = []
     for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut; ) {
-      reading.signal.throwIfAborted()
+      const { abandoned, over, abort } = reading.load
+      if (abandoned || over || this.#ctx.signal.aborted) throw abort.signal.reason
       if (!owner.isCurrent) {
         if (await owner.greet()) continue
         break
@@ -160,8 +161,8 @@ export class OwnerLoader {
   }
 
   /** Loads values without the owner. They are not held here, because no recall would reach this reader. */
-  async #loadHere(keys: readonly string[], { found, signal }: Reading): Promise<void> {
-    const loaded = await this.load(keys, signal)
+  async #loadHere(keys: readonly string[], { found, load }: Reading): Promise<void> {
+    const loaded = await this.load(keys, load.abort.signal)
     for (const key of keys) {
       this.#owners.floors.loaded(key)
       found.set(key, new Loaded(loaded.get(key)?.value, { ttlMs: 0 }))

@@ -33,6 +33,8 @@ export class Owner {
   facts: OwnerFacts | null = null
   /** Its last lease; null before its first answer. */
   lease: Lease | null = null
+  /** Identifies its present run. A new run may have found deleted entries on its disk. */
+  source = ''
   /** The tag of the values held under the present lease. */
   tag: string | null = null
   /** Its actor has stopped, or its node is down. */
@@ -58,11 +60,6 @@ export class Owner {
     this.#owners = owners
     this.name = name
     this.ref = ref as Ref<Lender & Cache<unknown>>
-  }
-
-  /** Identifies its present run. A new run may have found deleted entries on its disk. */
-  get source(): string {
-    return `${this.ref.id}/${this.lease?.epoch}`
   }
 
   get isOut(): boolean {
@@ -112,20 +109,30 @@ export class Owner {
   }
 
   async fetch(
-    asked: Pick<Question, 'keys' | 'fresh' | 'isFailover' | 'roster' | 'missed'>,
+    {
+      keys,
+      fresh,
+      isFailover = false,
+      roster,
+      missed,
+    }: Pick<Question, 'keys' | 'fresh' | 'isFailover' | 'roster' | 'missed'>,
     timeoutMs: number,
   ): Promise<Fetched | 'refused' | null> {
     const { terms, mayFailOver } = this.#owners
     const sentAtMs = this.#ctx.clock.now()
-    // Half of the time, so that an owner that is busy loading does not count as silent.
     const question = {
-      ...asked,
+      keys,
+      fresh,
+      isFailover,
       by: this.#ctx.self,
       loads: terms.loads,
+      // Half of the time, so that an owner that is busy loading does not count as silent.
       patienceMs: terms.timeoutMs / 2,
       isAlone: !mayFailOver,
     }
-    const fetched = await this.ref.ask('$fetch', question, { timeoutMs })
+    const fetched = await this.ref.ask('$fetch', missed === undefined ? question : { ...question, roster, missed }, {
+      timeoutMs,
+    })
     this.#outUntilMs = 0
     if (fetched === null || fetched === 'refused') return fetched
     this.facts = fetched.owner ?? null
@@ -205,7 +212,10 @@ export class Owner {
   }
 
   #takeLease(lease: Lease, sentAtMs: number): void {
-    if (lease.epoch !== this.lease?.epoch) this.#rosterVersion = null
+    if (lease.epoch !== this.lease?.epoch) {
+      this.#rosterVersion = null
+      this.source = `${this.ref.id}/${lease.epoch}`
+    }
     this.lease = lease
     this.#heldUntilMs = sentAtMs + lease.ms
     this.#renewAtMs = sentAtMs + lease.ms / 2

@@ -131,16 +131,17 @@ export class SharedStore implements StoreFor<unknown> {
 
   /** @param loads each key, with the entry that the load is to replace */
   async beforeLoad(loads: readonly { readonly key: string; readonly previous: Guarded | null }[]): Promise<Ticket[]> {
+    const names = loads.map(({ key }) => nameOfKey(key))
+    this.#create(names, UNUSED_TTL_MS)
+    // The other loads of this turn create theirs first, and then all share one read.
+    await null
     const [logPosition, [generation], found] = await Promise.all([
       this.#log.position(),
       this.#existing([GENERATION], null),
-      this.#created(
-        loads.map(({ key }) => nameOfKey(key)),
-        UNUSED_TTL_MS,
-      ),
+      this.#versions.get(names),
     ])
     const tickets = loads.map(async ({ key, previous }, i) => {
-      let version = found[i]!
+      let version = found?.[i] ?? null
       // A load must not share the version of a save in progress, because it may read the value from before that save.
       if (version?.startsWith(SAVING) && version !== previous?.keyVersions?.[0]) {
         version = this.#versions.unique()
@@ -250,13 +251,16 @@ export class SharedStore implements StoreFor<unknown> {
   async #existing(names: readonly string[], ttlMs: number | null): Promise<Seen> {
     const found = await this.#versions.get(names)
     if (found === undefined) return names.map(() => null)
-    return found.includes(null) ? this.#created(names, ttlMs) : found
+    if (!found.includes(null)) return found
+    this.#create(
+      names.filter((_, i) => found[i] === null),
+      ttlMs,
+    )
+    return (await this.#versions.get(names)) ?? found
   }
 
-  /** Does the same in one round trip, for versions that are usually missing. */
-  async #created(names: readonly string[], ttlMs: number | null): Promise<Seen> {
+  #create(names: readonly string[], ttlMs: number | null): void {
     for (const name of names) void this.#versions.add(name, this.#versions.unique(), ttlMs)
-    return (await this.#versions.get(names)) ?? names.map(() => null)
   }
 }
 
