@@ -77,7 +77,7 @@ function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<Ca
     $lease: (borrower) => local.lending.lend(borrower, []),
     $set: (request) => owner.set(request),
     $invalidate: (request) => owner.invalidate(request),
-    $doubt: ({ key, ownerId }) => owner.handover.doubt(key, ownerId),
+    $doubt: (doubt) => owner.handover.doubt(doubt),
     $ping: () => {},
     $claim: (claim) => owner.claim(claim),
     $peerEnded: (notice) => owner.handover.terminated(notice),

@@ -115,6 +115,7 @@ export class LocalCache {
 
   /** @returns when the store and all readers have dropped the values, unless they have already */
   invalidate({ keys = [], tags = [], all = false }: Invalidation): void | Promise<void> {
+    this.saves?.invalidated({ keys, tags, all })
     const ends: unknown[] = keys.map((key) => this.#replace(key, null))
     if (tags.length > 0) {
       ends.push(this.entries.invalidate(tags), this.lending.recallTagged(tags))

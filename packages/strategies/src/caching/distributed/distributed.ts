@@ -8,24 +8,19 @@ import {
   is,
   type Protocol,
   requireOptions,
+  type Terminated,
 } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import type { CacheOptions, LoadedMany } from '../cache-options.ts'
-import {
-  areKeys,
-  Cache,
-  type CacheStats,
-  type CacheTimer,
-  type CacheWrite,
-  refuseMalformed,
-} from '../cache-protocol.ts'
+import { areKeys, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
 import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
 import { LocalCache } from '../local-cache.ts'
 import { MemoryStore } from '../stores/memory.ts'
 import type { Borrowing, Invalidation, LentValue } from './messages.ts'
 import { Changes } from './reader/changes.ts'
+import type { ReaderMessages } from './reader/owner.ts'
 import { OwnerLoader } from './reader/owner-loader.ts'
 import { type Caches, Owners } from './reader/owners.ts'
 
@@ -82,7 +77,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
   return actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
 }
 
-interface Messages extends Cache<unknown>, Borrowing, LoadTimer, CacheTimer {}
+interface Messages extends Cache<unknown>, ReaderMessages, LoadTimer {}
 
 class DistributedCache {
   readonly #ctx: Context<Messages>
@@ -121,10 +116,11 @@ class DistributedCache {
       ...ofNear,
       request: (keys, load) => {
         const request = (): Promise<LoadedMany<unknown>> => this.#loader.fetch(keys, load)
-        return open.whenSent(keys)?.then(request) ?? request()
+        const earlier = this.#owners.writeBehind ? open.whenTaken(keys) : open.whenSent(keys)
+        return earlier?.then(request) ?? request()
       },
     })
-    ctx.onStop(() => open.whenSent()?.then(() => {}))
+    this.#near.finder.keepReadsMonotonic()
   }
 
   get(key: string): unknown {
@@ -188,6 +184,10 @@ class DistributedCache {
       .load(keys, this.#ctx.signal)
       .then((values) => new Map([...values].map(([key, { value, options }]) => [key, { value, ...options }])))
     return answerLater(this.#ctx, lent)
+  }
+
+  $ownerEnded(notice: Terminated): void {
+    this.#owners.ended(notice)
   }
 
   $ping(): void {}

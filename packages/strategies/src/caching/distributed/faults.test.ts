@@ -31,6 +31,7 @@ async function stage(ownerOptions = {}, systemOptions = {}) {
   for (const name of OWNERS) {
     const save = async (key, value) => {
       await new Promise((resolve) => runtime.scheduler.after(source.saveMs[name], resolve))
+      if (value === 'invalid') throw new Error('a check has failed')
       source.rows.set(key, value)
     }
     systems[name] = await start(name)
@@ -265,3 +266,62 @@ test('an invalidation recalls only the copies that have its tag (C2)', async (t)
   )
   t.like(await done(front.ref.ask('stats')), { hits: KEYS.length - 2 })
 })
+
+test('a stopping owner leaves no save behind that could overwrite the next owner (C1)', async (t) => {
+  const { runtime, done, systems, reader, rows, source } = await stage(behind)
+  const front = await reader('front')
+  await front.write(2)
+  source.saveMs.red = 1_500
+  await done(systems.red.stop())
+  await front.write(3)
+  await done(systems.green.findAll(protocol('green'))[0].ask('flush'))
+  await runtime.advance(5_000)
+  t.deepEqual(rows(), all(3))
+})
+
+test('an owner keeps serving keys that it cannot save after a failover has claimed them', async (t) => {
+  const { runtime, network, reader } = await stage(behind)
+  const front = await reader('front')
+  await front.write('invalid')
+  network.hold('front', 'red')
+  await front.read()
+  network.release('front', 'red')
+  await runtime.advance(3_000)
+  t.deepEqual([await front.read(), await front.write(2)], [all('invalid'), all('ok')])
+})
+
+for (const what of ['a read', 'a stop'])
+  test(`${what} waits for the reader's told writes during a handover`, async (t) => {
+    const { runtime, done, reader, rows, source } = await stage(behind)
+    const front = await reader('front')
+    await front.write(2)
+    source.saveMs.red = 300
+    front.names.shift()
+    for (const key of KEYS) front.ref.tell('set', { key, value: 3 })
+    await runtime.advance(15)
+    if (what === 'a read') t.deepEqual(await front.read(), all(3))
+    else await done(front.system.stop())
+    await runtime.advance(61_000)
+    t.deepEqual(rows(), all(3))
+  })
+
+for (const order of [
+  [0, 1],
+  [1, 0],
+])
+  test(`a reader does not go back if a discarded load has the newer value, and load ${order[0]} ends first (C2)`, async (t) => {
+    const loads = []
+    const load = (key) => (key === 'k' && loads.length < 2 ? new Promise((resolve) => loads.push(resolve)) : 3)
+    const { runtime, done, reader } = await stage({ load })
+    const { ref } = await reader('front')
+    const first = ref.ask('get', 'k')
+    await runtime.advance(20)
+    await done(ref.ask('delete', 'k'))
+    ref.tell('get', 'k')
+    const later = first.then(() => ref.ask('get', 'k'))
+    for (const i of order) {
+      await runtime.advance(20)
+      loads[i]([3, 2][i])
+    }
+    t.deepEqual([await done(first), await done(later)], [3, 3])
+  })

@@ -52,8 +52,7 @@ export interface Lender extends Pingable {
   $lease: (borrower: Ref<Borrowing>) => Lease
   $set: (request: SetRequest) => SetReply
   $invalidate: (request: InvalidationRequest) => Stamped
-  /** Says that another owner may still save a write of the key. */
-  $doubt: (doubt: { readonly key: string; readonly ownerId: string }) => void
+  $doubt: (doubt: Doubt) => void
   $claim: (claim: Claim) => Grant
 }
 
@@ -144,7 +143,7 @@ export interface SetRequest {
   /** The run of the owner, and the time on its clock until which it may take the write. */
   readonly epoch: number
   readonly untilMs: number
-  /** The names of the owners that the reader would have preferred. */
+  /** The names of the owners that the reader would have preferred, and that may still be running. */
   readonly passed: readonly string[]
   /** Whether the reader's previous write of the key has an unknown outcome. */
   readonly isInDoubt: boolean
@@ -152,6 +151,13 @@ export interface SetRequest {
 
 /** After `late` and `refused`, the write has had no effect. `refused` says that another owner has not handed the key over yet. */
 export type SetReply = Stamped | 'late' | 'refused'
+
+/** Says that another owner may still save a write of the key, or that it has answered after all. */
+export interface Doubt {
+  readonly key: string
+  readonly ownerId: string
+  readonly isOver: boolean
+}
 
 /** One owner asks another for slots, and tells it the invalidations that it has missed. */
 export interface Claim {
@@ -163,8 +169,7 @@ export interface Claim {
   readonly isFirst: boolean
 }
 
-export interface Grant {
-  readonly name: string
+export interface Grant extends NamedOwner {
   /** The claimed slots in which the owner has no entries, loans or unsaved writes any more. */
   readonly slots: readonly number[]
   /** Those of them that it has ever used. A first claim gets all used slots. */

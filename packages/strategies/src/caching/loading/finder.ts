@@ -10,6 +10,7 @@ import type { SharedStore } from '../stores/shared/shared-store.ts'
 import { Flight } from './flight.ts'
 import { Holds } from './holds.ts'
 import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
+import { Overlaps } from './overlaps.ts'
 
 const NOTHING = { value: undefined, freshUntilMs: 0, tags: null } as const
 
@@ -34,6 +35,7 @@ export class Finder {
   readonly #errors = new Holds()
   /** Keys that are loaded together, after the present message has been handled. */
   #wanted: Flight[] = []
+  #overlaps: Overlaps | null = null
 
   constructor(ctx: Context<LoadTimer>, entries: CacheEntries, options: CacheOptions<unknown>, count: Count) {
     this.#ctx = ctx
@@ -44,6 +46,12 @@ export class Finder {
     this.#backoffMs = Math.max(0, ...this.#reads.map(({ backoffMs = 0 }) => backoffMs))
     const patienceMs = Math.min(...this.#reads.map(({ patienceMs = Number.POSITIVE_INFINITY }) => patienceMs))
     this.#loads = new Loads(ctx, this, { timeoutMs: options.loadTimeoutMs ?? 10_000, patienceMs })
+    if (entries.shared !== null) this.keepReadsMonotonic()
+  }
+
+  /** From now on no get returns an older value than an earlier get has. That costs a third load if two loads of a key overlap. */
+  keepReadsMonotonic(): void {
+    this.#overlaps ??= new Overlaps()
   }
 
   /**
@@ -95,6 +103,8 @@ export class Finder {
 
   /** Called when a key has changed. A pending value only answers the gets that already wait. */
   forget(key: string): void {
+    this.#overlaps?.changed(key)
+    if (this.#loads.under(key) !== null) this.#overlaps?.add(key)
     this.#lookups.delete(key)
     this.#loads.forget(key)
     this.#errors.release(key)
@@ -149,7 +159,9 @@ export class Finder {
     const wasLoading = this.#loads.under(key) !== null
     waiting.passTo(this.#judged(key, cached, loader, waiting.waiting))
     // The new load must not replace a value that was set meanwhile.
-    if (!isCurrent && !wasLoading) this.#loads.forget(key)
+    if (isCurrent || wasLoading || this.#loads.under(key) === null) return
+    this.#overlaps?.add(key)
+    this.#loads.forget(key)
   }
 
   #judged(key: string, cached: Cached | undefined, loader: Loader, askers = 1): Cached | Flight {
@@ -269,18 +281,32 @@ export class Finder {
   #finish({ flight, cached }: LoadResult, entry: Cached | null, loader: Loader): void {
     const { key } = flight
     const isCurrent = this.#loads.land(flight)
-    const isValid = entry !== null && !this.#entries.isInvalidated(cached, flight.startedAtMs)
+    const isValid = entry !== null && !flight.isOvertaken && !this.#entries.isInvalidated(cached, flight.startedAtMs)
     const late = isValid ? null : flight.takeLate()
     this.#count('misses', key, flight.waiting)
     if (isCurrent && isValid) {
       // A read of the store that is in progress would give later gets the previous value.
       this.#lookups.delete(key)
+      this.#overlaps?.stored(key)
       void this.#entries.put(key, entry)
       return void flight.found(cached)
     }
     this.#count('discarded', key, 1)
+    if (!isCurrent && flight.waiting > 0) this.#distrustSecondLoad(key)
     flight.found({ ...cached, freshUntilMs: 0 })
     if (late !== null) this.#resume(late, undefined, loader, isCurrent)
+  }
+
+  #distrustSecondLoad(key: string): void {
+    if (this.#overlaps === null) return
+    if (this.#overlaps.hasSecondEntry(key)) {
+      this.#lookups.delete(key)
+      void this.#entries.delete(key)
+    }
+    const second = this.#loads.under(key)
+    if (second === null) return
+    second.isOvertaken = true
+    second.doubt()
   }
 
   failed(flight: Flight, error: unknown): void {

@@ -22,6 +22,8 @@ export class Flight {
   behind: boolean
   /** No get waits any more, and the loader was aborted. The next get calls it again. */
   abandoned = false
+  /** A discarded load has ended during this one, perhaps with a newer value. */
+  isOvertaken = false
   /** The latest deadline of all gets that wait, by the clock of the actor. */
   untilMs = 0
   #waiting: Waiter[] = []

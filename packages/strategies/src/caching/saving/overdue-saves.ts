@@ -1,4 +1,5 @@
 import type { Cached } from '../cached.ts'
+import type { Invalidation } from '../distributed/messages.ts'
 
 /** Maximum number of keys. Saves that never end would otherwise be kept forever. */
 const MAX_KEYS = 10_000
@@ -9,7 +10,7 @@ export interface OverdueSave {
   readonly cached: Cached
   /** From then on the call counts as lost, and newer values no longer wait for it. */
   readonly lostAtMs: number
-  /** The latest newer value that was sent to the source since. */
+  /** The latest newer value that was saved since. */
   overtakenBy: Cached | null
 }
 
@@ -47,7 +48,16 @@ export class OverdueSaves {
     return untilMs
   }
 
-  /** Records that a value is sent to the source. */
+  cancelRepairs({ keys = [], tags = [], all = false }: Invalidation): void {
+    for (const key of all || tags.length > 0 ? this.#byKey.keys() : keys) {
+      for (const save of this.#byKey.get(key) ?? []) {
+        if (all || keys.includes(key) || save.overtakenBy?.tags?.some((tag) => tags.includes(tag)))
+          save.overtakenBy = null
+      }
+    }
+  }
+
+  /** Records that a value is saved. */
   overtake(key: string, cached: Cached): void {
     for (const save of this.#byKey.get(key) ?? []) if (save.cached !== cached) save.overtakenBy = cached
   }

@@ -120,3 +120,13 @@ test('a cache that is killed before its turn to stop still names its unsaved key
   await stop(ref)
   t.true(errors.some((line) => line.endsWith('Keys: "k"')))
 })
+
+test('a late save is not repaired after somebody else has changed the row (C1)', async (t) => {
+  const { runtime, ref, source } = await stage({ writes: new WriteThrough(), saveTimeoutMs: 100 })
+  source.delayOf = (value) => (value === 'old' ? 3_000 : 1)
+  for (const value of ['old', 'new']) ref.tell('set', { key: 'k', value })
+  await runtime.advance(1_000)
+  ref.tell('delete', 'k')
+  await runtime.advance(5_000)
+  t.deepEqual(source.history, ['new', 'old'])
+})

@@ -2,11 +2,12 @@ import { AskError, type Cancellable, type Context, type Ref, relayed } from '@tr
 import { backoffMs } from '@troupe/core/internal'
 import type { CacheTimer } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
+import type { Invalidation } from '../distributed/messages.ts'
 import { CacheSaveTimeoutError, CacheWritesFullError } from '../errors.ts'
 import type { WriteStrategy } from '../patterns/write-strategy.ts'
+import { StopTimers } from '../stop-timers.ts'
 import { type OverdueSave, OverdueSaves } from './overdue-saves.ts'
 import type { Source } from './source.ts'
-import { StopTimers } from './stop-timers.ts'
 
 /** A caller that waits until its write is saved. */
 interface Writer {
@@ -106,6 +107,16 @@ export class Saves {
     await Promise.all(saved)
   }
 
+  /** The keys whose last save has failed. */
+  get failing(): string[] {
+    return [...this.#lines].filter(([, { failures }]) => failures > 0).map(([key]) => key)
+  }
+
+  /** Somebody else has changed these values in the source, so no repair may restore them. */
+  invalidated(invalidation: Invalidation): void {
+    this.#overdue.cancelRepairs(invalidation)
+  }
+
   /** Hurries the writes of keys that another cache takes over. @returns the keys of which a save may still reach the source */
   release(isReleased: (key: string) => boolean): ReadonlySet<string> {
     const overdue = this.#overdue.awaited(this.#ctx.clock.now()).map(({ key }) => key)
@@ -166,6 +177,7 @@ export class Saves {
     this.#inFlight++
     try {
       await this.#save(key, line, write.cached)
+      this.#overdue.overtake(key, write.cached)
       await this.#source.saved(key, write.isRepair ? null : write.cached)
       line.failures = 0
       for (const writer of write.writers) writer.resolve()
@@ -184,7 +196,6 @@ export class Saves {
   #save(key: string, line: Line, cached: Cached): Promise<void> {
     const abort = new AbortController()
     let overdue: OverdueSave | null = null
-    this.#overdue.overtake(key, cached)
     this.#calls.add(abort)
     return new Promise((resolve, reject) => {
       const stopWaiting = (): void => {
@@ -229,6 +240,7 @@ export class Saves {
       return
     }
     for (const writer of write.writers) writer.reject(error)
+    if (line.next?.isRepair && line.next.cached === write.cached && line.next.writers.length === 0) line.next = null
     if (line.next === null && this.#isAcknowledged(write)) void this.#source.lost([[key, write.cached]], error)
   }
 
@@ -242,9 +254,11 @@ export class Saves {
     this.#source.endedLate(key)
     const line = this.#lines.get(key)
     const next = line?.next ?? null
-    if (overtakenBy !== null && next === null)
-      this.#enqueue(key, { cached: overtakenBy, writers: [], isRepair: true }, 0)
-    else if (isSaved && line?.saving?.cached === cached) line.giveUp(true)
+    const latest = line?.saving?.cached ?? overtakenBy
+    if (isSaved && this.#ctx.clock.now() > save.lostAtMs) this.#source.savedTooLate(key)
+    if (isSaved && latest === cached) line?.giveUp(true)
+    else if (isSaved && latest !== null && next === null)
+      this.#enqueue(key, { cached: latest, writers: [], isRepair: true }, 0)
     else if (next !== null && next.cached !== cached) this.#due(key)
     this.#endStopIfDone()
   }
@@ -292,10 +306,9 @@ export class Saves {
     await this.#handOver()
   }
 
-  /** Whether nothing is left to save, or to repair. */
+  /** Whether no save can still reach the source, where it could replace a value of the next owner. */
   get #isDone(): boolean {
-    if (this.#lines.size > 0) return false
-    return this.#overdue.awaited(this.#ctx.clock.now()).every(({ overtakenBy }) => overtakenBy === null)
+    return this.#lines.size === 0 && this.#overdue.awaited(this.#ctx.clock.now()).length === 0
   }
 
   #endStopIfDone(): void {

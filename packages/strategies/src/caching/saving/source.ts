@@ -63,6 +63,11 @@ export class Source {
     if (!this.#isBehind) void this.#cache.replace(key, null)
   }
 
+  savedTooLate(key: string): void {
+    const line = `a save of ${JSON.stringify(key)} ended long after its timeout, and may have replaced a newer value`
+    warnLimited(this.#ctx, `${line}; pass the signal of save to the database`, undefined, 'too late')
+  }
+
   /** Hands over acknowledged writes that the cache will not save. The log gets their keys, but never their values. */
   async lost(writes: readonly (readonly [key: string, cached: Cached])[], error: unknown): Promise<void> {
     const { log } = this.#ctx

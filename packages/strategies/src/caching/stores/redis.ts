@@ -60,6 +60,9 @@ class RedisServer implements ValueServer {
   readonly #versionPrefix: string
   /** The prefix that the client puts before keys, but not before patterns. It does not remove it from scan results. */
   readonly #keyPrefix: string
+  /** PEXPIRE has the option GT since Redis 7. */
+  #knowsGt = true
+  #longestMs = 0
 
   constructor(client: RedisClient, namespace: string) {
     this.#client = client
@@ -99,9 +102,16 @@ class RedisServer implements ValueServer {
 
   async prolong(name: string, ttlMs: number | null): Promise<void> {
     if (!canExpire(ttlMs)) return void (await this.#send('PERSIST', this.#nameOf(name)))
-    // PEXPIRE has the option GT only since Redis 7. PTTL is negative for a key that is missing or has no expiry.
+    try {
+      if (this.#knowsGt) return void (await this.#send('PEXPIRE', this.#nameOf(name), `${ttlMs}`, 'GT'))
+    } catch (error) {
+      if (!/wrong number of arguments/i.test(String(error))) throw error
+      this.#knowsGt = false
+    }
+    // Two commands are not atomic, so concurrent calls all use the longest life. PTTL is negative without a key or an expiry.
+    this.#longestMs = Math.max(this.#longestMs, ttlMs)
     const leftMs = Number(await this.#send('PTTL', this.#nameOf(name)))
-    if (leftMs >= 0 && leftMs < ttlMs) await this.#send('PEXPIRE', this.#nameOf(name), `${ttlMs}`)
+    if (leftMs >= 0 && leftMs < ttlMs) await this.#send('PEXPIRE', this.#nameOf(name), `${this.#longestMs}`)
   }
 
   async delete(names: readonly string[]): Promise<number> {

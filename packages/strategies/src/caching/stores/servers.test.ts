@@ -199,24 +199,24 @@ for (const [title, rule] of Object.entries(sharedCacheRules)) {
   })
 }
 
-redisTest('versions outlive their entries, and expire too', async (t) => {
-  const client = await redis()
-  const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
-  const ref = system.spawn(cache(new RedisStore({ client, ...patient }), { save: () => {} }))
-  for (const [key, ttlMs] of [
-    ['long', 86_400_000],
-    ['short', 60_000],
-  ])
-    await ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })
-  await ref.ask('set', { key: 'forever', value: 1 })
-  const ttlOf = (name) => client.pttl(`cache:\x01\x03${name}`)
-  t.true((await ttlOf('key:long')) > 86_400_000 && (await ttlOf('tag:t')) > 86_400_000)
-  t.true((await ttlOf('key:short')) > 60_000)
-  t.is(await ttlOf('key:forever'), -1)
-  await ref.ask('clear')
-  t.is(await client.dbsize(), 0)
-  await system.stop()
-})
+for (const knowsGt of [true, false])
+  redisTest(`versions outlive their entries, and expire too, ${knowsGt ? 'with' : 'without'} PEXPIRE GT`, async (t) => {
+    const client = await redis()
+    const callBuffer = (...words) =>
+      words.at(-1) === 'GT' && !knowsGt ? client.callBuffer('PEXPIRE') : client.callBuffer(...words)
+    const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
+    const ref = system.spawn(cache(new RedisStore({ client: { callBuffer }, ...patient }), { save: () => {} }))
+    const lives = Object.entries({ long: 86_400_000, short: 600_000 })
+    await Promise.all(lives.map(([key, ttlMs]) => ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })))
+    await ref.ask('set', { key: 'forever', value: 1 })
+    const ttlOf = (name) => client.pttl(`cache:\x01\x03${name}`)
+    t.true((await ttlOf('key:long')) > 86_400_000 && (await ttlOf('tag:t')) > 86_400_000)
+    t.true((await ttlOf('key:short')) > 600_000)
+    t.is(await ttlOf('key:forever'), -1)
+    await ref.ask('clear')
+    t.is(await client.dbsize(), 0)
+    await system.stop()
+  })
 
 memcachedTest('values that are too large do not make the store bypass the server', async (t) => {
   const store = await memcachedEngine.store()

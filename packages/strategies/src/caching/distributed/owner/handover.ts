@@ -1,7 +1,7 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
-import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
+import type { Borrowing, Claim, Doubt, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
 import { SLOTS, slotOf } from '../slots.ts'
 import type { OwnerService } from './owner-service.ts'
 import { Peer } from './peer.ts'
@@ -104,8 +104,12 @@ export class Handover {
     this.#used.add(slot)
   }
 
-  doubt(key: string, ownerId: string): void {
-    this.#peers.get(ownerId)?.doubts.add(slotOf(key))
+  doubt({ key, ownerId, isOver }: Doubt): void {
+    const doubts = this.#peers.get(ownerId)?.doubts
+    const slot = slotOf(key)
+    const count = (doubts?.get(slot) ?? 0) + (isOver ? -1 : 1)
+    if (count > 0) doubts?.set(slot, count)
+    else doubts?.delete(slot)
   }
 
   /**
@@ -131,14 +135,19 @@ export class Handover {
   /** Answers the claim of a peer. */
   grant({ from, to, slots: claimed, isFirst }: Claim): Grant {
     this.name ??= to
+    const { self } = this.#ctx
+    if (from.ref.id === self.id) return { name: this.name, ref: self, slots: [], used: [], peers: [] }
     const peer = this.#peerOf(from)
-    const yielded = new Set(claimed.filter((slot) => peer.yields(slot)))
+    // This owner keeps serving a slot that it cannot save. A later write may be the one that the source accepts.
+    const kept = claimed.length === 0 ? null : this.#owner.failing()
+    const yielded = new Set(claimed.filter((slot) => !kept!.has(slot) && peer.yields(slot)))
     this.drop(yielded)
     const busy = [this.#owner.save(yielded), ...this.#recalls]
     const slots = [...yielded].filter((slot) => !busy.some((each) => each.has(slot)))
     for (const slot of slots) peer.granted(slot)
     return {
       name: this.name,
+      ref: self,
       slots,
       used: isFirst ? [...this.#used] : slots.filter((slot) => this.#used.has(slot)),
       peers: [...this.#peers.values()].filter(({ isMet }) => isMet).map(({ name, ref }) => ({ name, ref })),
@@ -178,6 +187,12 @@ export class Handover {
       () => false,
     )
     if (isReplaced && !this.#ctx.signal.aborted) this.ended(ref, 'node-restarted')
+  }
+
+  /** The ref of a peer has turned out to be that of an actor that forwards to it. */
+  redirect(proxy: AnyRef, { name, ref }: NamedOwner): void {
+    this.hearOf({ name, ref })
+    this.ended(proxy, 'stopped')
   }
 
   terminated({ ref, reason }: Terminated): void {

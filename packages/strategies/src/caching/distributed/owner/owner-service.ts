@@ -52,6 +52,7 @@ export class OwnerService {
   fetch(question: Question): Reply<Fetched | 'refused' | null> {
     const { keys, by, roster, missed, isAlone = false, isFailover } = question
     const { handover } = this
+    this.#cache.finder.keepReadsMonotonic()
     this.#loads ||= question.loads
     this.#mayBeBypassed ||= !isAlone
     if (!isAlone) this.#cache.entries.dropEarlier()
@@ -124,6 +125,11 @@ export class OwnerService {
     entries.dropSlots(slots)
     finder.forgetAll(isDropped)
     return lending.recallWhere(isDropped)
+  }
+
+  /** The slots with a write that the source has refused. */
+  failing(): ReadonlySet<number> {
+    return new Set(this.#cache.saves?.failing.map(slotOf))
   }
 
   /** Hurries the writes of some slots. @returns the slots that are not saved yet */

@@ -34,6 +34,8 @@ interface Want {
   isRefused: boolean
   /** This owner has used the slot without it. */
   isBypassed: boolean
+  /** When a request last needed it. */
+  atMs: number
 }
 
 /** Another owner: the permits that it shares with this one, and the claims and invalidations that it still has to answer. */
@@ -42,8 +44,8 @@ export class Peer {
   name: string
   /** Its answer is overdue. */
   isSilent = false
-  /** Slots in which a write at the peer has an unknown outcome. */
-  readonly doubts: Set<number> = new Set()
+  /** By slot, the number of writes at the peer whose outcome is unknown. */
+  readonly doubts: Map<number, number> = new Map()
   readonly #ctx: Context<OwnerMessages>
   readonly #handover: Handover
   readonly #permits = new Uint8Array(SLOTS)
@@ -83,15 +85,16 @@ export class Peer {
     return this.#permits[slot] === OURS
   }
 
-  /** Claims the permit of a slot, until the peer grants it or ends. */
+  /** Claims the permit of a slot, until the peer grants it, or nobody needs it any more. */
   want(slot: number): Want {
     let want = this.#wants.get(slot)
     if (want === undefined) {
-      want = { isRefused: false, isBypassed: false }
+      want = { isRefused: false, isBypassed: false, atMs: 0 }
       this.#wants.set(slot, want)
       this.#retries = 0
       if (!this.isSilent) this.#send()
     }
+    want.atMs = this.#ctx.clock.now()
     return want
   }
 
@@ -166,6 +169,9 @@ export class Peer {
   }
 
   #plan(): void {
+    const now = this.#ctx.clock.now()
+    for (const [slot, { isRefused, isBypassed, atMs }] of this.#wants)
+      if (!this.isSilent && isRefused && !isBypassed && now > atMs + RETRY_MS) this.#wants.delete(slot)
     const hasNews = !this.#backlog.isEmpty || [...this.#wants.values()].some(({ isRefused }) => !isRefused)
     if (!this.isSilent && hasNews) return void this.#send()
     // No watch reports the end of a peer that only readers reach, so that one is polled.
@@ -197,6 +203,7 @@ export class Peer {
         ? this.ref.ask('$claim', claim, options)
         : route.ask('$relay', { to: this.ref, claim }, options))
       if (this.#isOver) return
+      if (grant.ref.id !== this.ref.id) return void this.#handover.redirect(this.ref, grant)
       this.isSilent = false
       acknowledge()
       this.#take(grant, wanted)
@@ -252,6 +259,9 @@ export class Peer {
     logRetry(this.#ctx, error, { what: `cannot reach the cache "${this.name}"` })
     if (route !== null && hasEnded(error)) this.#dropRoute(route)
     else if (this.#routes[0] === route) this.#routes.push(this.#routes.shift()!)
+    // Every second attempt takes the direct link, however many readers are cut off.
+    if (route !== null && this.#routes.includes(null))
+      this.#routes = [null, ...this.#routes.filter((each) => each !== null)]
     this.#fallSilent()
   }
 

@@ -2,6 +2,7 @@ import { AskError, relayed } from '@troupe/core'
 import { backoffMs } from '@troupe/core/internal'
 import type { CacheWrite } from '../../cache-protocol.ts'
 import { NoCachesError } from '../../errors.ts'
+import { StopTimers } from '../../stop-timers.ts'
 import { DRIFT, type Invalidation, isUnanswered, POLL_MS } from '../messages.ts'
 import { Offers } from './offers.ts'
 import { type Change, OpenChanges } from './open-changes.ts'
@@ -12,6 +13,8 @@ import type { Owners } from './owners.ts'
 const PATIENCE_MS = 5_000
 /** A change gives up so long before its deadline, so that the caller learns the outcome instead of timing out. */
 const EARLY_MS = 2 * POLL_MS
+/** The part of a stop that open changes may take. */
+const STOP_PART = 0.9
 
 /**
  * Sends changes to the owners of keys. The next owner takes the change of an unreachable one, which is told when it is back.
@@ -20,12 +23,14 @@ export class Changes {
   readonly open: OpenChanges = new OpenChanges()
   readonly #ctx: ReaderContext
   readonly #owners: Owners
+  readonly #timers: StopTimers
   readonly #offers: Offers
 
   constructor(ctx: ReaderContext, owners: Owners) {
     this.#ctx = ctx
     this.#owners = owners
-    this.#offers = new Offers(ctx, owners, this.open)
+    this.#timers = new StopTimers(ctx, { stopping: (leftMs) => this.#finish(leftMs) })
+    this.#offers = new Offers(ctx, owners, this.open, this.#timers)
   }
 
   /** Sets or deletes one key. @param write null to delete it */
@@ -62,9 +67,9 @@ export class Changes {
       }
       const offerToAll = async (timeoutMs: number): Promise<Owner | null> => {
         const offers = all.filter((owner) => !reached.has(owner)).map((owner) => offer(owner, timeoutMs))
-        if (all.every(({ isCurrent, isOut }) => isCurrent || isOut)) change.markSent()
+        if (all.every(({ isCurrent, isOut }) => isCurrent || isOut)) change.release()
         await Promise.all(offers)
-        change.markSent()
+        change.release()
         return mayFailOver || reached.size === all.length ? ([...reached][0] ?? null) : null
       }
       for (const owner of former) owner.catchUp(invalidation)
@@ -95,6 +100,16 @@ export class Changes {
     await Promise.all(flushed)
   }
 
+  /** Completes the open changes during a stop. */
+  async #finish(leftMs: number): Promise<void> {
+    if (this.open.size === 0) return
+    await new Promise<unknown>((resolve) => {
+      this.#timers.after(STOP_PART * leftMs, () => resolve(null))
+      void this.open.whenEnded().then(resolve)
+    })
+    if (this.open.size > 0) this.#ctx.log.warn(`stopped before an owner had confirmed ${this.open.size} changes`)
+  }
+
   /**
    * Repeats an attempt until an owner has taken the change. Each attempt waits longer for a greeting.
    *
@@ -115,8 +130,8 @@ export class Changes {
       if (first === undefined) throw new NoCachesError()
       if (clock.now() >= untilMs || candidates().every(({ hasEnded }) => hasEnded)) throw failureOf(change, first)
       // Reads must not wait for a change that finds no owner.
-      change.markSent()
-      await this.#ctx.sleep(POLL_MS)
+      change.release()
+      await this.#timers.sleep(POLL_MS)
       this.#owners.update()
     }
   }
@@ -163,7 +178,7 @@ export class Changes {
 
   /** Waits for a full lease: an owner that is alive again may lend values before this reader hears of it. */
   async #untilNothingIsLent({ lease }: Owner): Promise<void> {
-    if (lease!.ms > 0) await this.#ctx.sleep(lease!.ms * DRIFT)
+    if (lease!.ms > 0) await this.#timers.sleep(lease!.ms * DRIFT)
     this.#owners.update()
   }
 

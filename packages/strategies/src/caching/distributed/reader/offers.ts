@@ -1,5 +1,6 @@
 import { AskError, type AskOptions } from '@troupe/core'
 import type { CacheWrite } from '../../cache-protocol.ts'
+import type { StopTimers } from '../../stop-timers.ts'
 import { type Invalidation, isUnanswered, type SetReply, type Stamped } from '../messages.ts'
 import type { Sent } from './floors.ts'
 import type { Change, OpenChanges } from './open-changes.ts'
@@ -18,11 +19,13 @@ type Offered = 'taken' | 'silent' | 'later'
 export class Offers {
   readonly #ctx: ReaderContext
   readonly #owners: Owners
+  readonly #timers: StopTimers
   readonly #open: OpenChanges
   /** Keys whose last write may still be saved by a silent owner. */
   readonly #doubts = new Set<string>()
 
-  constructor(ctx: ReaderContext, owners: Owners, open: OpenChanges) {
+  constructor(ctx: ReaderContext, owners: Owners, open: OpenChanges, timers: StopTimers) {
+    this.#timers = timers
     this.#ctx = ctx
     this.#owners = owners
     this.#open = open
@@ -31,7 +34,7 @@ export class Offers {
   // Invalidations
 
   delete(key: string, owner: Owner, change: Change): Promise<Offered> {
-    change.markSent()
+    change.release()
     return this.invalidate(owner, { keys: [key] }, change, [])
   }
 
@@ -72,15 +75,15 @@ export class Offers {
   async set(write: CacheWrite<unknown>, owner: Owner, change: Change): Promise<Offered> {
     const line = this.#open.lineOf(write.key)
     // A write that is offered again must not replace a later change.
-    if (line.lastSet !== null && line.lastSet.number > change.number) return line.lastSet.done.then(() => 'taken')
+    if (line.lastSent !== null && line.lastSent.number > change.number) return line.lastSent.done.then(() => 'taken')
     const isOutdated = change.isInvalidated || line.lastDelete > change.number
-    if (isOutdated && change.isSent && owner.facts?.writes === null) return this.delete(write.key, owner, change)
+    if (isOutdated && change.isReleased && owner.facts?.writes === null) return this.delete(write.key, owner, change)
     // An earlier write could arrive at the other owner after this one is saved.
     if (line.inFlight > 0 && line.owner !== owner) return 'later'
-    line.lastSet = change
+    line.lastSent = change
     line.owner = owner
     line.inFlight++
-    change.markSent()
+    change.release()
     try {
       const sent = this.#owners.floors.now()
       const reply =
@@ -113,8 +116,15 @@ export class Offers {
   async #save(write: CacheWrite<unknown>, owner: Owner, change: Change): Promise<SetReply | 'silent' | null> {
     const expiresAtMs = this.#expiryOf(change, VALID_MS)
     const asking = this.#send(write, owner, change, expiresAtMs)
+    const onSilent = (): void => {
+      this.#doubt(write.key, owner)
+      const ended = (error?: unknown): void => {
+        if (!isUnanswered(error) || error.outcome === 'not-sent') this.#tellOthers(write.key, owner, true)
+      }
+      asking.then(() => ended(), ended)
+    }
     try {
-      return await this.#whileAnswering(owner, asking, () => this.#doubt(write.key, owner))
+      return await this.#whileAnswering(owner, asking, onSilent)
     } catch (error) {
       if (!isUnanswered(error) || error.outcome === 'not-sent') return this.#unanswered(owner, change, error)
       this.#doubt(write.key, owner)
@@ -141,9 +151,13 @@ export class Offers {
   #doubt(key: string, owner: Owner): void {
     this.#doubts.add(key)
     if (this.#doubts.size > MAX_DOUBTS) this.#doubts.delete(this.#doubts.values().next().value!)
+    this.#tellOthers(key, owner, false)
+  }
+
+  #tellOthers(key: string, owner: Owner, isOver: boolean): void {
     for (const other of this.#owners.all)
       if (other !== owner && other.facts !== null && !other.hasEnded)
-        other.ref.tell('$doubt', { key, ownerId: owner.ref.id })
+        other.ref.tell('$doubt', { key, ownerId: owner.ref.id, isOver })
   }
 
   // Both
@@ -168,8 +182,11 @@ export class Offers {
         if (onSilent !== undefined) onSilent()
         else reject(new AskError(owner.ref.path, error.messageName, 'unknown', 'timeout', 'the cache is silent'))
       }
-      const probe = (): void => void owner.ref.ask('$lease', this.#ctx.self, { timeoutMs }).catch(silent)
-      const timer = this.#ctx.after(timeoutMs, '$lapsed', probe)
+      const probe = (): void => void owner.probe(timeoutMs).then(probeLater, silent)
+      const probeLater = (): void => {
+        if (!isOver && !this.#ctx.signal.aborted) timer = this.#ctx.after(timeoutMs, '$lapsed', probe)
+      }
+      let timer = this.#ctx.after(timeoutMs, '$lapsed', probe)
       void asking.then(resolve, reject).then(() => {
         isOver = true
         timer.cancel()
@@ -190,7 +207,7 @@ export class Offers {
   }
 
   #sleepUntil(atMs: number): Promise<void> {
-    return this.#ctx.sleep(atMs - this.#ctx.clock.now())
+    return this.#timers.sleep(atMs - this.#ctx.clock.now())
   }
 
   within(untilMs: number | null): AskOptions {

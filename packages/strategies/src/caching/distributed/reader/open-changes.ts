@@ -6,8 +6,9 @@ import type { Owner } from './owner.ts'
 interface Line {
   last: Change
   open: number
-  /** The latest `set` that was sent. */
-  lastSet: Change | null
+  /** The latest `set`, and the latest that was sent. */
+  lastWrite: Change | null
+  lastSent: Change | null
   /** The number of the latest `delete`. */
   lastDelete: number
   /** The owner that may still take some of these writes, and their number. */
@@ -22,38 +23,44 @@ export class Change {
   readonly write: CacheWrite<unknown> | null
   /** The deadline of the caller, or null without one. */
   readonly untilMs: number | null
-  /** Resolves when the change was sent, or has found no owner at its first attempt. */
-  readonly sent: Promise<void>
-  isSent = false
+  /** Resolves when later messages may follow: the change was sent once, or has found no owner at its first attempt. */
+  readonly released: Promise<void>
+  isReleased = false
   done: Promise<void> = Promise.resolve()
   /** An owner may have taken it without saying so. */
   mayHaveArrived = false
   /** A later `invalidate` or `clear` has named its value. */
   isInvalidated = false
-  #resolveSent: () => void = () => {}
+  #resolveReleased: () => void = () => {}
 
   constructor(number: number, write: CacheWrite<unknown> | null, untilMs: number | null) {
     this.number = number
     this.write = write
     this.untilMs = untilMs
-    this.sent = new Promise((resolve) => {
-      this.#resolveSent = resolve
+    this.released = new Promise((resolve) => {
+      this.#resolveReleased = resolve
     })
   }
 
-  markSent(): void {
-    this.isSent = true
-    this.#resolveSent()
+  release(): void {
+    this.isReleased = true
+    this.#resolveReleased()
   }
 }
 
 /** Keeps the order of a reader's messages for each key, although a change may first have to find its owner, or be sent again. */
 export class OpenChanges {
   readonly #all = new Set<Change>()
+  /** The open writes that no `invalidate` has named yet, by tag. Null lists them all. */
+  readonly #tagged = new Map<string | null, Set<Change>>()
   readonly #lines = new Map<string, Line>()
   /** The latest open change that is not for one key. */
   #lastWide: Change | null = null
   #count = 0
+
+  get size(): number {
+    return this.#all.size
+  }
 
   /** Runs a change of one key, after the earlier ones were sent. */
   ofKey(
@@ -66,7 +73,8 @@ export class OpenChanges {
     const line = this.#lines.get(key) ?? {
       last: change,
       open: 0,
-      lastSet: null,
+      lastWrite: null,
+      lastSent: null,
       lastDelete: 0,
       owner: null,
       inFlight: 0,
@@ -75,7 +83,14 @@ export class OpenChanges {
     line.last = change
     line.open++
     if (write === null) line.lastDelete = change.number
+    else line.lastWrite = change
+    const tags = write === null ? [] : [null, ...(Array.isArray(write.tags) ? write.tags : [])]
+    for (const tag of tags) this.#tagged.set(tag, (this.#tagged.get(tag) ?? new Set<Change>()).add(change))
     return change.done.finally(() => {
+      for (const tag of tags) {
+        this.#tagged.get(tag)?.delete(change)
+        if (this.#tagged.get(tag)?.size === 0) this.#tagged.delete(tag)
+      }
       if (--line.open === 0) this.#lines.delete(key)
     })
   }
@@ -86,10 +101,11 @@ export class OpenChanges {
     untilMs: number | null,
     run: (change: Change) => Promise<void>,
   ): Promise<void> {
-    const hasTag = (own: unknown): boolean => Array.isArray(own) && own.some((tag) => tags.includes(tag))
-    const named = [...this.#all].filter(({ write }) => write !== null && (all || hasTag(write.tags)))
+    const names = all ? [null] : tags
+    const named = names.flatMap((tag) => [...(this.#tagged.get(tag) ?? [])])
+    for (const tag of names) this.#tagged.delete(tag)
     for (const change of named) change.isInvalidated = true
-    const earlier = Promise.all([this.#lastWide?.sent, ...named.map(({ sent }) => sent)])
+    const earlier = Promise.all([this.#lastWide?.released, ...named.map(({ released }) => released)])
     this.#lastWide = this.#begin(new Change(++this.#count, null, untilMs), earlier, run)
     return this.#lastWide.done
   }
@@ -98,10 +114,20 @@ export class OpenChanges {
     return this.#lines.get(key)!
   }
 
-  /** Resolves when the open changes of some keys were sent, or those of all keys. Null if there are none. */
-  whenSent(keys: readonly string[] = [...this.#lines.keys()]): Promise<unknown> | null {
+  /** Resolves when the open changes of some keys were sent. Null if there are none. */
+  whenSent(keys: readonly string[]): Promise<unknown> | null {
     if (this.#all.size === 0) return null
-    return Promise.all([this.#lastWide?.sent, ...keys.map((key) => this.#lines.get(key)?.last.sent)])
+    return Promise.all([this.#lastWide?.released, ...keys.map((key) => this.#lines.get(key)?.last.released)])
+  }
+
+  /** Resolves when the open writes of some keys have ended too. An owner may refuse a write, and then answer a later read. */
+  whenTaken(keys: readonly string[]): Promise<unknown> | null {
+    const sent = this.whenSent(keys)
+    return sent && Promise.allSettled([sent, ...keys.map((key) => this.#lines.get(key)?.lastWrite?.done)])
+  }
+
+  whenEnded(): Promise<unknown> {
+    return Promise.allSettled(Array.from(this.#all, ({ done }) => done))
   }
 
   /** Resolves when all open writes have ended. */
@@ -114,7 +140,7 @@ export class OpenChanges {
     change.done = Promise.resolve(earlier)
       .then(() => run(change))
       .finally(() => {
-        change.markSent()
+        change.release()
         this.#all.delete(change)
         if (this.#lastWide === change) this.#lastWide = null
       })

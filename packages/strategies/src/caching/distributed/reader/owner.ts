@@ -1,5 +1,5 @@
-import { AskError, type AskOptions, type Context, type Ref, relayed } from '@troupe/core'
-import { retry, whenSilent } from '@troupe/core/internal'
+import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
+import { ActorRef, retry, whenSilent } from '@troupe/core/internal'
 import type { Cache, CacheTimer } from '../../cache-protocol.ts'
 import { Backlog } from '../backlog.ts'
 import {
@@ -17,7 +17,11 @@ import {
 } from '../messages.ts'
 import type { Owners } from './owners.ts'
 
-export type ReaderContext = Context<Borrowing & CacheTimer>
+export interface ReaderMessages extends Borrowing, CacheTimer {
+  $ownerEnded: (notice: Terminated) => void
+}
+
+export type ReaderContext = Context<ReaderMessages>
 
 /**
  * A write goes only to an owner that has answered within this time, in ms. So a failure is usually noticed before the write is sent,
@@ -39,6 +43,8 @@ export class Owner {
   tag: string | null = null
   /** Its actor has stopped, or its node is down. */
   hasEnded = false
+  /** Its actor is known not to run any more. A node that is down may only be cut off. */
+  hasStopped = false
   /** The duration of its last greeting. */
   roundTripMs = 0
   readonly #ctx: ReaderContext
@@ -53,6 +59,7 @@ export class Owner {
   /** The version of the list of owners that it has acknowledged. */
   #rosterVersion: number | null = null
   #greeting: Promise<boolean> | null = null
+  #probe: Promise<unknown> | null = null
   #isCatchingUp = false
 
   constructor(ctx: ReaderContext, owners: Owners, name: string, ref: Ref<Cache<unknown>>) {
@@ -60,6 +67,7 @@ export class Owner {
     this.#owners = owners
     this.name = name
     this.ref = ref as Ref<Lender & Cache<unknown>>
+    if (ref instanceof ActorRef) ctx.watch(ref, '$ownerEnded')
   }
 
   get isOut(): boolean {
@@ -92,6 +100,19 @@ export class Owner {
       this.#greeting = null
     })
     return this.#greeting
+  }
+
+  /** Rejects unless the owner answers in time. All slow changes share one request. */
+  probe(timeoutMs: number): Promise<unknown> {
+    if (this.#probe !== null) return this.#probe
+    const asking =
+      this.facts === null
+        ? this.ref.ask('$lease', this.#ctx.self, { timeoutMs })
+        : this.ref.ask('$ping', undefined, { timeoutMs })
+    this.#probe = asking.finally(() => {
+      this.#probe = null
+    })
+    return this.#probe
   }
 
   /** Greets it in the background, until it is current or has ended. */
@@ -134,6 +155,7 @@ export class Owner {
       timeoutMs,
     })
     this.#outUntilMs = 0
+    this.hasEnded = this.hasStopped
     if (fetched === null || fetched === 'refused') return fetched
     this.facts = fetched.owner ?? null
     this.#heardAtMs = this.#ctx.clock.now()
@@ -153,7 +175,7 @@ export class Owner {
   missed(error: unknown): void {
     if (!isUnanswered(error)) throw relayed(error)
     this.#lastError = error
-    this.hasEnded = hasEnded(error)
+    this.hasEnded ||= hasEnded(error)
     this.#outUntilMs = this.#ctx.clock.now() + this.#owners.terms.awayTimeoutMs
     this.forgetClock()
   }
@@ -168,7 +190,7 @@ export class Owner {
     const detail =
       `the cache "${this.name}" owns this key, and it or the previous owner does not answer; ` +
       'try again later, or omit an owner that will not return from `caches`'
-    const reason = this.hasEnded ? this.#lastError!.reason : 'unreachable'
+    const reason = hasEnded(this.#lastError) ? this.#lastError!.reason : 'unreachable'
     return relayed(
       new AskError(this.ref.path, message, 'not-sent', reason, detail, { cause: this.#lastError ?? undefined }),
     )

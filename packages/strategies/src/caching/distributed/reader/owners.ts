@@ -1,4 +1,5 @@
-import type { Ref } from '@troupe/core'
+import type { Ref, Terminated } from '@troupe/core'
+import { ActorRef } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import type { Cache } from '../../cache-protocol.ts'
 import type { Invalidation, Roster } from '../messages.ts'
@@ -69,16 +70,27 @@ export class Owners {
     return this.terms.failover ? this.ranked(key) : this.ranked(key).slice(0, 1)
   }
 
-  /** The names that rank before an owner for a key. */
+  /** The names that rank before an owner for a key, except those of stopped owners. */
   namesBefore(key: string, owner: Owner): readonly string[] {
     if (this.unknown.length === 0 && this.ranked(key)[0] === owner) return []
     const names = this.#namesOf(slotOf(key))
-    return names.slice(0, names.indexOf(owner.name))
+    const stopped = this.all.filter(({ hasStopped }) => hasStopped).map(({ name }) => name)
+    return names.slice(0, names.indexOf(owner.name)).filter((name) => !stopped.includes(name))
   }
 
   rosterFor(owner: Owner): Roster {
-    const peers = [...this.former, ...this.all].filter((each) => each !== owner && !each.hasEnded)
+    const peers = [...this.former, ...this.all].filter(
+      (each) => each !== owner && !each.hasEnded && each.ref instanceof ActorRef,
+    )
     return { name: owner.name, peers: peers.map(({ name, ref }) => ({ name, ref })) }
+  }
+
+  ended({ ref, reason }: Terminated): void {
+    for (const owner of [...this.all, ...this.former]) {
+      if (owner.ref.id !== ref.id) continue
+      owner.hasEnded = true
+      owner.hasStopped = reason !== 'node-down'
+    }
   }
 
   /** Reads the list of caches again. */

@@ -1,6 +1,6 @@
 import { type Actor, actor, type Cancellable, type Context, protocol } from '@troupe/core'
 import { timeToStopMs } from '@troupe/core/internal'
-import type { CacheTimer } from '../cache-protocol.ts'
+import type { CacheTimer } from './cache-protocol.ts'
 
 /** Longer than the stop of the cache may take, whose own limit counts. */
 const LONGER_THAN_ANY_STOP_MS = 2 ** 31 - 1
@@ -11,7 +11,7 @@ interface StopListener {
   /** The stop waits for the result. Timers from before the stop no longer fire. */
   stopping(leftMs: number): Promise<void>
   /** No timer fires any more. Also called if the actor is killed. */
-  stopped(): void
+  stopped?(): void
 }
 
 /** Timers that also work while the actor stops. A stopping actor gets no timer messages, but its child does. */
@@ -29,7 +29,7 @@ export class StopTimers {
     }
     const alarm = actor(protocol<CacheTimer>('alarm'), (own) => {
       this.#alarm = own
-      own.signal.addEventListener('abort', () => listener.stopped())
+      own.signal.addEventListener('abort', () => listener.stopped?.())
       return { $lapsed: (task) => task() }
     })
     ctx.spawn(alarm, { name: 'alarm' })
@@ -42,6 +42,17 @@ export class StopTimers {
   after(delayMs: number, task: () => void): Cancellable {
     const host = this.#ctx.signal.aborted ? (this.#alarm ?? this.#ctx) : this.#ctx
     return host.after(delayMs, '$lapsed', task)
+  }
+
+  /** Unlike `ctx.sleep`, it lasts into a stop. */
+  async sleep(delayMs: number): Promise<void> {
+    const untilMs = this.#ctx.clock.now() + delayMs
+    try {
+      await this.#ctx.sleep(delayMs)
+    } catch (error) {
+      if (this.#alarm === null || this.#alarm.signal.aborted) throw error
+      await this.#alarm.sleep(untilMs - this.#ctx.clock.now())
+    }
   }
 }
 
