@@ -4,8 +4,9 @@ import type { ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
 import { isSlow } from '../scripts/testing/slow-suite.ts'
 
-/** The scenarios of data, workflows and queues. */
-const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|workflows)/
+/** The scenarios of data, workflows, queues and the whole path. */
+const WITH_STORE =
+  /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|whole-path|workflows)/
 
 /** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {

@@ -30,6 +30,7 @@ export const wholePath: Scenario = scenario({
   leader: (cluster) => siteIn(cluster)?.journal.primary ?? null,
   invariant(cluster) {
     const site = siteIn(cluster)
+    site?.ledger.running(cluster.nodes.values())
     if (site?.troubles === null && cluster.nodes.size === NODES.length) planTroubles(cluster, site)
     return null
   },

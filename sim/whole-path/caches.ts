@@ -24,6 +24,7 @@ export function startCaches(node: SimulatedNode, site: Site): Ref<Cache<number>>
     ...(loadsAt !== 'fronts' && loader),
     save: (key, id, signal) => database.save(node, key, id!, signal),
     onUnsaved: (writes) => site.ledger.handedOver(writes),
+    onEvent: (cause) => cause === 'storeFailures' && site.ledger.storeFailed(node),
     reads: READS[terms.reads](),
     writes: WRITES[terms.writes](),
     ttlMs: terms.ttlMs,

@@ -2,7 +2,7 @@
 import type { Checker } from '@troupe/testkit'
 
 /** An acknowledged change has ended the old value this long after the nodes are connected again, plus `lendMs`. */
-export const STALE_MS = 5_000
+export const STALE_MS = 2_000
 
 const VIOLATIONS = [
   // The source

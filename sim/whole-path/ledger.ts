@@ -13,6 +13,7 @@ const MIN_STOP_MS = 4_000
 export interface Write {
   readonly key: string
   readonly id: number
+  readonly writer?: SimulatedNode
   readonly began: number
   /** `NEVER` while the outcome of a `set` is unknown: it may take effect at any time. */
   ended: number
@@ -38,6 +39,8 @@ export class Ledger {
   readonly #violate: Violate
   readonly #writes = new Map<string, Write[]>()
   readonly #reads: Read[] = []
+  /** The processes whose store has failed recently, or just before their end. */
+  readonly #outages = new Map<SimulatedNode, { readonly sinceMs: number; readonly lastMs: number }>()
   #tick = 0
 
   constructor(terms: Terms, clock: Clock, violate: Violate) {
@@ -46,8 +49,21 @@ export class Ledger {
     this.#violate = violate
   }
 
-  begin(key: string, id: number): Write {
-    const write = newWrite(key, id, ++this.#tick)
+  storeFailed(node: SimulatedNode): void {
+    this.#outages.set(node, {
+      sinceMs: this.#outages.get(node)?.sinceMs ?? this.#clock.now(),
+      lastMs: this.#clock.now(),
+    })
+  }
+
+  /** A process that outlives an outage of its store must have sent its changes of that time. */
+  running(nodes: Iterable<SimulatedNode>): void {
+    for (const node of nodes)
+      if (this.#clock.now() > (this.#outages.get(node)?.lastMs ?? NEVER) + STALE_MS) this.#outages.delete(node)
+  }
+
+  begin(writer: SimulatedNode, key: string, id: number): Write {
+    const write = { ...newWrite(key, id, ++this.#tick), writer }
     this.#writesOf(key).push(write)
     return write
   }
@@ -123,8 +139,11 @@ export class Ledger {
         : this.#writesOf(write.key).filter(({ began }) => began > write.began && began < write.ended)
     const isKept = (write: Write): boolean => !takenFor(write).some(isLost)
     for (const key of this.#writes.keys()) if (wayOf(key) === 'set') this.#auditRow(key, rows.get(key) ?? 0, isKept)
+    // Nobody can tell Redis of a change whose process has ended during its outage.
+    const isUntold = ({ writer, acknowledgedAtMs }: Write): boolean =>
+      !running.includes(writer!) && acknowledgedAtMs >= (this.#outages.get(writer!)?.sinceMs ?? Number.NaN)
     for (const read of this.#reads) {
-      const newer = this.#newerThan(read.write).filter(isKept)
+      const newer = this.#newerThan(read.write).filter((write) => isKept(write) && !isUntold(write))
       if (newer.length > 0) this.#auditOldRead(read, newer, healedAtMs)
     }
   }

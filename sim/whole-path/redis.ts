@@ -74,8 +74,8 @@ export class Redis {
       case 'UNLINK':
         return args.filter((each) => this.#find(each) !== undefined && this.#entries.delete(each)).length
       case 'PEXPIRE':
-        if (rest.length !== 1) return this.#unknown(`PEXPIRE ${rest.join(' ')}`)
-        if (entry === undefined) return 0
+        if (rest.length !== 2 || rest[1] !== 'GT') return this.#unknown(`PEXPIRE ${rest.join(' ')}`)
+        if (entry === undefined || entry.expiresAtMs >= this.#clock.now() + Number(rest[0])) return 0
         entry.expiresAtMs = this.#clock.now() + Number(rest[0])
         return 1
       case 'PERSIST':

@@ -74,7 +74,7 @@ export async function change(node: SimulatedNode, site: Site, { key, id }: Chang
   const isQueuedHere = way === 'set' && terms.layout !== 'distributed' && terms.writes === 'behind'
   // Plain caches have a write-behind queue each, and nothing orders two queues. So each key has one writer.
   if (isQueuedHere && NODES[KEYS.indexOf(key) % NODES.length] !== node.name) return false
-  const write = ledger.begin(key, id)
+  const write = ledger.begin(node, key, id)
   node.note('begun', { key, id })
   if (isQueuedHere) ledger.held(node, key, id)
   if (way !== 'set') database.commit(node, key, id)
