@@ -47,6 +47,6 @@ export class NoCachesError extends TroupeError {
   override readonly retryable = true
 
   constructor() {
-    super('no cache owns this key; check that `caches` is not empty, and try again later')
+    super('no cache owns this key; check that `caches` has at least one ref, and try again later')
   }
 }

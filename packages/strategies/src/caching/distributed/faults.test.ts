@@ -9,7 +9,7 @@ const OWNERS = ['red', 'green', 'blue']
 const all = (value) => KEYS.map(() => value)
 
 /** Three owners on nodes of their own, in front of one table. Readers list the first two, unless their `names` change. */
-async function stage(ownerOptions = {}, systemOptions = {}) {
+async function stage(ownerOptions = {}, ofRed = {}) {
   const runtime = manualRuntime()
   const network = simulatedNetwork({ random: new SeededRandom(1) })
   const done = async (work) => {
@@ -21,7 +21,7 @@ async function stage(ownerOptions = {}, systemOptions = {}) {
     return work
   }
   const start = (name, seeds = []) =>
-    done(createSystem({ name, runtime, transport: network.transport(name), seeds, log: false, ...systemOptions }))
+    done(createSystem({ name, runtime, transport: network.transport(name), seeds, log: false }))
   const source = { rows: new Map(KEYS.map((key) => [key, 1])), loads: 0, saveMs: { red: 1, green: 1, blue: 1 } }
   const load = async (key) => {
     source.loads++
@@ -37,7 +37,7 @@ async function stage(ownerOptions = {}, systemOptions = {}) {
     systems[name] = await start(name)
     systems[name].register(
       protocol(name),
-      systems[name].spawn(cache(new MemoryStore(), { load, save, ...ownerOptions })),
+      systems[name].spawn(cache(new MemoryStore(), { load, save, ...ownerOptions, ...(name === 'red' && ofRed) })),
     )
   }
   const reader = async (name, options = {}, names = ['red', 'green']) => {
@@ -325,3 +325,41 @@ for (const order of [
     }
     t.deepEqual([await done(first), await done(later)], [3, 3])
   })
+
+test('a write-through owner does not replace an isolated one that writes behind (C1)', async (t) => {
+  const { runtime, reader, cut, rows } = await stage({}, behind)
+  const front = await reader('front')
+  await front.write(2)
+  cut('red', 'front', 'green')
+  const outcomes = await front.write(3)
+  await runtime.advance(61_000)
+  t.deepEqual(
+    rows(),
+    outcomes.map((outcome) => (outcome === 'ok' ? 3 : 2)),
+  )
+})
+
+test('a new write-behind owner waits until its reader has found the other owners (C2)', async (t) => {
+  const { runtime, done, reader } = await stage(behind)
+  const { system, write } = await reader('front', {}, ['red'])
+  await write(2)
+  let caches = { red: undefined, green: system.findAll(protocol('green'))[0] }
+  const reading = system.spawn(distributedCache({ caches: () => caches })).ask('getMany', KEYS)
+  await runtime.advance(300)
+  caches = { ...caches, red: system.findAll(protocol('red'))[0] }
+  t.deepEqual(await done(reading), all(2))
+})
+
+test('a new owner learns from its peers that a listed owner has stopped', async (t) => {
+  const { done, reader, systems } = await stage(behind)
+  await reader('first')
+  await done(systems.red.stop())
+  t.deepEqual(await (await reader('second', {}, OWNERS)).write(2), all('ok'))
+})
+
+test('the error of a refused write names the owner that has no ref', async (t) => {
+  const { done, reader } = await stage(behind)
+  const { ref } = await reader('front', {}, ['red', 'misspelled'])
+  const error = await t.throwsAsync(done(Promise.all(KEYS.map((key) => ref.ask('set', { key, value: 2 })))))
+  t.regex(error.message, /"misspelled" may own this key/)
+})

@@ -119,6 +119,8 @@ export interface NamedOwner {
 export interface Roster {
   readonly name: string
   readonly peers: readonly NamedOwner[]
+  /** The names for which the reader has no ref. */
+  readonly unknown: readonly string[]
 }
 
 /** The values that a `delete`, `invalidate` or `clear` names. */
@@ -145,7 +147,7 @@ export interface SetRequest {
   readonly untilMs: number
   /** The names of the owners that the reader would have preferred, and that may still be running. */
   readonly passed: readonly string[]
-  /** Whether the reader's previous write of the key has an unknown outcome. */
+  /** Whether the reader's previous write of the key may be unsaved at another owner. */
   readonly isInDoubt: boolean
 }
 
@@ -174,6 +176,9 @@ export interface Grant extends NamedOwner {
   readonly slots: readonly number[]
   /** Those of them that it has ever used. A first claim gets all used slots. */
   readonly used: readonly number[]
+  readonly writesBehind: boolean
+  /** The names of owners that it knows to have stopped. */
+  readonly stopped: readonly string[]
   readonly peers: readonly NamedOwner[]
 }
 

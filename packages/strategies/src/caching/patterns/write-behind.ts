@@ -17,7 +17,7 @@ export interface WriteBehindOptions {
 /**
  * Acknowledges writes at once and saves them later: of several writes of a key only the last. A failed save is
  * repeated until it succeeds. A cache that stops saves until its `stopTimeoutMs`, and passes the rest to `onUnsaved`. A crash
- * loses the writes of about the last `delayMs`.
+ * loses the pending writes: those of the last `delayMs`, or more if the source is slow.
  *
  * A retry saves the latest value. A read of an unsaved key is answered from the pending writes.
  */

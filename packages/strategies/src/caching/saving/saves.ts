@@ -45,6 +45,8 @@ const STOP_RETRY_MS = 100
 /** The last part of a stop, in which the unsaved writes are handed over. */
 const HANDOVER_PART = 0.05
 
+const TOO_SLOW = 'the stop has ended before these saves; raise stopTimeoutMs or maxInFlight'
+
 /** Writes that are not saved yet. The writes of a key are saved one after another, when the strategy says so. */
 export class Saves {
   readonly #ctx: Context<CacheTimer>
@@ -55,7 +57,7 @@ export class Saves {
   readonly #lines = new Map<string, Line>()
   readonly #overdue = new OverdueSaves()
   /** Keys that are due, in order. */
-  readonly #ready = new Set<string>()
+  #ready = new Set<string>()
   /** The calls of `save` that the end of a stop aborts. */
   readonly #calls = new Set<AbortController>()
   #inFlight = 0
@@ -122,6 +124,8 @@ export class Saves {
     const overdue = this.#overdue.awaited(this.#ctx.clock.now()).map(({ key }) => key)
     const busy = new Set([...this.#lines.keys(), ...overdue].filter(isReleased))
     for (const key of busy) if (this.#lines.get(key)?.failures === 0) this.#due(key)
+    // Requests wait for these keys, so they go before a backlog.
+    if (busy.size > 0) this.#ready = new Set([...[...busy].filter((key) => this.#ready.has(key)), ...this.#ready])
     // A repair would overwrite the values of the other cache.
     this.#overdue.forget((key) => isReleased(key) && !busy.has(key))
     return busy
@@ -324,7 +328,7 @@ export class Saves {
     }
     this.#lines.clear()
     for (const abort of this.#calls) abort.abort()
-    if (unsaved.length > 0) await this.#source.lost(unsaved, this.#lastError)
+    if (unsaved.length > 0) await this.#source.lost(unsaved, this.#lastError ?? new Error(TOO_SLOW))
   }
 }
 

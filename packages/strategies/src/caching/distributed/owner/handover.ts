@@ -1,5 +1,5 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf, warnLimited } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
 import type { Borrowing, Claim, Doubt, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
 import { SLOTS, slotOf } from '../slots.ts'
@@ -20,6 +20,8 @@ export type Standing = (typeof STANDINGS)[number]
 
 /** Maximum number of remembered readers, and of peers that have ended. */
 const MAX_REMEMBERED = 1_000
+/** How long a node that has just started may take to find the other owners, in ms. A read waits longer than that. */
+const DISCOVERY_MS = 1_500
 
 /**
  * Moves slots between owners, so that one owner at a time has the entries and unsaved writes of a key, whichever owners the readers
@@ -38,7 +40,11 @@ export class Handover {
   readonly #owner: OwnerService
   /** By the id of their ref. */
   readonly #peers = new Map<string, Peer>()
-  readonly #ended = new Map<string, { readonly name: string; readonly reason: TerminationReason }>()
+  readonly #ended = new Map<string, TerminationReason>()
+  /** By name, whether the last owner of that name is known to have stopped. */
+  readonly #hasStopped = new Map<string, boolean>()
+  /** Listed names without a known owner, and whether one is still expected. */
+  readonly #unknown = new Map<string, boolean>()
   /** The latest reader at each address. */
   readonly #readers = new Map<string, Ref<Borrowing>>()
   /** The slots that this owner has ever used, and those of them that may have entries now. */
@@ -60,14 +66,31 @@ export class Handover {
     return [...this.#peers.values()].some(({ isAwaited }) => isAwaited)
   }
 
-  introduce({ name, peers }: Roster, reader: Ref<Borrowing>): void {
+  /** Whether some owner acknowledges writes before it saves them. */
+  get writesBehind(): boolean {
+    for (const peer of this.#peers.values()) if (peer.writesBehind) return true
+    return this.#owner.writesBehind
+  }
+
+  /** Whether a listed owner may be found soon, and may have taken keys over before this one started. */
+  get isDiscovering(): boolean {
+    for (const [name, isExpected] of this.#unknown) if (isExpected && !this.accountsFor(name)) return true
+    return false
+  }
+
+  introduce({ name, peers, unknown }: Roster, reader: Ref<Borrowing>): void {
     this.name ??= name
     remember(this.#readers, reader.address, reader)
+    for (const each of unknown) if (!this.#unknown.has(each)) this.#expect(each)
     for (const owner of peers) {
       // A node that is down for this one may still serve that reader.
-      const reason = this.#ended.get(owner.ref.id)?.reason ?? 'node-down'
+      const reason = this.#ended.get(owner.ref.id) ?? 'node-down'
       if (reason === 'node-down' && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner).addRelay(reader)
     }
+  }
+
+  hearOfStops(names: readonly string[]): void {
+    for (const name of names) if (!this.#hasStopped.has(name)) remember(this.#hasStopped, name, true)
   }
 
   hearOf(owner: NamedOwner): void {
@@ -76,9 +99,7 @@ export class Handover {
 
   /** Whether the owner of that name takes part in handovers, or is known to have stopped. */
   accountsFor(name: string): boolean {
-    if ([...this.#peers.values()].some((peer) => peer.name === name)) return true
-    const last = [...this.#ended.values()].findLast((each) => each.name === name)
-    return last !== undefined && last.reason !== 'node-down'
+    return this.#hasPeer(name) || this.#hasStopped.get(name) === true
   }
 
   /** Claims the missing permits of some slots. @returns the worst standing */
@@ -136,7 +157,11 @@ export class Handover {
   grant({ from, to, slots: claimed, isFirst }: Claim): Grant {
     this.name ??= to
     const { self } = this.#ctx
-    if (from.ref.id === self.id) return { name: this.name, ref: self, slots: [], used: [], peers: [] }
+    const stopped = isFirst
+      ? [...this.#hasStopped.keys()].filter((name) => this.accountsFor(name) && !this.#hasPeer(name))
+      : []
+    const facts = { name: this.name, ref: self, writesBehind: this.#owner.writesBehind, stopped }
+    if (from.ref.id === self.id) return { ...facts, slots: [], used: [], peers: [] }
     const peer = this.#peerOf(from)
     // This owner keeps serving a slot that it cannot save. A later write may be the one that the source accepts.
     const kept = claimed.length === 0 ? null : this.#owner.failing()
@@ -146,8 +171,7 @@ export class Handover {
     const slots = [...yielded].filter((slot) => !busy.some((each) => each.has(slot)))
     for (const slot of slots) peer.granted(slot)
     return {
-      name: this.name,
-      ref: self,
+      ...facts,
       slots,
       used: isFirst ? [...this.#used] : slots.filter((slot) => this.#used.has(slot)),
       peers: [...this.#peers.values()].filter(({ isMet }) => isMet).map(({ name, ref }) => ({ name, ref })),
@@ -206,8 +230,22 @@ export class Handover {
     const isNews = !this.#ended.has(ref.id)
     this.#ctx.unwatch(ref)
     this.#peers.delete(ref.id)
-    remember(this.#ended, ref.id, { name: peer.name, reason })
+    remember(this.#ended, ref.id, reason)
+    remember(this.#hasStopped, peer.name, reason !== 'node-down')
     this.#owner.lostPeer(peer.end(), isNews && reason !== 'stopped' ? [...this.#filled] : [])
+  }
+
+  #hasPeer(name: string): boolean {
+    return [...this.#peers.values()].some((peer) => peer.name === name)
+  }
+
+  #expect(name: string): void {
+    remember(this.#unknown, name, true)
+    this.#ctx.after(DISCOVERY_MS, '$lapsed', () => {
+      this.#unknown.set(name, false)
+      if (!this.accountsFor(name))
+        warnLimited(this.#ctx, `readers list the cache "${name}", but have no ref for it; start it, or omit its name`)
+    })
   }
 
   #peerOf(owner: NamedOwner): Peer {

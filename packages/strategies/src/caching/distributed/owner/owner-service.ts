@@ -18,7 +18,7 @@ import type {
 } from '../messages.ts'
 import { slotOf } from '../slots.ts'
 import { BorrowedLoaders } from './borrowed-loaders.ts'
-import { Handover, type OwnerMessages } from './handover.ts'
+import { Handover, type OwnerMessages, type Standing } from './handover.ts'
 
 /** After the crash of a peer, all entries are dropped in so many steps, so that the source gets no burst of loads. */
 const REFRESH_STEPS = 30
@@ -67,7 +67,7 @@ export class OwnerService {
     if (this.#isPaused || standing === 'claimed' || (roster !== undefined && handover.isMeeting)) return this.#pause()
     if (missed !== undefined) this.#catchUp(missed)
     // The peer may have newer values than the source. A reader of 0.2.0 would not understand a refusal.
-    if (standing !== 'ours' && this.#cache.writes === 'taken' && isFailover !== undefined) return 'refused'
+    if (slots.length > 0 && isFailover !== undefined && this.#mayLackWrites(standing)) return 'refused'
     handover.use(slots)
     // The peer still takes changes, which entries here would miss.
     if (standing === 'refused' && this.#loads)
@@ -84,8 +84,8 @@ export class OwnerService {
     if (this.#isPaused || standing === 'claimed') return this.#pause()
     if (standing === 'refused') return 'refused'
     // A silent peer may still save an older value: with write-behind any, and otherwise one whose outcome is unknown.
-    if (writes === 'taken' && (standing !== 'ours' || !passed.every((name) => handover.accountsFor(name))))
-      return 'refused'
+    if (this.#mayLackWrites(standing)) return 'refused'
+    if (handover.writesBehind && !passed.every((name) => handover.accountsFor(name))) return 'refused'
     if (writes === 'saved' && (standing === 'in-doubt' || (standing === 'silent' && isInDoubt))) return 'refused'
     handover.use(slots)
     return this.#cache.set(write, { askedAtMs: entries.stamp() })
@@ -111,6 +111,10 @@ export class OwnerService {
   }
 
   // Calls of the handover
+
+  get writesBehind(): boolean {
+    return this.#cache.writes === 'taken'
+  }
 
   resume(): void {
     if (!this.#isPaused) return
@@ -152,6 +156,11 @@ export class OwnerService {
       const slots = suspect.filter((_, i) => i % REFRESH_STEPS === step)
       this.#ctx.after((step + 1) * REFRESH_STEP_MS, '$lapsed', () => this.handover.drop(slots))
     }
+  }
+
+  /** Whether another owner may have acknowledged writes that the source lacks. */
+  #mayLackWrites(standing: Standing): boolean {
+    return (standing !== 'ours' || this.handover.isDiscovering) && this.handover.writesBehind
   }
 
   #pause(): Forwarded {

@@ -1,5 +1,5 @@
 import { AskError, type Cancellable, type Context, type Ref } from '@troupe/core'
-import { backoffMs, logRetry } from '@troupe/core/internal'
+import { backoffMs, logRetry, warnLimited } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import { Backlog } from '../backlog.ts'
 import {
@@ -25,6 +25,8 @@ const CLAIM_TIMEOUT_MS = 1_000
 const FIRST_RETRY_MS = 10
 /** A permit stays so long after it has arrived, so that the readers that wait for it get their turn, in ms. */
 const MIN_STAY_MS = 100
+/** Requests that wait so long for a permit are logged, in ms. */
+const WARN_MS = 1_500
 /** Maximum number of readers that may relay claims. */
 const MAX_RELAYS = 16
 
@@ -36,6 +38,8 @@ interface Want {
   isBypassed: boolean
   /** When a request last needed it. */
   atMs: number
+  /** When its delay is logged. */
+  warnAtMs: number
 }
 
 /** Another owner: the permits that it shares with this one, and the claims and invalidations that it still has to answer. */
@@ -44,6 +48,7 @@ export class Peer {
   name: string
   /** Its answer is overdue. */
   isSilent = false
+  writesBehind = false
   /** By slot, the number of writes at the peer whose outcome is unknown. */
   readonly doubts: Map<number, number> = new Map()
   readonly #ctx: Context<OwnerMessages>
@@ -89,12 +94,17 @@ export class Peer {
   want(slot: number): Want {
     let want = this.#wants.get(slot)
     if (want === undefined) {
-      want = { isRefused: false, isBypassed: false, atMs: 0 }
+      want = { isRefused: false, isBypassed: false, atMs: 0, warnAtMs: this.#ctx.clock.now() + WARN_MS }
       this.#wants.set(slot, want)
       this.#retries = 0
       if (!this.isSilent) this.#send()
     }
     want.atMs = this.#ctx.clock.now()
+    if (want.atMs > want.warnAtMs && !want.isBypassed) {
+      want.warnAtMs = Number.POSITIVE_INFINITY
+      const why = this.isSilent ? 'does not answer' : 'is still saving or recalling them'
+      warnLimited(this.#ctx, `requests wait for keys of the cache "${this.name}", which ${why}`)
+    }
     return want
   }
 
@@ -221,6 +231,8 @@ export class Peer {
   }
 
   #take(grant: Grant, wanted: readonly number[]): void {
+    this.writesBehind = grant.writesBehind
+    this.#handover.hearOfStops(grant.stopped)
     const used = new Set(grant.used)
     // Both owners have used these slots, and each may have missed changes at the other.
     const diverged = grant.slots.filter((slot) => used.has(slot) && this.#wants.get(slot)?.isBypassed)

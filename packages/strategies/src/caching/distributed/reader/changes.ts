@@ -11,8 +11,6 @@ import type { Owners } from './owners.ts'
 
 /** How long a change without a caller looks for an owner, and the longest wait for a greeting, in ms. */
 const PATIENCE_MS = 5_000
-/** A change gives up so long before its deadline, so that the caller learns the outcome instead of timing out. */
-const EARLY_MS = 2 * POLL_MS
 /** The part of a stop that open changes may take. */
 const STOP_PART = 0.9
 
@@ -20,7 +18,7 @@ const STOP_PART = 0.9
  * Sends changes to the owners of keys. The next owner takes the change of an unreachable one, which is told when it is back.
  */
 export class Changes {
-  readonly open: OpenChanges = new OpenChanges()
+  readonly open: OpenChanges
   readonly #ctx: ReaderContext
   readonly #owners: Owners
   readonly #timers: StopTimers
@@ -29,6 +27,7 @@ export class Changes {
   constructor(ctx: ReaderContext, owners: Owners) {
     this.#ctx = ctx
     this.#owners = owners
+    this.open = new OpenChanges(ctx.clock)
     this.#timers = new StopTimers(ctx, { stopping: (leftMs) => this.#finish(leftMs) })
     this.#offers = new Offers(ctx, owners, this.open, this.#timers)
   }
@@ -97,6 +96,8 @@ export class Changes {
         if (all.includes(owner) || !isUnanswered(error) || error.outcome !== 'not-sent') throw error
       }
     })
+    // One unreachable owner does not end the wait for the others.
+    await Promise.allSettled(flushed)
     await Promise.all(flushed)
   }
 
@@ -121,14 +122,15 @@ export class Changes {
     candidates: () => readonly Owner[],
   ): Promise<Owner> {
     const { clock } = this.#ctx
-    const untilMs = (change.untilMs ?? clock.now() + PATIENCE_MS) - EARLY_MS
+    const untilMs = change.givesUpAtMs ?? clock.now() + PATIENCE_MS
     const { timeoutMs } = this.#owners.terms
     for (let waitMs = timeoutMs; ; waitMs = backoffMs(waitMs, Math.max(timeoutMs, PATIENCE_MS))) {
       const taker = await attempt(waitMs)
       if (taker !== null) return taker
       const [first] = candidates()
       if (first === undefined) throw new NoCachesError()
-      if (clock.now() >= untilMs || candidates().every(({ hasEnded }) => hasEnded)) throw failureOf(change, first)
+      if (clock.now() + POLL_MS >= untilMs || candidates().every(({ hasEnded }) => hasEnded))
+        throw failureOf(change, first)
       // Reads must not wait for a change that finds no owner.
       change.release()
       await this.#timers.sleep(POLL_MS)
@@ -156,10 +158,10 @@ export class Changes {
   }
 
   /** Waits for a greeting, which other requests share, but not beyond the time of the change. */
-  #greet(owner: Owner, { untilMs }: Change, timeoutMs?: number): Promise<boolean> {
-    const leftMs = (untilMs ?? Number.POSITIVE_INFINITY) - this.#ctx.clock.now()
+  #greet(owner: Owner, { givesUpAtMs }: Change, timeoutMs?: number): Promise<boolean> {
+    const leftMs = (givesUpAtMs ?? Number.POSITIVE_INFINITY) - this.#ctx.clock.now()
     return new Promise((resolve, reject) => {
-      const timer = this.#ctx.after(Math.max(leftMs - EARLY_MS, 0.75 * leftMs), '$lapsed', () => resolve(false))
+      const timer = this.#ctx.after(leftMs, '$lapsed', () => resolve(false))
       void owner
         .greet(timeoutMs)
         .then(resolve, reject)

@@ -1,6 +1,9 @@
+import type { Clock } from '@troupe/core'
 import type { CacheWrite } from '../../cache-protocol.ts'
 import type { Invalidation } from '../messages.ts'
 import type { Owner } from './owner.ts'
+
+const SEARCH_PART = 0.9
 
 /** The open changes of one key. */
 interface Line {
@@ -23,6 +26,8 @@ export class Change {
   readonly write: CacheWrite<unknown> | null
   /** The deadline of the caller, or null without one. */
   readonly untilMs: number | null
+  /** The search for an owner ends earlier, so that the caller learns the outcome instead of timing out. */
+  readonly givesUpAtMs: number | null
   /** Resolves when later messages may follow: the change was sent once, or has found no owner at its first attempt. */
   readonly released: Promise<void>
   isReleased = false
@@ -33,7 +38,8 @@ export class Change {
   isInvalidated = false
   #resolveReleased: () => void = () => {}
 
-  constructor(number: number, write: CacheWrite<unknown> | null, untilMs: number | null) {
+  constructor(number: number, write: CacheWrite<unknown> | null, untilMs: number | null, nowMs: number) {
+    this.givesUpAtMs = untilMs === null ? null : nowMs + SEARCH_PART * (untilMs - nowMs)
     this.number = number
     this.write = write
     this.untilMs = untilMs
@@ -50,6 +56,7 @@ export class Change {
 
 /** Keeps the order of a reader's messages for each key, although a change may first have to find its owner, or be sent again. */
 export class OpenChanges {
+  readonly #clock: Clock
   readonly #all = new Set<Change>()
   /** The open writes that no `invalidate` has named yet, by tag. Null lists them all. */
   readonly #tagged = new Map<string | null, Set<Change>>()
@@ -57,6 +64,10 @@ export class OpenChanges {
   /** The latest open change that is not for one key. */
   #lastWide: Change | null = null
   #count = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   get size(): number {
     return this.#all.size
@@ -69,7 +80,7 @@ export class OpenChanges {
     untilMs: number | null,
     run: (change: Change) => Promise<void>,
   ): Promise<void> {
-    const change = this.#begin(new Change(++this.#count, write, untilMs), this.whenSent([key]), run)
+    const change = this.#begin(new Change(++this.#count, write, untilMs, this.#clock.now()), this.whenSent([key]), run)
     const line = this.#lines.get(key) ?? {
       last: change,
       open: 0,
@@ -106,7 +117,7 @@ export class OpenChanges {
     for (const tag of names) this.#tagged.delete(tag)
     for (const change of named) change.isInvalidated = true
     const earlier = Promise.all([this.#lastWide?.released, ...named.map(({ released }) => released)])
-    this.#lastWide = this.#begin(new Change(++this.#count, null, untilMs), earlier, run)
+    this.#lastWide = this.#begin(new Change(++this.#count, null, untilMs, this.#clock.now()), earlier, run)
     return this.#lastWide.done
   }
 

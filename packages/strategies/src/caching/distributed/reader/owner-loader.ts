@@ -96,6 +96,7 @@ export class OwnerLoader {
         if (clock.now() >= patientUntilMs)
           throw this.#owners.ranked(keys[0]!)[0]?.unreachable('get') ?? new NoCachesError()
         await this.#ctx.sleep(POLL_MS)
+        this.#owners.update()
       } else if (fetched !== null && source === owner.source) {
         missing = this.#accept(owner, missing, fetched, sent, reading, isFailover)
         fresh = missing

@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
-import { ActorRef, retry, whenSilent } from '@troupe/core/internal'
+import { ActorRef, retry, warnLimited, whenSilent } from '@troupe/core/internal'
 import type { Cache, CacheTimer } from '../../cache-protocol.ts'
 import { Backlog } from '../backlog.ts'
 import {
@@ -55,6 +55,8 @@ export class Owner {
   #heardAtMs = Number.NEGATIVE_INFINITY
   /** The owner was silent, and is avoided until then. */
   #outUntilMs = 0
+  /** Its last request got no answer. */
+  #isSilent = false
   #lastError: AskError | null = null
   /** The version of the list of owners that it has acknowledged. */
   #rosterVersion: number | null = null
@@ -155,6 +157,7 @@ export class Owner {
       timeoutMs,
     })
     this.#outUntilMs = 0
+    this.#isSilent = false
     this.hasEnded = this.hasStopped
     if (fetched === null || fetched === 'refused') return fetched
     this.facts = fetched.owner ?? null
@@ -174,6 +177,9 @@ export class Owner {
   /** Avoids the owner for a while. @throws the error, unless it means that the owner has not answered */
   missed(error: unknown): void {
     if (!isUnanswered(error)) throw relayed(error)
+    const isNews = !this.#isSilent && !this.hasStopped && error.reason !== 'stopping' && this.#owners.all.includes(this)
+    if (isNews && !this.#ctx.signal.aborted) warnLimited(this.#ctx, `the cache "${this.name}" does not answer`, error)
+    this.#isSilent = true
     this.#lastError = error
     this.hasEnded ||= hasEnded(error)
     this.#outUntilMs = this.#ctx.clock.now() + this.#owners.terms.awayTimeoutMs
@@ -187,9 +193,14 @@ export class Owner {
 
   /** The error of a request that no owner has handled. */
   unreachable(message: string): AskError {
-    const detail =
-      `the cache "${this.name}" owns this key, and it or the previous owner does not answer; ` +
-      'try again later, or omit an owner that will not return from `caches`'
+    const { all, former, unknown } = this.#owners
+    const silent = [...all, ...former].filter(({ isOut }) => isOut).map(({ name }) => name)
+    const missing = this.#isSilent || this.hasEnded ? [this.name] : [...unknown, ...silent]
+    const cause =
+      missing.length === 0
+        ? `the cache "${this.name}" waits until another owner hands this key over, and its log names that owner`
+        : `the cache "${missing.join('" or "')}" may own this key, and is unreachable`
+    const detail = `${cause}; try again later. If that owner will not return, end its process, and then omit it from \`caches\``
     const reason = hasEnded(this.#lastError) ? this.#lastError!.reason : 'unreachable'
     return relayed(
       new AskError(this.ref.path, message, 'not-sent', reason, detail, { cause: this.#lastError ?? undefined }),

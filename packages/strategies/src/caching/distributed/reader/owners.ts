@@ -82,7 +82,7 @@ export class Owners {
     const peers = [...this.former, ...this.all].filter(
       (each) => each !== owner && !each.hasEnded && each.ref instanceof ActorRef,
     )
-    return { name: owner.name, peers: peers.map(({ name, ref }) => ({ name, ref })) }
+    return { name: owner.name, peers: peers.map(({ name, ref }) => ({ name, ref })), unknown: this.unknown }
   }
 
   ended({ ref, reason }: Terminated): void {
