@@ -229,6 +229,31 @@ test('asks made without a link are rejected as not-sent when an attempt to conne
   await world.stop()
 })
 
+test('a restart ends all earlier runs at its address, also those known only from a third node (law 11)', async (t) => {
+  const world = new World()
+  const [b, c] = [await world.node('b'), await world.node('c')]
+  const earlier = []
+  for (let run = 0; run < 2; run++) {
+    const a = await world.node('a')
+    await world.connect(c, a)
+    earlier.push(await world.lend(recorder(a).ref, a, c))
+    world.kill(a)
+    await world.time.advance(10)
+  }
+  await world.connect(b, c)
+  const directory = await world.lend(c.system.spawn(actor('directory', () => ({ list: () => earlier }))), c, b)
+  const watchers = (await world.during(directory.ask('list'))).map((ref) => watcher(b, ref))
+  await world.time.advance(10)
+
+  await world.connect(await world.node('a'), b)
+  await world.time.advance(10)
+  t.deepEqual(
+    watchers.flatMap(({ reasons }) => reasons),
+    ['node-restarted', 'node-restarted'],
+  )
+  await world.stop()
+})
+
 test('a restart at the same address ends watches of the old run with node-restarted at once (law 11)', async (t) => {
   const { world, a, b, remote } = await linked()
   const { reasons } = watcher(b, remote)

@@ -58,8 +58,10 @@ export class PeerRuns {
   /** A connection to that run is open. */
   open(peer: Peer, connection: Connection, terms: LinkTerms): Association {
     this.book.answersAt(peer.address, peer.uid, peer.address)
-    const predecessor = this.book.byAddress(peer.address)
-    if (predecessor !== null && predecessor.peer.uid !== peer.uid) predecessor.end('node-restarted')
+    // Refs from third nodes may have named several earlier runs at this address.
+    const isPredecessor = (other: Peer): boolean => other.address === peer.address && other.uid !== peer.uid
+    if (peer.address !== '')
+      for (const other of this.book.all) if (isPredecessor(other.peer)) other.end('node-restarted')
     const association = this.book.byUid(peer.uid) ?? this.#associate(peer)
     this.#reconnects.get(association)?.stop()
     this.#reconnects.delete(association)
