@@ -64,7 +64,10 @@ export class OwnerService {
     // Without a source, a claim would destroy the only copies of values, just to report a miss.
     const slots = isFailover && !this.#loads ? [] : keys.map(slotOf)
     const standing = handover.claim(slots)
-    if (this.#isPaused || standing === 'claimed' || (roster !== undefined && handover.isMeeting)) return this.#pause()
+    const awaitsPeer = standing === 'claimed' || (roster !== undefined && handover.isMeeting)
+    // After one more wait for a slow peer, the reader would take this owner for the silent one.
+    const hasTime = (this.#ctx.remainingMs ?? 0) > question.patienceMs
+    if (this.#isPaused || (awaitsPeer && hasTime)) return this.#pause()
     if (missed !== undefined) this.#catchUp(missed)
     // The peer may have newer values than the source. A reader of 0.2.0 would not understand a refusal.
     if (slots.length > 0 && isFailover !== undefined && this.#mayLackWrites(standing)) return 'refused'
