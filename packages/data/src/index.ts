@@ -30,6 +30,7 @@ export type { Outbox, OutboxJobOptions } from './engine/outbox.ts'
 export {
   type AlarmOptions,
   type AlarmTime,
+  type ContextAskOptions,
   type Entity,
   type EntityContext,
   type EntityEvents,

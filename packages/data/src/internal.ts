@@ -13,7 +13,7 @@ export {
   RESUMED,
 } from './entities/crashes/poison.ts'
 export { type Restart, restartScheduler, type Work } from './entities/crashes/restart-scheduler.ts'
-export { isFinal, withOwnStack } from './entities/format/outcome.ts'
+export { isFinal, unmarked } from './entities/format/outcome.ts'
 export { REMEMBERED_MS } from './entities/format/region-protocol.ts'
 export { AUTOMATIC_PREFIX, areDifferent, KeyReusedError } from './entities/format/request-ids.ts'
 export type { Position, Update } from './entities/live/feeds.ts'

@@ -1,6 +1,7 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
+import { inspect } from 'node:util'
 import { actor, createSystem, protocol, relayed } from '@troupe/core'
-import { entities, entitiesOf, entity } from '@troupe/data'
+import { entities, entitiesOf, entity, query } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { World } from '@troupe/testkit'
 import { queue, queueOf, workflowsOf } from '@troupe/workflows'
@@ -252,6 +253,7 @@ test('a key is free again only if its request changed nothing, and only then has
   const busy = (fields = { retryable: true }) => Object.assign(new Error('busy'), fields)
   const gone = system.spawn(actor('gone', () => ({})))
   await during(system.stop(gone))
+  const stock = system.spawn(actor('stock', () => ({ check: () => {} })))
   const later = (ctx, work) => {
     const reply = ctx.reply()
     ctx.task(() => work().then(() => reply.reject(busy())))
@@ -265,6 +267,15 @@ test('a key is free again only if its request changed nothing, and only then has
     alarm: ({ ctx }) => ctx.alarm('charge', { afterMs: 10 }),
     timer: ({ ctx }) => void ctx.after(10, 'charge'),
     task: ({ ctx, charge }) => ctx.task(() => ctx.sleep(10).then(charge)),
+    firedTimer: ({ ctx }) => ctx.after(1, 'charge') && ctx.sleep(10),
+    endedPipe: ({ ctx }) => ctx.pipe(Promise.resolve(), 'charge') ?? ctx.sleep(10),
+    timerWhileOtherWorkEnds: ({ ctx }) => ctx.after(900, 'charge') && ctx.sleep(600),
+    taskWhileOtherWorkEnds: ({ ctx, charge }) => ctx.task(() => ctx.sleep(900).then(charge)) ?? ctx.sleep(600),
+    replacedTimer: ({ ctx }) => ctx.timer('fee').after(10, 'charge'),
+    queryThatAsks: ({ ctx, bank }) => ctx.ask(bank, 'relay'),
+    queryAndAsk: ({ ctx, bank }) =>
+      ctx.ask(bank, 'peek', undefined, { idempotent: true }).then(() => bank.ask('charge')),
+    askActor: ({ ctx }) => ctx.ask(stock, 'check'),
     tell: ({ ctx, bank }) => ctx.tell(bank, 'charge'),
     ask: ({ ctx, bank }) => ctx.ask(bank, 'charge'),
     directAsk: ({ bank }) => bank.ask('charge'),
@@ -282,6 +293,12 @@ test('a key is free again only if its request changed nothing, and only then has
     deferred: ({ ctx }) => later(ctx, () => ctx.sleep(10)),
     rolledBack: ({ charge }) => charge() ?? Promise.reject(busy()),
     askWithId: ({ ctx, bank }) => ctx.ask(bank, 'charge', undefined, { id: 'fee' }),
+    otherWorkEnds: ({ ctx }) => ctx.sleep(600),
+    query: ({ ctx, bank }) => ctx.ask(bank, 'peek'),
+    directQuery: ({ bank }) => bank.ask('peek'),
+    readActor: ({ ctx }) => ctx.ask(stock, 'check', undefined, { idempotent: true, timeoutMs: 100 }),
+    readEntity: ({ ctx, bank }) => ctx.ask(bank, 'check', undefined, { idempotent: true }),
+    directAskNotSent: ({ bank }) => bank.ask('charge', undefined, { signal: AbortSignal.abort() }).catch(() => {}),
     askNotSent: ({ ctx }) => ctx.ask(gone, 'x').catch(() => {}),
   }
   const ways = { ...changing, ...harmless }
@@ -290,8 +307,13 @@ test('a key is free again only if its request changed nothing, and only then has
     const state = ctx.state({ fees: 0 })
     const charge = () => void state.fees++
     const bank = ctx.entity(Till, 'bank')
+    ctx.task(() => ctx.sleep(500))
+    ctx.timer('fee').after(60_000, 'check')
     return {
       charge,
+      check: () => {},
+      peek: query(() => {}),
+      relay: query(() => ctx.ask(stock, 'check')),
       decline: () => charge() ?? ctx.replyError(busy()),
       pay: async () => {
         runs++
@@ -311,6 +333,53 @@ test('a key is free again only if its request changed nothing, and only then has
     t.is(runs, way in harmless ? 2 : 1, way)
   }
 })
+
+for (const owner of ['a', 'b']) {
+  test(`a query leaves a key free, and a spent key leaves no mark in the log, with the entity on node ${owner}`, async (t) => {
+    const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, trap: false })
+    const Till = protocol('till')
+    const Stock = protocol('stock')
+    const stock = entity(Stock, () => ({ sizes: query(() => [1, 2]) }))
+    let runs = 0
+    const till = entity(Till, (ctx) => ({
+      charge: () => {},
+      pay: async () => {
+        t.deepEqual(await ctx.ask(ctx.entity(Stock, '1'), 'sizes'), [1, 2])
+        if (++runs === 1) return ctx.replyError(Object.assign(new Error('closed'), { retryable: true }))
+        await ctx.ask(ctx.entity(Till, 'bank'), 'charge')
+        await ctx.sleep(500)
+        throw Object.assign(new RangeError('busy'), { retryable: true })
+      },
+    }))
+    const seen = []
+    const options = {
+      admit: () => ({ id: 'ada' }),
+      expose: [entitiesOf(Till, { messages: ['pay'] })],
+      log: (...line) => seen.push(line),
+    }
+    for (const name of ['a', 'b'])
+      world.add(name, async (node) => {
+        const system = await node.createSystem({ seeds: node.others, membership: true, ...options })
+        entities(system, till, { shards: 1, runsEntities: name === owner })
+        entities(system, stock, { shards: 1, runsEntities: name === 'a' })
+      })
+    await world.start()
+    await world.advance(10_000)
+    const handler = httpHandler(world.nodes.get('a').system)
+    const pay = async (retryAfter = null) => {
+      const init = { method: 'POST', headers: { ...JSON_TYPE, 'idempotency-key': 'k' } }
+      const response = await handler.fetch(new Request(`${APP}/troupe/entities/till/1/pay`, init))
+      t.deepEqual([response.status, response.headers.get('retry-after')], [503, retryAfter])
+      seen.push(await response.text())
+    }
+    await world.during(pay('1'))
+    await world.during(Promise.all([pay(), pay()]).then(() => pay()))
+    t.is(runs, 2)
+    const text = inspect(seen, { depth: 6 })
+    t.regex(text, /RangeError: busy/)
+    t.notRegex(text, /\(final\)/)
+  })
+}
 
 test('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {
   const { post, world, shop } = await setUp()

@@ -10,7 +10,7 @@ import {
   textsOf,
   toError,
 } from '@troupe/core/internal'
-import { withOwnStack } from '@troupe/data/internal'
+import { unmarked } from '@troupe/data/internal'
 import type { ResponseHeaders } from './exchange.ts'
 
 /** The handler rejects a request, or cannot complete it. */
@@ -78,7 +78,7 @@ export function headersFor({ status }: ProblemDetails, isFinal: boolean): Respon
  * @param outcome the effect of the request, unless the error knows better
  */
 export function problemOf(system: ActorSystem, thrown: unknown, subject: string, outcome: AskOutcome): ProblemDetails {
-  const error = withOwnStack(toError(thrown))
+  const error = unmarked(toError(thrown))
   // The texts of these two faults of the server are Troupe's own, so the client may see them.
   const isSchemaFault = error instanceof AccessError && 'cause' in error
   if (isSchemaFault || (error instanceof Problem && error.code === 'INTERNAL')) {

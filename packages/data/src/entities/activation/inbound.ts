@@ -93,8 +93,8 @@ export abstract class Inbound implements Handled {
     return true
   }
 
-  /** Whether it has an idempotency key, which stays free only if it changes nothing. */
-  get hasKey(): boolean {
+  /** Whether it has an idempotency key, which stays free only if it changes nothing, or is an ask for a request with one. */
+  get tracksChanges(): boolean {
     return false
   }
 
@@ -114,8 +114,11 @@ export abstract class Inbound implements Handled {
     return null
   }
 
-  /** Called when a message of its handler was not sent, although `Activation.changes` has counted it. */
-  notSent(): void {}
+  /** Called when an ask of its handler was not sent or has only read, although `Activation.changes` has counted it. */
+  discountAsk(): void {}
+
+  /** Called when a `query` handler has returned its answer. */
+  queried(): void {}
 
   /** Called before the row records a result for it. */
   recording(): void {}

@@ -1,7 +1,7 @@
 import type { Caller } from '@troupe/core'
-import { type Failure, type Outcome, withFrames } from '../format/outcome.ts'
-import { type EntityRequest, REMEMBERED_MS } from '../format/region-protocol.ts'
-import type { RequestId } from '../format/request-ids.ts'
+import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
+import { type EntityRequest, packRead, REMEMBERED_MS, TRACKED_ASK } from '../format/region-protocol.ts'
+import { invitesRetry, type RequestId } from '../format/request-ids.ts'
 import type { RequestRecord } from '../row/deduplication.ts'
 import { refusalAfter } from '../shard/backlog.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
@@ -37,6 +37,12 @@ export class Request extends Inbound implements RequestReceipt {
   #isAdmitted = false
   /** The part of `Activation.changes` that is not its own. Any change before a deferred reply may be. */
   #otherChanges = 0
+  /** Whether it has waited for a request with the same key, which has used the key up. */
+  #repeatsSpentKey = false
+  /** Whether its answer tells the sender that it has only read. */
+  #reportsRead = false
+  /** False after a stash, whose turn may have had effects. */
+  #isFirstTurn = true
 
   /** @param payload a value that the handler may mutate */
   constructor(activation: Activation, sent: EntityRequest, payload: unknown, address: ReturnAddress) {
@@ -79,8 +85,8 @@ export class Request extends Inbound implements RequestReceipt {
     return this
   }
 
-  override get hasKey(): boolean {
-    return this.id?.isKey === true
+  override get tracksChanges(): boolean {
+    return this.id?.isKey === true || this.sent.mode === TRACKED_ASK
   }
 
   override admit(): Admission {
@@ -113,11 +119,16 @@ export class Request extends Inbound implements RequestReceipt {
     return refusal !== null && addsData(row, turn) ? refusal : null
   }
 
-  override notSent(): void {
+  override discountAsk(): void {
     this.#otherChanges++
   }
 
+  override queried(): void {
+    this.#reportsRead = this.sent.mode === TRACKED_ASK && this.#isFirstTurn && !this.#hasChanged
+  }
+
   override recording(): void {
+    this.#isFirstTurn = false
     if (this.id?.isKey === true) this.id.isSpent = this.#hasChanged
   }
 
@@ -126,16 +137,29 @@ export class Request extends Inbound implements RequestReceipt {
   }
 
   override recover(_failure: Failure, cause: FailureCause): Recovery {
-    if (this.hasKey && this.#hasChanged) return 'give-up'
+    if (this.id?.isKey === true && this.#hasChanged) return 'give-up'
     // The typed client repeats a request without its user's knowledge, so a handler that has thrown must not run again.
     return cause === 'threw' && this.id?.isAutomatic === true ? 'give-up' : 'reject'
   }
 
-  override answer(decided: Outcome | null): void {
-    const outcome = this.id === null ? decided : this.id.shown(decided)
+  override answer(outcome: Outcome | null): void {
+    const { codec } = this.activation.type
+    if (this.#reportsRead && outcome instanceof Uint8Array)
+      this.#address.settle(packRead(this.sent, codec.decode(outcome)))
+    else this.#address.answer(this.#shown(outcome), codec)
+    if (this.id === null) return
+    for (const duplicate of this.duplicates ?? []) duplicate.#repeatsSpentKey = this.id.isSpent
+    answerDuplicates(this, this.id.id, outcome)
+  }
+
+  /** Adds the marks that only the node of an HTTP request reads, and removes. */
+  #shown(outcome: Outcome | null): Outcome | null {
     const { mode } = this.sent
-    const needsFrames = this.isRemote && outcome !== null && mode.kind === 'ask' && mode.fingerprint !== undefined
-    this.#address.answer(needsFrames ? withFrames(outcome) : outcome, this.activation.type.codec)
-    if (this.id !== null) answerDuplicates(this, this.id.id, outcome)
+    if (outcome === null || outcome instanceof Uint8Array || mode.kind !== 'ask' || mode.fingerprint === undefined)
+      return outcome
+    const failure = this.isRemote ? withFrames(outcome) : outcome
+    const isSpent = this.id?.isSpent ?? this.#repeatsSpentKey
+    // The requests of WebSocket clients have an empty fingerprint.
+    return isSpent && mode.fingerprint !== '' && invitesRetry(outcome) ? asFinal(failure) : failure
   }
 }

@@ -31,6 +31,7 @@ import {
   wrongId,
 } from '../live/live.ts'
 import { LocalSubscription } from '../live/subscription.ts'
+import type { Carried } from '../routing/pending.ts'
 import type { EntityTypes, JoinedType } from './types.ts'
 
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
@@ -101,10 +102,11 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   ): Promise<Reply<P, K>> {
     const copy = copyOf(payload)
     const all = options as EntityAskOptions | undefined
-    if (this.#sender !== null && all?.id === undefined) this.#sender.changes++
-    return this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
-      this.carry(name, copy, ask.actFor(callerIn(all)), all?.id),
+    const answer: Promise<Reply<P, K>> = this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
+      this.carry(name, copy, ask.actFor(callerIn(all)), { id: all?.id, onRead: this.#sender?.onRead }),
     )
+    if (all?.id === undefined) this.#sender?.countSent(answer)
+    return answer
   }
 
   /** Asks for an HTTP request, whose id must not return with another fingerprint. The payload is not copied. @internal */
@@ -115,7 +117,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   ): Promise<unknown> {
     const waiting = this.waitOptionsOf(timeoutMs === undefined ? undefined : { timeoutMs })
     return this.#types.carrier.ask(this, name, waiting, (ask) =>
-      this.carry(name, payload, ask.actFor(caller), id, fingerprint),
+      this.carry(name, payload, ask.actFor(caller), { id, fingerprint }),
     )
   }
 
@@ -140,12 +142,12 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   /** Sends an ask that has already started. @internal */
-  carry(name: string, payload: unknown, ask: PendingAsk, id?: string, fingerprint?: string): void {
+  carry(name: string, payload: unknown, ask: PendingAsk, carried?: Carried): void {
     const router = this.#joined?.router
-    const wrong = wrongId(id)
+    const wrong = wrongId(carried?.id)
     if (wrong !== null) ask.reject('not-sent', 'not-serializable', wrong.message, { cause: wrong })
     else if (router === undefined) ask.reject('not-sent', 'not-found', this.#notJoined)
-    else router.ask(this, name, payload, ask, id, fingerprint)
+    else router.ask(this, name, payload, ask, carried)
   }
 
   get #notJoined(): string {
@@ -154,7 +156,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   /** Sends a message. It has no deadline, is resent if the entity moves, and is handled once. @returns true */
   tell<K extends MessageName<P>>(name: K, ...rest: Payload<P, K>): boolean {
-    if (this.#sender !== null) this.#sender.changes++
+    this.#sender?.countSent(null)
     this.#tell(name, rest[0], null)
     return true
   }
@@ -238,5 +240,6 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
 /** Counts the messages that would take effect again if their handler ran again. */
 interface Sender {
-  changes: number
+  readonly onRead: (() => void) | undefined
+  countSent(answer: Promise<unknown> | null): void
 }

@@ -18,6 +18,12 @@ import type { EntityAskOptions } from '../live/live.ts'
 import { checkIndexes, type Indexes } from '../row/indexes.ts'
 import type { EntityRef } from './entity-ref.ts'
 
+/** Options of an entity's `ctx.ask`. */
+export interface ContextAskOptions extends EntityAskOptions {
+  /** Declares that the ask may be repeated, as a read may. It then does not use up the `Idempotency-Key` of the current request. */
+  readonly idempotent?: boolean
+}
+
 /** The context of an entity: an actor's context plus durable state. */
 export interface EntityContext<P> extends Context<P> {
   /** The key of this entity. */
@@ -70,7 +76,7 @@ export interface EntityContext<P> extends Context<P> {
   ask<Q, K extends MessageName<Q>>(
     ref: Ref<Q>,
     name: K,
-    ...payloadAndOptions: [...payload: Payload<Q, K>, options?: EntityAskOptions]
+    ...payloadAndOptions: [...payload: Payload<Q, K>, options?: ContextAskOptions]
   ): Promise<Reply<Q, K>>
   /**
    * Sends a message when the current turn is saved, and not at all if it fails. A message to an entity is saved with the turn, and

@@ -14,6 +14,7 @@ import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
 import type {
   AlarmTime,
+  ContextAskOptions,
   EntityEvents,
   EntityFollower,
   EntityRows,
@@ -25,7 +26,6 @@ import type {
 import { EntityRef } from '../api/entity-ref.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
 import { eventNumberOf, eventRow } from '../format/row-keys.ts'
-import type { EntityAskOptions } from '../live/live.ts'
 import { ALARM_OPTIONS, type AnyAlarmOptions, type Declaration } from '../runner/declarations.ts'
 import { EntityState } from '../runner/entity-state.ts'
 import type { AnyProtocol, Life } from '../runner/life.ts'
@@ -265,7 +265,7 @@ export class LifeContext {
           protocol?.id,
         )
       checkEntityKey(key)
-      return new EntityRef(types, name, key, this.#life.activation)
+      return new EntityRef(types, name, key, this.#life)
     }
   }
 
@@ -274,7 +274,7 @@ export class LifeContext {
   }
 
   get ask() {
-    return (ref: Target, name: string, payload?: unknown, options?: EntityAskOptions): Promise<unknown> =>
+    return (ref: Target, name: string, payload?: unknown, options?: ContextAskOptions): Promise<unknown> =>
       ask(this.#life, ref, name, payload, options)
   }
 
@@ -362,6 +362,7 @@ export class LifeContext {
     return (work: Promise<unknown>, name: string, onError?: string): void => {
       const life = this.#life
       life.ctx.pipe(typeof work?.then === 'function' ? life.background.track(work) : work, name, onError)
+      life.background.pipes++
     }
   }
 }

@@ -1,15 +1,15 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
-import { AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
+import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
 import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
-import type { Activation } from '../activation/activation.ts'
 import { commitOutcome } from '../activation/commit.ts'
-import type { Inbound } from '../activation/inbound.ts'
+import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'
 import { storedName } from '../format/callers.ts'
 import { packPayload } from '../format/durable-message.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import type { EntityAskOptions } from '../live/live.ts'
+import type { Carried } from '../routing/pending.ts'
 import type { Call, Life } from '../runner/life.ts'
 import { encodeAnswer, refusalOf } from '../runner/replies.ts'
 import { encoded } from '../turn/limits.ts'
@@ -78,21 +78,18 @@ export function ask(
   ref: Target,
   name: string,
   payload?: unknown,
-  options?: EntityAskOptions,
+  options?: ContextAskOptions,
 ): Promise<unknown> {
-  const answer = startAsk(life, ref, name, payload, options)
-  const isRepeatable = ref instanceof EntityRef && options?.id !== undefined
-  if (!isRepeatable) countAsChange(life.activation, life.message, answer)
+  const isRepeatable = options?.idempotent === true || (ref instanceof EntityRef && options?.id !== undefined)
+  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), isRepeatable ? undefined : life.onRead)
+  if (!isRepeatable) life.countSent(answer)
   return answer
 }
 
-/** An ask may change its target, unless it is not sent. @param message the message that it is made for */
-function countAsChange(activation: Activation, message: Inbound | null, answer: Promise<unknown>): void {
-  activation.changes++
-  if (message?.hasKey !== true) return
-  answer.catch((error) => {
-    if (error instanceof AskError && error.outcome === 'not-sent') message.notSent()
-  })
+function optionsForTarget(options: ContextAskOptions | undefined): EntityAskOptions | undefined {
+  if (typeof options?.idempotent !== 'boolean') return options
+  const { idempotent: _, ...others } = options
+  return others
 }
 
 function startAsk(
@@ -101,6 +98,7 @@ function startAsk(
   name: string,
   payload?: unknown,
   options?: EntityAskOptions,
+  onRead?: () => void,
 ): Promise<unknown> {
   const { ctx, activation } = life
   const copy = copyOf(payload)
@@ -108,7 +106,7 @@ function startAsk(
   if (!(ref instanceof ActorRef)) return released(life, () => askOfActor(ref, name, copy, options))
   // The ask starts now, with the deadline of this turn. It is sent when earlier turns are saved.
   const start = (pending: PendingAsk): void =>
-    release(life, () => send(life, ref as ActorRef<never>, name, copy, pending, options?.id))
+    release(life, () => send(life, ref as ActorRef<never>, name, copy, pending, { id: options?.id, onRead }))
   const waiting = ref instanceof EntityRef ? ref.waitOptionsOf(options) : (options ?? {})
   return askOfActor({ ask: () => activation.type.carrier.ask(ref, name, waiting, start) }, name)
 }
@@ -119,14 +117,14 @@ function send(
   name: string,
   payload: unknown,
   pending: PendingAsk,
-  id?: string,
+  carried?: Carried,
 ): void {
   const { shard, type, key } = life.activation
   if (pending.settled) return
   if (ref instanceof EntityRef) {
     const own = type.types.refTo(ref.type, ref.key)
     shard.outbox.after(key, ref.path, () => {
-      if (!pending.settled) own.carry(name, payload, pending, id)
+      if (!pending.settled) own.carry(name, payload, pending, carried)
     })
     return
   }
@@ -150,7 +148,7 @@ export function forward(life: Life, to: Target, { name, payload }: Call): Forwar
     const options = { timeoutMs: inbound.remainingMs()! }
     const start = (pending: PendingAsk): void => send(life, to as ActorRef<never>, name, copy, pending.actFor(caller))
     const answer = to instanceof ActorRef ? carrier.ask(to, name, options, start, false) : to.ask(name, copy, options)
-    countAsChange(activation, inbound, answer)
+    life.countSent(answer, inbound)
     return encodeAnswer(activation, inbound, await answer)
   }
   life.turnFor('ctx.forward').forward = carrier.bound(() => {

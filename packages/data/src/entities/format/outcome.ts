@@ -70,8 +70,8 @@ export function thrown(error: unknown): Failure {
 const FRAMES = '\0frames\0'
 
 /** Adds the stack of a thrown error to its message, for the log of the node that has taken an HTTP request. */
-export function withFrames(outcome: Outcome): Outcome {
-  if (outcome instanceof Uint8Array || outcome.outcome !== 'failed' || isReplied(outcome.cause)) return outcome
+export function withFrames(outcome: Failure): Failure {
+  if (outcome.outcome !== 'failed' || isReplied(outcome.cause)) return outcome
   const { cause } = outcome
   const { message, name, code } = textsOf(cause)
   const frames = String(read(cause, 'stack')).match(/^ +at .*$/gm) ?? []
@@ -79,8 +79,12 @@ export function withFrames(outcome: Outcome): Outcome {
   return { ...outcome, cause: new ReplyError(text, name, code, undefined, isRetryable(cause)) }
 }
 
-/** Reverses {@link withFrames}. Any other error stays as it is. */
-export function withOwnStack(error: Error): Error {
+/** Reverses {@link asFinal} and {@link withFrames}. Any other error stays as it is. */
+export function unmarked(error: Error): Error {
+  return withOwnStack(withOwnName(error))
+}
+
+function withOwnStack(error: Error): Error {
   if (!(error instanceof ReplyError) || !error.message.includes(FRAMES)) return error
   const [message = '', frames] = error.message.split(FRAMES)
   const restored = new ReplyError(message, error.causeName, error.causeCode, undefined, error.retryable)
@@ -88,15 +92,24 @@ export function withOwnStack(error: Error): Error {
   return restored
 }
 
-/** Ends the name of an error that is stored for its key. A failure between nodes has no field for that, and HTTP shows no names. */
+/** Ends the name of an error that is stored for its key. A failure between nodes has no field for that. */
 const FINAL = ' (final)'
 
 /** Marks a refusal that a retry would only get again. Its request has changed something, so its outcome is never `not-sent`. */
 export function asFinal(failure: Failure): Failure {
-  const [_outcome, _reason, message, name, code, retryable, replied] = storedFailure(failure)
-  const cause = new ReplyError(message, name + FINAL, code, undefined, retryable)
-  cause.stack = String(read(failure.cause, 'stack'))
-  return { outcome: 'failed', reason: 'refused', cause: replied === true ? markReplied(cause) : cause }
+  const [_outcome, _reason, _message, name, code] = storedFailure(failure)
+  return { outcome: 'failed', reason: 'refused', cause: renamed(failure.cause, name + FINAL, code) }
+}
+
+function withOwnName(error: Error): Error {
+  if (!(error instanceof ReplyError) || !error.causeName.endsWith(FINAL)) return error
+  return renamed(error, error.causeName.slice(0, -FINAL.length), error.causeCode)
+}
+
+function renamed(error: Error, name: string, code: string | null): Error {
+  const copy = new ReplyError(textsOf(error).message, name, code, undefined, isRetryable(error))
+  copy.stack = String(read(error, 'stack'))
+  return isReplied(error) ? markReplied(copy) : copy
 }
 
 /** Whether an ask has ended with a failure of {@link asFinal}. */

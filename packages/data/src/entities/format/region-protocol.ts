@@ -130,6 +130,8 @@ export type Mode =
   | { readonly kind: 'durable'; readonly source: Source }
 
 export const ASK: Mode = { kind: 'ask', id: null }
+/** An ask whose sender needs to know whether it has only read: see {@link packRead}. It is compared by identity. */
+export const TRACKED_ASK: Mode = { kind: 'ask', id: null }
 export const TELL: Mode = { kind: 'tell' }
 
 export type PackedRequest = readonly [
@@ -150,7 +152,9 @@ export type PackedRequest = readonly [
   caller: Caller | null,
   stagedBytes?: number | null,
   /** Present for an HTTP request: its digest, or empty if it has no id. Nodes of 0.1.0 ignore it. */
-  fingerprint?: string,
+  fingerprint?: string | undefined,
+  /** Present for a {@link TRACKED_ASK}. Nodes up to 0.2.0 ignore it, and so never report a read. */
+  isTracked?: true,
 ]
 
 /** The id of an ask, 1 for a tell, or a source. */
@@ -177,6 +181,7 @@ export function packRequest(request: EntityRequest): PackedRequest {
     request.stagedBytes,
   ]
   if (mode.kind === 'ask' && mode.fingerprint !== undefined) packed.push(mode.fingerprint)
+  else if (mode === TRACKED_ASK) packed.push(undefined, true)
   return packed
 }
 
@@ -195,7 +200,7 @@ export function unpackRequest(packed: PackedRequest): EntityRequest {
     payload: packed[10],
     trace: packed[11],
     settled: packed[12],
-    mode: unpackMode(packed[13], packed[16]),
+    mode: packed[17] === true ? TRACKED_ASK : unpackMode(packed[13], packed[16]),
     caller: packed[14],
     stagedBytes: packed[15] ?? null,
   }
@@ -212,6 +217,20 @@ function unpackMode(packed: PackedMode, fingerprint: string | undefined): Mode {
   return typeof packed === 'string'
     ? { kind: 'ask', id: packed, fingerprint }
     : { kind: 'durable', source: unpackSource(packed) }
+}
+
+type PackedRead = readonly [mark: string, number: number, answer: unknown]
+
+/** The answer of a query that has changed nothing. It names its request, which no handler knows, and so differs from any other answer. */
+export function packRead({ client, number }: EntityRequest, answer: unknown): PackedRead {
+  return [`\0read ${client}`, number, answer]
+}
+
+/** @returns null for any other answer */
+export function unpackRead(client: string, number: number, packed: unknown): { readonly answer: unknown } | null {
+  return Array.isArray(packed) && packed[0] === `\0read ${client}` && packed[1] === number
+    ? { answer: packed[2] }
+    : null
 }
 
 /** A router stops retrying a message without a deadline when its shard has been unreachable for this long. */

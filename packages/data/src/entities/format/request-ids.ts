@@ -2,7 +2,7 @@ import { DataCodec, TroupeError } from '@troupe/core'
 import { isRetryable, markReplied } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
-import { asFinal, type Failure, loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
+import { type Failure, loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
 import { REMEMBERED_MS } from './region-protocol.ts'
 import { idRow } from './row-keys.ts'
 
@@ -121,15 +121,10 @@ export class RequestId {
     const expiresAtMs = Math.max(keptUntilMs, ...others.map((other) => other.keptUntilMs))
     return { key: this.row, value: codec.encode(entries.map(packEntry)).slice(), expiresAtMs }
   }
-
-  /** The outcome as its sender gets it. An HTTP client must not be told to retry with a spent key. */
-  shown(outcome: Outcome | null): Outcome | null {
-    // The requests of WebSocket clients have an empty fingerprint.
-    return this.isSpent && this.fingerprint !== '' && invitesRetry(outcome) ? asFinal(outcome) : outcome
-  }
 }
 
-function invitesRetry(outcome: Outcome | null): outcome is Failure {
+/** Whether an HTTP client would be told to retry. */
+export function invitesRetry(outcome: Outcome | null): outcome is Failure {
   if (outcome === null || outcome instanceof Uint8Array) return false
   const [kind, _reason, _message, _name, code] = storedFailure(outcome)
   return kind === 'not-sent' || (kind === 'failed' && (isRetryable(outcome.cause) || TRANSIENT_CODES.has(code)))

@@ -21,6 +21,14 @@ export interface Outgoing {
   readonly caller: Caller | null
   readonly ask: PendingAsk | null
   readonly listener: DeliveryListener | null
+  /** Called before the answer if the ask has only read. */
+  readonly onRead?: (() => void) | undefined
+}
+
+/** The optional parts of an ask. */
+export interface Carried extends Pick<Outgoing, 'onRead'> {
+  readonly id?: string | undefined
+  readonly fingerprint?: string | undefined
 }
 
 /** The transfer of a large payload ahead of its request. */

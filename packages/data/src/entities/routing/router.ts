@@ -24,12 +24,15 @@ import {
   REPEATED_MS,
   type Region,
   TELL,
+  TRACKED_ASK,
+  unpackRead,
 } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import { Copier } from '../format/values.ts'
 import { FailureReports } from './failure-reports.ts'
 import {
   type AttemptFailure,
+  type Carried,
   type DeliveryListener,
   isFinal,
   type Outgoing,
@@ -123,10 +126,11 @@ export class Router {
   // The way there
 
   /** @param payload a copy that is never mutated */
-  ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string, fingerprint?: string): void {
+  ask(to: Target, name: string, payload: unknown, ask: PendingAsk, { id, fingerprint, onRead }: Carried = {}): void {
     const trace = this.#carrier.traceOf(name, 'ask', to)
-    const mode: Mode = (id ?? fingerprint) === undefined ? ASK : { kind: 'ask', id: id ?? null, fingerprint }
-    this.#add({ key: to.key, name, payload, trace, mode, caller: ask.caller, ask, listener: null })
+    const plain = onRead === undefined ? ASK : TRACKED_ASK
+    const mode: Mode = (id ?? fingerprint) === undefined ? plain : { kind: 'ask', id: id ?? null, fingerprint }
+    this.#add({ key: to.key, name, payload, trace, mode, caller: ask.caller, ask, listener: null, onRead })
   }
 
   tell(to: Target, name: string, payload: unknown, caller: Caller | null = null): void {
@@ -225,7 +229,11 @@ export class Router {
     route.endStall()
     if (!this.#remove(pending)) return
     pending.outcome = 'answered'
-    pending.message.ask?.settle(value)
+    const { ask, onRead } = pending.message
+    const read = onRead === undefined ? null : unpackRead(this.client, pending.number, value)
+    // Another attempt may have run the handler too.
+    if (read !== null && pending.attempts === 1) onRead?.()
+    ask?.settle(read === null ? value : read.answer)
     pending.message.listener?.ended(true)
   }
 

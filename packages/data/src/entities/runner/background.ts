@@ -17,20 +17,22 @@ export class Background {
   isRegistered = false
   /** `ctx.self`, once it is used or has ended. */
   self: AnyRef | null = null
+  /** The number of pipes so far. The message of one waits for the running handler, even if its work has ended. */
+  pipes = 0
   readonly #life: Life
   /** Running tasks, pipes and sleeps. */
-  #work = 0
+  readonly #work = new Set<object>()
 
   constructor(life: Life) {
     this.#life = life
   }
 
   get isWorking(): boolean {
-    return this.#work > 0
+    return this.#work.size > 0
   }
 
-  /** The number of its open tasks, pipes and sleeps. */
-  get work(): number {
+  /** One token for each open task, pipe and sleep. */
+  get work(): ReadonlySet<object> {
     return this.#work
   }
 
@@ -43,14 +45,14 @@ export class Background {
   /** Keeps the entity in memory while `work` runs. @param isTask whether its changes are saved as soon as it ends */
   track<T>(work: PromiseLike<T>, isTask = false): Promise<T> {
     const life = this.#life
-    this.#work++
     // Call `then` only once, because some thenables start their work on each call.
     const promise = Promise.resolve(work)
     const ended = (): void => {
-      this.#work--
+      this.#work.delete(ended)
       life.isUnchecked = true
       life.runner.tidyLater()
     }
+    this.#work.add(ended)
     promise.then(() => {
       ended()
       if (isTask && life.phase === 'idle') life.turnFor('a task')

@@ -1,4 +1,4 @@
-import { type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
+import { AskError, type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
 import {
   type ActorRef,
   Channel,
@@ -66,8 +66,8 @@ export class Life {
   #ownMessage: Call | null = null
   /** The effects since the last turn; null without any. */
   #turn: Turn<Inbound> | null = null
-  /** The open work at the start of the running handler; null unless its message has a key. */
-  #workBefore: number | null = null
+  /** The open work at the start of the running handler; null unless its message tracks its changes. */
+  #workBefore: { readonly open: ReadonlySet<object>; readonly pipes: number } | null = null
   /** Few incarnations need these. */
   #background: Background | null = null
   #replies: Replies | null = null
@@ -218,7 +218,7 @@ export class Life {
     const role = roleOf(handler)
     this.#enter('running')
     this.message = message
-    this.#workBefore = message?.hasKey === true ? this.#openWork : null
+    this.#workBefore = message?.tracksChanges === true ? { open: new Set(this.#openWork), pipes: this.#pipes } : null
     let promise: Promise<unknown> | null
     try {
       const result = handler.call(this.handlers, payload)
@@ -258,6 +258,7 @@ export class Life {
     const refusal = turn.hasEffects && role !== 'finishing' ? message?.growthRefusal(turn) : null
     if (refusal) return void this.#refuse(refusal)
     if (message !== null && this.#leavesWork(turn.results.get(message)!)) activation.changes++
+    if (isQueryAlone && message !== null && turn.results.get(message) instanceof Uint8Array) message.queried()
     startCommit(activation, turn)
     this.state?.applied(turn)
     this.#replies?.applied(turn)
@@ -265,13 +266,19 @@ export class Life {
     if (turn.isForgotten || turn.isStopping) this.runner.retire('stopped')
   }
 
-  /** Whether a request with a key is answered while work that it has started may still change the entity. */
+  /** Whether a request that tracks its changes is answered while work that it has started may still change the entity. */
   #leavesWork(result: Result): boolean {
-    return this.#workBefore !== null && typeof result !== 'string' && this.#openWork > this.#workBefore
+    const before = this.#workBefore
+    if (before === null || typeof result === 'string') return false
+    return this.#pipes > before.pipes || this.#openWork.some((work) => !before.open.has(work))
   }
 
-  get #openWork(): number {
-    return (this.#background?.work ?? 0) + spawnedActor.resourcesOf(this.ctx.self).length
+  get #openWork(): readonly object[] {
+    return [...(this.#background?.work ?? []), ...spawnedActor.resourcesOf(this.ctx.self)]
+  }
+
+  get #pipes(): number {
+    return this.#background?.pipes ?? 0
   }
 
   /** Discards a turn for which the store has no room. The handler has not failed, so the supervision is not involved. */
@@ -337,6 +344,26 @@ export class Life {
     this.#turn ??= new Turn()
     if (this.#phase === 'idle') this.runner.wake()
     return this.#turn
+  }
+
+  /**
+   * Counts a message that leaves outside of a commit as a change, unless it is an ask that ends as `not-sent`.
+   *
+   * @param answer null for a tell
+   * @param message the message that it is sent for
+   */
+  countSent(answer: Promise<unknown> | null, message: Inbound | null = this.message): void {
+    this.activation.changes++
+    if (message?.tracksChanges !== true) return
+    answer?.catch((error) => {
+      if (error instanceof AskError && error.outcome === 'not-sent') message.discountAsk()
+    })
+  }
+
+  /** Takes back the count of an ask that has only read. Undefined unless the running message tracks its changes. */
+  get onRead(): (() => void) | undefined {
+    const { message } = this
+    return message?.tracksChanges === true ? () => message.discountAsk() : undefined
   }
 
   /** The effects since the last turn; null without any. */

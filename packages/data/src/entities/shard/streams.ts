@@ -53,6 +53,10 @@ export class ReturnAddress {
     if (origin !== null && outcome !== null) answerWith(outcome, origin, codec)
   }
 
+  settle(value: unknown): void {
+    this.#close()?.settle(value)
+  }
+
   /** Makes the router resend the request to the next owner of the shard. */
   move(moved: Error): void {
     this.#close()?.fail(moved, 'refused')
