@@ -3,11 +3,11 @@ import { type ActorSystem, actor, oneForOne, protocol, type Ref } from 'troupe'
 import { singleton } from 'troupe/cluster'
 import { balancer, node } from 'troupe/strategies/balancing'
 import { cache, MemoryStore } from 'troupe/strategies/caching'
-import { appoint, type Replica, replica } from 'troupe/strategies/replication'
+import { appoint, type QueryableReplica, replica } from 'troupe/strategies/replication'
 import type { Strategies } from './flags.ts'
 
 type Link = { key: string; url: string | undefined }
-type Table = Replica<Link, void, string, string | undefined>
+type Table = QueryableReplica<Link, void, string, string | undefined>
 type Links = Pick<Table, 'write' | 'query'>
 const Table = protocol<Table>('table')
 const Links = protocol<Links>('links')

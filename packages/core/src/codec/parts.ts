@@ -59,8 +59,8 @@ export function estimateBytes(value: unknown, limit: number = Number.MAX_VALUE, 
   if (shape === 'bytes') return bytes + (value as ArrayBuffer).byteLength
   if (shape === 'date') return 3 * ITEM_BYTES
   if (shape === 'atom') return 16 * ITEM_BYTES + String(value).length
-  // A walk would use up an iterator.
-  if (shape === 'refused' || (shape === 'array' && 'next' in value)) return Infinity
+  // A walk may use up an iterable of an unknown class, or never end.
+  if (shape === 'refused' || shape === 'array') return Infinity
   if (shape === 'json') return estimateBytes(jsonOf(value), limit, depth + 1)
   if (shape === 'object') {
     for (const key of Object.keys(value)) {

@@ -2,7 +2,7 @@ import { type AnyRef, type AskError, checkOptions, is, type Ref } from '@troupe/
 import { nodeOf, withLag } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 import { NotAppointedError } from './errors.ts'
-import type { Replica, ReplicaStatus } from './replica-protocol.ts'
+import type { QueryableReplica, Replica, ReplicaInner, ReplicaStatus } from './replica-protocol.ts'
 import { comparePositions, START } from './replication-log.ts'
 import { type Group, isSameHistory } from './standing.ts'
 
@@ -23,10 +23,10 @@ export interface AppointOptions {
   readonly timeoutMs?: number
 }
 
-export interface Appointment<O, R, Q = never, A = unknown> {
-  readonly primary: Ref<Replica<O, R, Q, A>>
+export interface Appointment<O, R, P = Replica<O, R>> {
+  readonly primary: Ref<P>
   /** The other replicas that answered. They are the backups of the new primary. */
-  readonly backups: readonly Ref<Replica<O, R, Q, A>>[]
+  readonly backups: readonly Ref<P>[]
 }
 
 /**
@@ -37,11 +37,16 @@ export interface Appointment<O, R, Q = never, A = unknown> {
  * @throws {NotAppointedError} when too few replicas with the data answer. A replica that has already adopted this epoch
  *   or a greater one does not answer
  */
-export function appoint<O, R, Q = never, A = unknown>(
-  replicas: readonly Ref<Replica<O, R, Q, A>>[],
+export function appoint<O, R, Q, A>(
+  replicas: readonly Ref<QueryableReplica<O, R, Q, A>>[],
   epoch: number,
   options?: AppointOptions,
-): Promise<Appointment<O, R, Q, A>>
+): Promise<Appointment<O, R, QueryableReplica<O, R, Q, A>>>
+export function appoint<O, R>(
+  replicas: readonly Ref<Replica<O, R>>[],
+  epoch: number,
+  options?: AppointOptions,
+): Promise<Appointment<O, R>>
 export async function appoint(
   replicas: readonly Vote['ref'][],
   epoch: number,
@@ -59,6 +64,12 @@ export async function appoint(
   )
   const votes = answers.filter((answer) => 'position' in answer).sort(mostAdvancedFirst)
   const absences = answers.filter((answer) => 'error' in answer)
+  if (votes.length < (options.minimum ?? 1) && isFirst(epoch, votes, absences)) {
+    // Only this call knows that its epoch stays without a primary. Slow replicas are told too, but not awaited.
+    const report = ({ ref }: Vote | Absence) => (ref as Ref<ReplicaInner>).ask('$vacant', epoch, inTime(ref))
+    void Promise.allSettled(absences.map(report))
+    await Promise.allSettled(votes.map(report))
+  }
   const { winner, group } = elect(epoch, votes, absences, options)
   const primary = winner.ref
   const backups = votes.slice(1).map(({ ref }) => ref)
@@ -87,7 +98,7 @@ function elect(
   options: AppointOptions,
 ): { readonly winner: Vote; readonly group: Group } {
   const { minimum = 1 } = options
-  const stale = absences.find(({ error }) => refusalOf(error) === 'STALE_EPOCH')
+  const stale = absences.find(isStale)
   const refusal = (count: number, ...reasons: string[]): NotAppointedError => {
     const why = [...reasons, ...absences.map(({ error }) => String(error))].join('; ')
     // With this cause, a singleton gets a higher token.
@@ -106,10 +117,10 @@ function elect(
     options.size ?? Math.max(votes.length + silent.length, ...votes.map(({ standing }) => standing?.size ?? 0))
   const isNoneMissing = silent.length === 0 && votes.length + absences.length >= size
   // No epoch lies in between, in which the missing replicas could have acknowledged writes on their own.
-  const isSuccessor = stale === undefined && (epoch === 1 || votes.some((vote) => hasLed(vote, epoch - 1)))
+  const isSuccessor = stale === undefined && votes.some((vote) => hasLed(vote, epoch - 1))
   const uncounted = votes.filter((vote) => !countsFor(vote, winner))
   const count = votes.length - uncounted.length
-  if (count < minimum && !isNoneMissing && !isSuccessor) {
+  if (count < minimum && !isNoneMissing && !isSuccessor && !isFirst(epoch, votes, absences)) {
     throw refusal(
       count,
       `not counted, because they lack data that a missing replica may have: ${uncounted.map(({ ref }) => ref).join(', ')}`,
@@ -118,6 +129,16 @@ function elect(
   }
   const origin = winner.standing?.origin ?? (hasWrites(winner) ? null : winner.ref.id)
   return { winner, group: { origin, size, floor: winner.standing?.floor ?? START } }
+}
+
+/** Whether no earlier epoch has had a primary, so that no replica can have data. */
+function isFirst(epoch: number, votes: readonly Vote[], absences: readonly Absence[]): boolean {
+  if (absences.some(isStale) || votes.some((vote) => vote.standing !== undefined || hasWrites(vote))) return false
+  return epoch === 1 || votes.some(({ vacantUpTo }) => vacantUpTo === epoch - 1)
+}
+
+function isStale({ error }: Absence): boolean {
+  return refusalOf(error) === 'STALE_EPOCH'
 }
 
 function mostAdvancedFirst(a: Vote, b: Vote): number {

@@ -28,7 +28,7 @@ export {
 } from './quorum-register.ts'
 export type { RegisterEntry, Stamp } from './register-entry.ts'
 export { type ReplicaOptions, replica } from './replica.ts'
-export { type BackupStatus, Replica, type ReplicaStatus } from './replica-protocol.ts'
+export { type BackupStatus, type QueryableReplica, Replica, type ReplicaStatus } from './replica-protocol.ts'
 export { NoMajorityError } from './replica-set.ts'
 export type { Position } from './replication-log.ts'
 export type { StateMachine } from './state-machine.ts'

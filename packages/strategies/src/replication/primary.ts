@@ -1,5 +1,5 @@
 import type { Cancellable, Context, Deferred, Forwarded, Ref } from '@troupe/core'
-import { estimateBytes, split } from '@troupe/core/internal'
+import { estimateBytes, Joiner, split } from '@troupe/core/internal'
 import type { Copy } from './copy.ts'
 import { NotReplicatedError } from './errors.ts'
 import { Follower } from './follower.ts'
@@ -51,7 +51,7 @@ export class Primary {
   }
 
   /** @throws {NotSerializableError} before anything has changed */
-  write(operation: unknown): Deferred<unknown> | Forwarded {
+  write(given: unknown): Deferred<unknown> | Forwarded {
     const backups = this.followers.length
     const needed = this.#needed()
     // There are too few backups, and nothing was done yet.
@@ -60,7 +60,7 @@ export class Primary {
         new NotReplicatedError(this.#strategy.name, needed, backups, 'not-sent', 'too few are available'),
       )
     }
-    const bytes = this.#measure(operation, needed)
+    const { operation, bytes } = this.#prepare(given, needed)
     const sequence = this.#copy.position.sequence + 1
     const { remainingMs } = this.#ctx
     const reply = this.#ctx.reply<unknown>()
@@ -133,12 +133,23 @@ export class Primary {
     return this.#strategy.acknowledgements(this.followers.length)
   }
 
-  /** Returns the size of an operation. Throws for one that the required backups cannot get: it would block all later writes. */
-  #measure(operation: unknown, needed: number): number {
-    const bytes = estimateBytes(operation)
-    if (bytes < Infinity) return bytes
-    if (needed <= this.followers.filter(({ isRemote }) => !isRemote).length) return bytes
-    return [...split(operation, 'write')].reduce((sum, part) => sum + part.bytes.length, 0)
+  /**
+   * Returns an operation as the log keeps it, with its size. Throws for one that the required backups cannot get: it would block
+   * all later writes.
+   */
+  #prepare(operation: unknown, needed: number): { readonly operation: unknown; readonly bytes: number } {
+    try {
+      const bytes = estimateBytes(operation)
+      if (bytes < Infinity || !this.followers.some(({ isRemote }) => isRemote)) return { operation, bytes }
+      // Encoding uses up an iterator, so all replicas apply the decoded operation.
+      const parts = [...split(operation, 'write')]
+      const joiner = new Joiner()
+      for (const part of parts) joiner.add(part)
+      return { operation: joiner.value, bytes: parts.reduce((sum, part) => sum + part.bytes.length, 0) }
+    } catch (error) {
+      if (needed > this.followers.filter(({ isRemote }) => !isRemote).length) throw error
+      return { operation, bytes: Infinity }
+    }
   }
 
   /** Sends in a later turn, so that queued writes share a message, and no ask inherits the deadline of a writer. */

@@ -3,14 +3,12 @@ import type { ValuePart } from '@troupe/core/internal'
 import type { LogEntry, Position } from './replication-log.ts'
 import type { Group, Standing } from './standing.ts'
 
-/** The messages of a replica. `O` is an operation, `R` its result, `Q` a query, `A` its answer. */
-export interface Replica<O, R, Q = never, A = unknown> {
+/** The messages of a replica. `O` is an operation, `R` its result. */
+export interface Replica<O, R> {
   /** Orders, replicates and applies an operation. Backups reject it with NOT_PRIMARY. */
   write: (operation: O) => R
   /** Returns a snapshot of the state. The primary has every acknowledged write, a backup those that it has received. */
   read: () => unknown
-  /** Answers with the state machine's `query`, from the same state as `read`. Only the answer is sent. */
-  query: (query: Q) => A
   /**
    * Adopts a greater epoch, and rejects messages of earlier ones from then on. Returns the position of this replica.
    */
@@ -22,6 +20,12 @@ export interface Replica<O, R, Q = never, A = unknown> {
   /** Sent by the primary: the whole state up to `position`. */
   $install: (request: Install) => Appended
   $status: () => ReplicaStatus
+}
+
+/** The messages of a replica whose state machine has a method `query`. `Q` is a query, `A` its answer. */
+export interface QueryableReplica<O, R, Q, A> extends Replica<O, R> {
+  /** Answers with the state machine's `query`, from the same state as `read`. Only the answer is sent. */
+  query: (query: Q) => A
 }
 
 export interface View {
@@ -73,6 +77,8 @@ export interface ReplicaStatus {
   readonly applied: number
   /** For `appoint`. Absent until the replica has joined a group. */
   readonly standing?: Standing
+  /** For `appoint`: no epoch up to this one has had a primary. Absent unless the group's first appointment has failed. */
+  readonly vacantUpTo?: number
   /** Only from a primary, in the order of the appointment. */
   readonly backups?: readonly BackupStatus[]
 }
@@ -90,8 +96,10 @@ export interface BackupStatus {
 
 export const Replica: Protocol<Replica<unknown, unknown>> = protocol<Replica<unknown, unknown>>('replica')
 
-/** The messages of a replica, including `$part` and those that it sends to itself. */
-export interface ReplicaInner extends Replica<unknown, unknown, unknown> {
+/** The messages of a replica, including `$vacant`, `$part` and those that it sends to itself. */
+export interface ReplicaInner extends QueryableReplica<unknown, unknown, unknown, unknown> {
+  /** Sent by an `appoint` that has failed: no epoch up to this one has had a primary. */
+  $vacant: (epoch: number) => void
   $part: (part: Part) => Appended
   $answered: (answer: Answer) => void
   $tick: (backup: BackupKey) => void

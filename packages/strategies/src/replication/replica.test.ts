@@ -84,7 +84,7 @@ test('a backup that has rejoined without the writes of its absence is not appoin
   await t.throwsAsync(group.appoint('c'), REFUSED)
 })
 
-test('a new group starts without one of its replicas only in epoch 1', async (t) => {
+test('a new group starts without one of its replicas in epoch 1, but not after unknown epochs', async (t) => {
   const [first, later] = [await start(), await start()]
   for (const { network } of [first, later]) network.hold('c', 'control')
 
@@ -92,6 +92,28 @@ test('a new group starts without one of its replicas only in epoch 1', async (t)
   await t.throwsAsync(later.appoint('abc', { minimum: 2 }), REFUSED)
   later.network.heal()
   t.is(await later.appoint('abc', { minimum: 2 }), 'a')
+})
+
+test('a new group starts without one of its replicas after failed attempts, but only once', async (t) => {
+  const group = await start()
+  const options = { minimum: 2, size: 3 }
+  for (const epoch of [1, 2]) await t.throwsAsync(group.appoint('a', options, epoch), REFUSED)
+  t.is(await group.appoint('ba', options, 3), 'b')
+  await group.write('b', 'x')
+
+  await group.restart('a')
+  await t.throwsAsync(group.appoint('a', options, 4), REFUSED)
+  await t.throwsAsync(group.appoint('ac', options, 5), REFUSED)
+})
+
+test('the witness of a failed first attempt does not outvote a group that has started without it', async (t) => {
+  const group = await start()
+  const options = { minimum: 2, size: 3 }
+  await t.throwsAsync(group.appoint('a', options, 1), REFUSED)
+  await group.write(await group.appoint('bc', {}, 2), 'x')
+  await group.restart('b')
+
+  await t.throwsAsync(group.appoint('ab', options, 3), REFUSED)
 })
 
 test('a restarted replica does not start a second group with epoch 1', async (t) => {
@@ -211,11 +233,38 @@ for (const [what, [machine, reason]] of Object.entries(failures)) {
 }
 
 test('an operation that cannot be sent is rejected, and does not block later writes', async (t) => {
-  const group = await started()
+  const group = await started({ messages: 'by-reference' })
   await t.throwsAsync(group.write('a', { run: () => {} }), { message: /a function/ })
   await group.write('a', 'x')
   t.deepEqual(group.items.b, ['x'])
 })
+
+for (const strategy of [new Synchronous(), new Asynchronous()]) {
+  test(`${strategy.name}: replicas on several nodes all get the items of an iterator`, async (t) => {
+    const group = await started({ strategy, messages: 'by-reference' })
+    await group.write('a', { rows: [1, 2].values() })
+    await group.world.advance(100)
+    for (const name of 'abc') t.deepEqual(group.items[name], [{ rows: [1, 2] }])
+  })
+
+  test(`${strategy.name}: replicas on one node get operations without an encoding untouched`, async (t) => {
+    const { world } = await start({ messages: 'by-reference' })
+    const lists = [[], [], []]
+    const machine = (list) => () => ({ apply: (item) => list.push(item), snapshot: () => t.fail(), restore() {} })
+    const refs = lists.map((list) => world.nodes.get('a').system.spawn(replica(strategy, machine(list))))
+    const { primary } = await world.during(appoint(refs, 1))
+    const rows = [1, 2].values()
+    class Cursor {
+      [Symbol.iterator] = () => rows
+    }
+    const operations = [() => {}, /a/, { rows }, new Cursor(), { toJSON: () => JSON.parse('{') }]
+    await world.during(Promise.all(operations.map((operation) => primary.ask('write', operation))))
+    await world.advance(100)
+
+    for (const list of lists) t.true(operations.every((operation, index) => list[index] === operation))
+    t.deepEqual([...rows], [1, 2])
+  })
+}
 
 // A lost backup costs next to nothing, and is reported
 
@@ -289,7 +338,7 @@ async function started(options) {
 }
 
 /** Replicas of a list on the nodes a, b and c. The node control appoints, with epochs that are not consecutive. */
-async function start({ strategy = new PrimaryBackup(), machine = {}, tripMs = 2, ...options } = {}) {
+async function start({ strategy = new PrimaryBackup(), machine = {}, tripMs = 2, messages, ...options } = {}) {
   const network = { minLatencyMs: tripMs / 2, meanLatencyMs: tripMs / 2 + 0.1, capacityBytes: 8_000_000 }
   const world = new World({ mode: 'fifo', trap: false, turnLimitMs: 60_000, network })
   const [items, local, remote, warnings] = [{}, {}, {}, []]
@@ -307,7 +356,12 @@ async function start({ strategy = new PrimaryBackup(), machine = {}, tripMs = 2,
   })
   for (const name of ['a', 'b', 'c', 'control']) {
     world.add(name, async (node) => {
-      const system = await node.createSystem({ seeds: node.others, log, disconnectGraceMs: 600_000 })
+      const system = await node.createSystem({
+        seeds: node.others,
+        log,
+        ...(messages && { messages }),
+        disconnectGraceMs: 600_000,
+      })
       if (name === 'control') return
       items[name] = []
       local[name] = system.spawn(replica(strategy, () => list(name), options))

@@ -13,7 +13,13 @@ import { orRefuse } from '../relay.ts'
 import { Copy } from './copy.ts'
 import { NotPrimaryError } from './errors.ts'
 import { Primary } from './primary.ts'
-import { type Appended, Replica, type ReplicaInner, type ReplicaStatus } from './replica-protocol.ts'
+import {
+  type Appended,
+  type QueryableReplica,
+  Replica,
+  type ReplicaInner,
+  type ReplicaStatus,
+} from './replica-protocol.ts'
 import { ReplicationLog } from './replication-log.ts'
 import type { StateMachine } from './state-machine.ts'
 import type { ReplicationStrategy } from './strategy.ts'
@@ -49,7 +55,7 @@ export function replica<O, R, Q, A>(
   strategy: ReplicationStrategy,
   stateMachine: () => StateMachine<O, R> & { query(query: Q): A },
   options?: ReplicaOptions,
-): Actor<Replica<O, R, Q, A>>
+): Actor<QueryableReplica<O, R, Q, A>>
 export function replica<O, R>(
   strategy: ReplicationStrategy,
   stateMachine: () => StateMachine<O, R>,
@@ -70,6 +76,7 @@ export function replica(
       const machine = stateMachine()
       const copy = new Copy(ctx.self.path, machine, new ReplicationLog(settings.logLimit))
       let primary: Primary | null = null
+      let vacantUpTo = 0
       const stepDown = (epoch: number): void => {
         copy.adopt(epoch)
         primary?.stepDown()
@@ -90,6 +97,7 @@ export function replica(
         position: copy.position,
         applied: copy.applied,
         ...(copy.standing && { standing: copy.standing }),
+        ...(vacantUpTo > 0 && { vacantUpTo }),
         ...(primary && { backups: primary.followers.map((follower) => follower.status) }),
       })
       return {
@@ -106,6 +114,9 @@ export function replica(
           if (epoch <= copy.epoch) return ctx.replyError(copy.stale(epoch))
           stepDown(epoch)
           return status()
+        },
+        $vacant: (epoch) => {
+          vacantUpTo = Math.max(vacantUpTo, epoch)
         },
         $lead: (view) => {
           const { epoch, backups } = view

@@ -81,7 +81,7 @@ export class ReplicationLog {
   /** The estimated size of an entry of this log. */
   bytesAt(sequence: number): number {
     const index = sequence - this.#base.sequence - 1
-    this.#sizes[index] ??= estimateBytes(this.#entries[index]!.operation)
+    this.#sizes[index] ??= sizeOf(this.#entries[index]!.operation)
     const bytes = this.#sizes[index]
     return ENTRY_BYTES + (bytes < Infinity ? bytes : PART_BYTES)
   }
@@ -123,4 +123,13 @@ export class ReplicationLog {
 
 export function comparePositions(a: Position, b: Position): number {
   return a.epoch - b.epoch || a.sequence - b.sequence
+}
+
+/** An operation that is passed by reference may have a getter or a `toJSON` that throws. */
+function sizeOf(operation: unknown): number {
+  try {
+    return estimateBytes(operation)
+  } catch {
+    return Infinity
+  }
 }
