@@ -1,4 +1,4 @@
-import { type AnyRef, type AskError, checkOptions, is, type Ref } from '@troupe/core'
+import { type AnyRef, type AskError, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { nodeOf, withLag } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 import { NotAppointedError } from './errors.ts'
@@ -53,6 +53,8 @@ export async function appoint(
   options: AppointOptions = {},
 ): Promise<Appointment<never, unknown>> {
   checkOptions('appoint', options, { minimum: is.integer(1), size: is.integer(1), timeoutMs: is.number(1) })
+  // No later epoch could follow it.
+  if (!Number.isFinite(Number(epoch))) throw new InvalidOptionError('appoint', 'epoch', 'a finite number', epoch)
   const inTime = (ref: AnyRef) => ({ timeoutMs: options.timeoutMs ?? withLag(ref, 1_000) })
   const answers = await Promise.all(
     replicas.map((ref) =>
@@ -106,6 +108,13 @@ function elect(
   }
   const [winner] = votes
   if (winner === undefined || votes.length < minimum) throw refusal(votes.length)
+  if (options.size !== undefined && votes.length > options.size) {
+    // Two parts of such a group could each reach the minimum.
+    throw refusal(
+      votes.length,
+      `${votes.length} replicas answered, but size is ${options.size}; stop the others, or raise size and minimum`,
+    )
+  }
   const rival = votes.find((vote) => hasWrites(vote) && !isSameHistory(vote.standing, winner.standing))
   if (rival !== undefined) {
     const wayOut = 'restart the replicas whose writes you give up'
@@ -124,7 +133,7 @@ function elect(
     throw refusal(
       count,
       `not counted, because they lack data that a missing replica may have: ${uncounted.map(({ ref }) => ref).join(', ')}`,
-      `wait for all ${size} replicas, or give up the missing ones: leave them out, and pass size: ${votes.length}`,
+      `wait for all ${size} replicas, or give up the missing ones and their writes: leave them out, and pass size: ${votes.length}`,
     )
   }
   const origin = winner.standing?.origin ?? (hasWrites(winner) ? null : winner.ref.id)

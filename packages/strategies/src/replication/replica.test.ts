@@ -61,6 +61,12 @@ test('a restarted primary and a stale backup do not outvote an unlisted backup, 
   t.is(await group.appoint('ac', { minimum: 2, size: 2 }), 'c')
 })
 
+test('appoint refuses more replicas than size, and an epoch that no other can follow', async (t) => {
+  const group = await started()
+  await t.throwsAsync(group.appoint('abc', { size: 2 }), { ...REFUSED, message: /raise size and minimum/ })
+  for (const epoch of [NaN, Infinity, undefined]) await t.throwsAsync(appoint([], epoch), { code: 'INVALID_OPTION' })
+})
+
 test('a backup that has not caught up counts only beside a replica with the data', async (t) => {
   const group = await started()
   await group.write('a', 'x')
