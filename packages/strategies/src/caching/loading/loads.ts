@@ -1,4 +1,5 @@
 import type { Cancellable, Context } from '@troupe/core'
+import { RenewedMap } from '@troupe/core/internal'
 import type { Loader, RunningLoad } from '../cache-options.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
 import type { Finder } from './finder.ts'
@@ -34,15 +35,15 @@ export class Loads {
   readonly #ctx: Context<LoadTimer>
   readonly #finder: Finder
   readonly #limits: LoadLimits
-  readonly #flights = new Map<string, Flight>()
-  readonly #calls = new Set<LoadCall>()
+  readonly #flights = new RenewedMap<string, Flight>()
+  readonly #calls = new RenewedMap<LoadCall, AbortController>()
 
   constructor(ctx: Context<LoadTimer>, finder: Finder, limits: LoadLimits) {
     this.#ctx = ctx
     this.#finder = finder
     this.#limits = limits
     ctx.signal.addEventListener('abort', () => {
-      for (const { abort } of this.#calls) abort.abort()
+      for (const abort of this.#calls.values()) abort.abort()
     })
   }
 
@@ -98,7 +99,7 @@ export class Loads {
       abandoned: false,
       over: false,
     }
-    this.#calls.add(call)
+    this.#calls.set(call, call.abort)
     this.#arm(call)
     void this.#run(call, load)
   }
