@@ -357,9 +357,24 @@ test('a new owner learns from its peers that a listed owner has stopped', async 
   t.deepEqual(await (await reader('second', {}, OWNERS)).write(2), all('ok'))
 })
 
-test('the error of a refused write names the owner that has no ref', async (t) => {
+test('write-behind takes no write while a listed owner is unknown, and names it (C1)', async (t) => {
   const { done, reader } = await stage(behind)
-  const { ref } = await reader('front', {}, ['red', 'misspelled'])
+  const { ref, write, names } = await reader('front', {}, ['red', 'misspelled'])
+  t.deepEqual(await write(2), all('not-sent'))
   const error = await t.throwsAsync(done(Promise.all(KEYS.map((key) => ref.ask('set', { key, value: 2 })))))
   t.regex(error.message, /"misspelled" may own this key/)
+  names.pop()
+  t.deepEqual(await write(2), all('ok'))
+})
+
+test('a handover does not wait for the delay after a failed save', async (t) => {
+  let isDown = true
+  const save = () => (isDown ? Promise.reject(new Error('down')) : null)
+  const { runtime, reader } = await stage({ save, writes: new WriteBehind({ delayMs: 0, retryMs: 60_000 }) })
+  const front = await reader('front')
+  await front.write(2)
+  await runtime.advance(100)
+  isDown = false
+  front.names.shift()
+  t.deepEqual(await front.write(3), all('ok'))
 })

@@ -147,6 +147,8 @@ export interface SetRequest {
   readonly untilMs: number
   /** The names of the owners that the reader would have preferred, and that may still be running. */
   readonly passed: readonly string[]
+  /** The names for which the reader has no ref. */
+  readonly unknown: readonly string[]
   /** Whether the reader's previous write of the key may be unsaved at another owner. */
   readonly isInDoubt: boolean
 }
@@ -177,8 +179,8 @@ export interface Grant extends NamedOwner {
   /** Those of them that it has ever used. A first claim gets all used slots. */
   readonly used: readonly number[]
   readonly writesBehind: boolean
-  /** The names of owners that it knows to have stopped. */
-  readonly stopped: readonly string[]
+  /** The owners that have ended. One that is not known to have stopped was marked as down. */
+  readonly ended: readonly (readonly [name: string, hasStopped: boolean])[]
   readonly peers: readonly NamedOwner[]
 }
 

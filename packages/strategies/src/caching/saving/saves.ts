@@ -109,9 +109,11 @@ export class Saves {
     await Promise.all(saved)
   }
 
-  /** The keys whose last save has failed. */
-  get failing(): string[] {
-    return [...this.#lines].filter(([, { failures }]) => failures > 0).map(([key]) => key)
+  /** Repeats the failed saves of some keys without their delay. @returns the keys of those saves */
+  retryFailed(isWanted: (key: string) => boolean): string[] {
+    const keys = [...this.#lines].filter(([key, { failures }]) => failures > 0 && isWanted(key)).map(([key]) => key)
+    for (const key of keys) this.#due(key)
+    return keys
   }
 
   /** Somebody else has changed these values in the source, so no repair may restore them. */

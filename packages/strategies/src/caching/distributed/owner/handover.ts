@@ -74,7 +74,7 @@ export class Handover {
 
   /** Whether a listed owner may be found soon, and may have taken keys over before this one started. */
   get isDiscovering(): boolean {
-    for (const [name, isExpected] of this.#unknown) if (isExpected && !this.accountsFor(name)) return true
+    for (const [name, isExpected] of this.#unknown) if (isExpected && !this.knows(name)) return true
     return false
   }
 
@@ -89,12 +89,18 @@ export class Handover {
     }
   }
 
-  hearOfStops(names: readonly string[]): void {
-    for (const name of names) if (!this.#hasStopped.has(name)) remember(this.#hasStopped, name, true)
+  hearOfEnds(ended: Grant['ended']): void {
+    for (const [name, hasStopped] of ended)
+      if (!this.#hasStopped.has(name)) remember(this.#hasStopped, name, hasStopped)
   }
 
   hearOf(owner: NamedOwner): void {
     if (!this.#ended.has(owner.ref.id) && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner)
+  }
+
+  /** Whether an owner of that name is known, running or not. */
+  knows(name: string): boolean {
+    return this.#hasPeer(name) || this.#hasStopped.has(name)
   }
 
   /** Whether the owner of that name takes part in handovers, or is known to have stopped. */
@@ -157,14 +163,12 @@ export class Handover {
   grant({ from, to, slots: claimed, isFirst }: Claim): Grant {
     this.name ??= to
     const { self } = this.#ctx
-    const stopped = isFirst
-      ? [...this.#hasStopped.keys()].filter((name) => this.accountsFor(name) && !this.#hasPeer(name))
-      : []
-    const facts = { name: this.name, ref: self, writesBehind: this.#owner.writesBehind, stopped }
+    const ended = isFirst ? [...this.#hasStopped].filter(([name]) => !this.#hasPeer(name)) : []
+    const facts = { name: this.name, ref: self, writesBehind: this.#owner.writesBehind, ended }
     if (from.ref.id === self.id) return { ...facts, slots: [], used: [], peers: [] }
     const peer = this.#peerOf(from)
     // This owner keeps serving a slot that it cannot save. A later write may be the one that the source accepts.
-    const kept = claimed.length === 0 ? null : this.#owner.failing()
+    const kept = claimed.length === 0 ? null : this.#owner.retryFailed(new Set(claimed))
     const yielded = new Set(claimed.filter((slot) => !kept!.has(slot) && peer.yields(slot)))
     this.drop(yielded)
     const busy = [this.#owner.save(yielded), ...this.#recalls]

@@ -78,7 +78,7 @@ export class OwnerService {
     return this.#answer(question, standing !== 'refused' && isFailover !== true)
   }
 
-  set({ write, epoch, untilMs, passed, isInDoubt }: SetRequest): Reply<SetReply> {
+  set({ write, epoch, untilMs, passed, unknown, isInDoubt }: SetRequest): Reply<SetReply> {
     const { handover } = this
     const { writes, lending, entries } = this.#cache
     if (epoch !== lending.epoch || this.#ctx.clock.now() > untilMs) return 'late'
@@ -89,6 +89,8 @@ export class OwnerService {
     // A silent peer may still save an older value: with write-behind any, and otherwise one whose outcome is unknown.
     if (this.#mayLackWrites(standing)) return 'refused'
     if (handover.writesBehind && !passed.every((name) => handover.accountsFor(name))) return 'refused'
+    // An owner that nobody here has heard of may still stand in for this one.
+    if (handover.writesBehind && !unknown.every((name) => handover.knows(name))) return 'refused'
     if (writes === 'saved' && (standing === 'in-doubt' || (standing === 'silent' && isInDoubt))) return 'refused'
     handover.use(slots)
     return this.#cache.set(write, { askedAtMs: entries.stamp() })
@@ -134,9 +136,9 @@ export class OwnerService {
     return lending.recallWhere(isDropped)
   }
 
-  /** The slots with a write that the source has refused. */
-  failing(): ReadonlySet<number> {
-    return new Set(this.#cache.saves?.failing.map(slotOf))
+  /** @returns those of some slots that have a write which the source has refused */
+  retryFailed(slots: ReadonlySet<number>): ReadonlySet<number> {
+    return new Set(this.#cache.saves?.retryFailed((key) => slots.has(slotOf(key))).map(slotOf))
   }
 
   /** Hurries the writes of some slots. @returns the slots that are not saved yet */

@@ -232,7 +232,7 @@ export class Peer {
 
   #take(grant: Grant, wanted: readonly number[]): void {
     this.writesBehind = grant.writesBehind
-    this.#handover.hearOfStops(grant.stopped)
+    this.#handover.hearOfEnds(grant.ended)
     const used = new Set(grant.used)
     // Both owners have used these slots, and each may have missed changes at the other.
     const diverged = grant.slots.filter((slot) => used.has(slot) && this.#wants.get(slot)?.isBypassed)

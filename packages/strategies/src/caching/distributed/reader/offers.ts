@@ -142,6 +142,7 @@ export class Offers {
       epoch: owner.lease!.epoch,
       untilMs: owner.clockAt(expiresAtMs),
       passed: this.#owners.namesBefore(write.key, owner),
+      unknown: this.#owners.unknown,
       isInDoubt: this.#doubts.has(write.key) || this.#owners.writeBehind,
     }
     return owner.ref.ask('$set', request, options)
