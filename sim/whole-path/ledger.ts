@@ -20,6 +20,7 @@ export interface Write {
   outcome: 'unknown' | 'acknowledged' | 'not-sent'
   acknowledgedAtMs: number
   landed: number
+  landedAtMs: number
   /** The process whose cache took the write. */
   holder: SimulatedNode | null
   isHandedOver: boolean
@@ -89,6 +90,7 @@ export class Ledger {
     const write = this.#find(key, id)
     if (write === undefined) return void this.#violate('value-never-written', `${key} = ${id} was saved`)
     write.landed = Math.min(write.landed, ++this.#tick)
+    write.landedAtMs = Math.min(write.landedAtMs, this.#clock.now())
     // The database itself orders the writes that bypass the cache.
     if (wayOf(key) !== 'set') write.ended = write.landed
     const newer = this.#newerThan(write).find(({ outcome, landed }) => outcome === 'acknowledged' && landed < NEVER)
@@ -159,8 +161,9 @@ export class Ledger {
   #auditOldRead({ reader, write, began, beganAtMs }: Read, newer: readonly Write[], healedAtMs: number): void {
     const what = `${reader.name} read ${write.key} = ${write.id} at ${Math.round(beganAtMs)} ms`
     // Redis may lose an unsaved write, which then only its own cache has.
-    const isPrivate = ({ write: { holder, landed }, began }: Read): boolean =>
-      this.#terms.layout !== 'distributed' && holder !== null && holder !== reader && landed > began
+    const isOfOtherQueue = (holder: SimulatedNode | null): boolean =>
+      this.#terms.layout !== 'distributed' && holder !== null && holder !== reader
+    const isPrivate = ({ write: { holder, landed }, began }: Read): boolean => isOfOtherQueue(holder) && landed > began
     const earlier = this.#reads.filter((read) => read.reader === reader && read.ended < began)
     const seen = earlier.find((read) => newer.includes(read.write) && !isPrivate(read))
     if (seen !== undefined) {
@@ -168,7 +171,9 @@ export class Ledger {
       this.#violate('reader-goes-back', `${what}, after it had read the newer, ${state} ${seen.write.id}`)
     }
     const dueMs = beganAtMs - STALE_MS - this.#terms.lendMs
-    const missed = newer.findLast(({ acknowledgedAtMs }) => Math.max(acknowledgedAtMs, healedAtMs) <= dueMs)
+    const isDue = ({ acknowledgedAtMs, landedAtMs, holder }: Write): boolean =>
+      Math.max(acknowledgedAtMs, healedAtMs, isOfOtherQueue(holder) ? landedAtMs : 0) <= dueMs
+    const missed = newer.findLast(isDue)
     if (missed === undefined) return
     const ofRedis = wayOf(write.key) === 'invalidate' ? 'shared-tag-is-stale' : 'shared-key-is-stale'
     this.#violate(
@@ -197,6 +202,6 @@ function isOlder(a: Write, b: Write): boolean {
 }
 
 function newWrite(key: string, id: number, began: number): Write {
-  const open = { ended: NEVER, acknowledgedAtMs: NEVER, landed: NEVER }
+  const open = { ended: NEVER, acknowledgedAtMs: NEVER, landed: NEVER, landedAtMs: NEVER }
   return { key, id, began, ...open, outcome: 'unknown', holder: null, isHandedOver: false }
 }
