@@ -58,10 +58,7 @@ export class PeerRuns {
   /** A connection to that run is open. */
   open(peer: Peer, connection: Connection, terms: LinkTerms): Association {
     this.book.answersAt(peer.address, peer.uid, peer.address)
-    // Refs from third nodes may have named several earlier runs at this address.
-    const isPredecessor = (other: Peer): boolean => other.address === peer.address && other.uid !== peer.uid
-    if (peer.address !== '')
-      for (const other of this.book.all) if (isPredecessor(other.peer)) other.end('node-restarted')
+    for (const predecessor of this.book.othersAt(peer.address, peer.uid)) predecessor.end('node-restarted')
     const association = this.book.byUid(peer.uid) ?? this.#associate(peer)
     this.#reconnects.get(association)?.stop()
     this.#reconnects.delete(association)
@@ -74,8 +71,7 @@ export class PeerRuns {
    * existed after the beginning of the connection over which it was met. So the numbers of connections tell which is the later one.
    */
   isOver({ uid, address }: { readonly uid: string; readonly address: string }, over: Connection): boolean {
-    const present = this.book.byAddress(address)
-    return present !== null && present.peer.uid !== uid && over.number < present.links.lastMet
+    return this.book.othersAt(address, uid).some(({ links }) => over.number <= links.lastMet)
   }
 
   declareDown(uid: string): void {
@@ -175,6 +171,11 @@ export class PeerBook {
     if (alias !== undefined) return this.byUid(alias)
     for (const association of this.#byUid.values()) if (association.peer.address === address) return association
     return null
+  }
+
+  /** The other runs at an address. Refs from third nodes may have named several. */
+  othersAt(address: string, uid: string): Association[] {
+    return address === '' ? [] : this.all.filter(({ peer }) => peer.address === address && peer.uid !== uid)
   }
 
   /** All addresses of a peer; none if it only dials. */
