@@ -79,6 +79,7 @@ function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<Ca
     $invalidate: (request) => owner.invalidate(request),
     $doubt: (doubt) => owner.handover.doubt(doubt),
     $ping: () => {},
+    $hasStopped: (ownerId) => owner.handover.hasStopped(ownerId),
     $claim: (claim) => owner.claim(claim),
     $peerEnded: (notice) => owner.handover.terminated(notice),
 

@@ -378,3 +378,11 @@ test('a handover does not wait for the delay after a failed save', async (t) => 
   front.names.shift()
   t.deepEqual(await front.write(3), all('ok'))
 })
+
+test('without failover, no other owner takes the changes of one that has no ref yet (C2)', async (t) => {
+  const { done, reader } = await stage()
+  const { ref, each } = await reader('front', { failover: false }, ['red', 'unknown'])
+  const outcomes = await each((key) => ref.ask('delete', key))
+  t.true(outcomes.includes(undefined) && outcomes.includes('unknown'))
+  await t.throwsAsync(done(ref.ask('invalidate', ['orders'])))
+})

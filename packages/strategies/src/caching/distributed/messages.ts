@@ -53,6 +53,8 @@ export interface Lender extends Pingable {
   $set: (request: SetRequest) => SetReply
   $invalidate: (request: InvalidationRequest) => Stamped
   $doubt: (doubt: Doubt) => void
+  /** Whether the owner with this id is known not to run any more. */
+  $hasStopped: (ownerId: string) => boolean
   $claim: (claim: Claim) => Grant
 }
 

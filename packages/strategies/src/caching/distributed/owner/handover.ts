@@ -84,8 +84,7 @@ export class Handover {
     for (const each of unknown) if (!this.#unknown.has(each)) this.#expect(each)
     for (const owner of peers) {
       // A node that is down for this one may still serve that reader.
-      const reason = this.#ended.get(owner.ref.id) ?? 'node-down'
-      if (reason === 'node-down' && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner).addRelay(reader)
+      if (!this.hasStopped(owner.ref.id) && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner).addRelay(reader)
     }
   }
 
@@ -215,6 +214,19 @@ export class Handover {
       () => false,
     )
     if (isReplaced && !this.#ctx.signal.aborted) this.ended(ref, 'node-restarted')
+  }
+
+  /** Ends a peer that has never answered this owner if another peer has seen it stop. */
+  askAbout({ ref }: Peer): void {
+    const heard = (hasStopped: boolean): void => {
+      if (hasStopped && !this.#ctx.signal.aborted) this.ended(ref, 'not-found')
+    }
+    for (const other of this.#peers.values())
+      if (other.isMet && !other.isSilent) other.ref.ask('$hasStopped', ref.id).then(heard, () => {})
+  }
+
+  hasStopped(ownerId: string): boolean {
+    return (this.#ended.get(ownerId) ?? 'node-down') !== 'node-down'
   }
 
   /** The ref of a peer has turned out to be that of an actor that forwards to it. */

@@ -196,6 +196,7 @@ export class Peer {
     await null
     if (this.#isOver) return
     if (!this.isMet || this.isSilent) void this.#handover.checkReplaced(this)
+    if (!this.isMet && this.isSilent) this.#handover.askAbout(this)
     const { patienceMs } = this.#handover
     const wanted = [...this.#wants.keys()]
     const { missed, acknowledge } = this.#backlog.peek()

@@ -54,6 +54,9 @@ export class Changes {
   /** Invalidates tags, or everything, at all owners. */
   all(invalidation: Invalidation): Promise<void> {
     return this.open.wide(invalidation, this.#deadline(), async (change) => {
+      const findAll = async (): Promise<Owner | null> =>
+        this.#owners.lacksOwner(null) ? null : (this.#owners.all[0] ?? null)
+      if (this.#owners.lacksOwner(null)) await this.#repeat(change, findAll, () => this.#owners.all)
       const { all, former, mayFailOver } = this.#owners
       const reached = new Set<Owner>()
       const offer = async (owner: Owner, timeoutMs: number): Promise<void> => {
@@ -140,6 +143,7 @@ export class Changes {
 
   /** @returns the owner that has taken the change, or null */
   async #offerInTurn(key: string, change: Change, tried: Set<Owner>, timeoutMs: number): Promise<Owner | null> {
+    if (this.#owners.lacksOwner(key)) return null
     const ranked = this.#owners.candidates(key)
     for (const owner of ranked) {
       tried.add(owner)

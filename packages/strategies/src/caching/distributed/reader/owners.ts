@@ -70,6 +70,12 @@ export class Owners {
     return this.terms.failover ? this.ranked(key) : this.ranked(key).slice(0, 1)
   }
 
+  /** Whether a change has to wait for a listed owner that has no ref yet. @param key null for a change at all owners */
+  lacksOwner(key: string | null): boolean {
+    if (this.terms.failover || this.unknown.length === 0) return false
+    return key === null || this.unknown.includes(this.#namesOf(slotOf(key))[0]!)
+  }
+
   /** The names that rank before an owner for a key, except those of stopped owners. */
   namesBefore(key: string, owner: Owner): readonly string[] {
     if (this.unknown.length === 0 && this.ranked(key)[0] === owner) return []
