@@ -14,6 +14,8 @@ export interface Write {
   readonly key: string
   readonly id: number
   readonly writer?: SimulatedNode
+  /** The uids of the processes that the writer was connected to when the write was acknowledged. */
+  witnesses?: readonly string[]
   readonly began: number
   /** `NEVER` while the outcome of a `set` is unknown: it may take effect at any time. */
   ended: number
@@ -71,6 +73,7 @@ export class Ledger {
 
   end(write: Write, outcome: 'acknowledged' | 'not-sent'): void {
     write.outcome = outcome
+    write.witnesses = write.writer!.system.peers.map(({ uid }) => uid)
     write.ended = Math.min(write.ended, ++this.#tick)
     if (outcome === 'acknowledged') write.acknowledgedAtMs = this.#clock.now()
   }
@@ -144,8 +147,15 @@ export class Ledger {
     // Nobody can tell Redis of a change whose process has ended during its outage.
     const isUntold = ({ writer, acknowledgedAtMs }: Write): boolean =>
       !running.includes(writer!) && acknowledgedAtMs >= (this.#outages.get(writer!)?.sinceMs ?? Number.NaN)
+    // Nor can anybody tell an owner of a failover whose processes have all ended.
+    const isForgotten = ({ writer, witnesses }: Write): boolean =>
+      this.#terms.failover &&
+      witnesses !== undefined &&
+      !running.some((node) => node === writer || witnesses.includes(node.system.uid))
     for (const read of this.#reads) {
-      const newer = this.#newerThan(read.write).filter((write) => isKept(write) && !isUntold(write))
+      const newer = this.#newerThan(read.write).filter(
+        (write) => isKept(write) && !isUntold(write) && !isForgotten(write),
+      )
       if (newer.length > 0) this.#auditOldRead(read, newer, healedAtMs)
     }
   }
