@@ -2,6 +2,7 @@ import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troup
 import { nodeOf, warnLimited } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
 import type { Borrowing, Claim, Doubt, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
+import { Backlog } from '../backlog.ts'
 import { SLOTS, slotOf } from '../slots.ts'
 import type { OwnerService } from './owner-service.ts'
 import { Peer } from './peer.ts'
@@ -20,6 +21,8 @@ export type Standing = (typeof STANDINGS)[number]
 
 /** Maximum number of remembered readers, and of peers that have ended. */
 const MAX_REMEMBERED = 1_000
+/** Maximum number of ended peers whose successors get their invalidations. */
+const MAX_LEGACIES = 16
 /** How long a node that has just started may take to find the other owners, in ms. A read waits longer than that. */
 const DISCOVERY_MS = 1_500
 
@@ -45,6 +48,8 @@ export class Handover {
   readonly #hasStopped = new Map<string, boolean>()
   /** Listed names without a known owner, and whether one is still expected. */
   readonly #unknown = new Map<string, boolean>()
+  /** By the name of an ended peer, the invalidations for its successor, which may run and load before it is known here. */
+  readonly #legacies = new Map<string, Backlog>()
   /** The latest reader at each address. */
   readonly #readers = new Map<string, Ref<Borrowing>>()
   /** The slots that this owner has ever used, and those of them that may have entries now. */
@@ -148,6 +153,7 @@ export class Handover {
     const { keys = [], tags = [], all = false } = invalidation
     const slots = keys.map(slotOf)
     for (const slot of slots) this.#used.add(slot)
+    for (const legacy of this.#legacies.values()) legacy.add(invalidation)
     const isConcerned = (peer: Peer): boolean => all || tags.length > 0 || !slots.every((slot) => peer.permits(slot))
     const peers = [...this.#peers.values()].filter((peer) => isConcerned(peer) && !reached.includes(peer.ref.id))
     await Promise.all(peers.map((peer) => peer.invalidate(invalidation)))
@@ -248,7 +254,16 @@ export class Handover {
     this.#peers.delete(ref.id)
     remember(this.#ended, ref.id, reason)
     remember(this.#hasStopped, peer.name, reason !== 'node-down')
+    if (this.#owner.loads) this.#bequeath(peer)
     this.#owner.lostPeer(peer.end(), isNews && reason !== 'stopped' ? [...this.#filled] : [])
+  }
+
+  #bequeath({ name, missed }: Peer): void {
+    for (const successor of this.#peers.values()) if (successor.name === name) void successor.invalidate(missed)
+    if (this.#hasPeer(name)) return
+    const legacy = new Backlog()
+    legacy.add(missed)
+    remember(this.#legacies, name, legacy, MAX_LEGACIES)
   }
 
   #hasPeer(name: string): boolean {
@@ -270,6 +285,9 @@ export class Handover {
       peer = new Peer(this.#ctx, this, owner)
       this.#peers.set(owner.ref.id, peer)
       this.#ctx.watch(owner.ref, '$peerEnded')
+      const legacy = this.#legacies.get(owner.name)
+      this.#legacies.delete(owner.name)
+      if (legacy !== undefined) void peer.invalidate(legacy.peek().missed)
     }
     return peer
   }
@@ -281,7 +299,7 @@ function claimFrom(peer: Peer, slot: number): Standing {
   return isRefused || peer.doubts.has(slot) ? 'in-doubt' : 'silent'
 }
 
-function remember<T>(map: Map<string, T>, key: string, value: T): void {
+function remember<T>(map: Map<string, T>, key: string, value: T, maxSize: number = MAX_REMEMBERED): void {
   map.set(key, value)
-  if (map.size > MAX_REMEMBERED) map.delete(map.keys().next().value!)
+  if (map.size > maxSize) map.delete(map.keys().next().value!)
 }

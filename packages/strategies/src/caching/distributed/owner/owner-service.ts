@@ -117,6 +117,10 @@ export class OwnerService {
 
   // Calls of the handover
 
+  get loads(): boolean {
+    return this.#loads
+  }
+
   get writesBehind(): boolean {
     return this.#cache.writes === 'taken'
   }

@@ -86,6 +86,10 @@ export class Peer {
     return this.#phase === 'met'
   }
 
+  get missed(): Invalidation {
+    return this.#backlog.peek().missed
+  }
+
   permits(slot: number): boolean {
     return this.#permits[slot] === OURS
   }
@@ -146,8 +150,7 @@ export class Peer {
   /** This owner stops. Its last message arrives if the link is back before its node stops too. */
   leave(): void {
     const bypassed = [...this.#wants].filter(([, want]) => want.isBypassed).map(([slot]) => slot)
-    if (bypassed.length > 0 || !this.#backlog.isEmpty)
-      this.ref.tell('$claim', this.#claimOf(bypassed, this.#backlog.peek().missed))
+    if (bypassed.length > 0 || !this.#backlog.isEmpty) this.ref.tell('$claim', this.#claimOf(bypassed, this.missed))
   }
 
   /** @returns the slots that this owner has used without a permit */
