@@ -3,6 +3,7 @@ import { watchServices } from '@troupe/core/cluster'
 import { consensus, type Replication } from '@troupe/data'
 import { PrimaryBackup } from '@troupe/strategies/replication'
 import { linearizable, registerModel } from '@troupe/testkit'
+import type { InvalidationRequest } from '../../packages/strategies/src/caching/distributed/messages.ts'
 import { PROGRAMS } from '../entity-programs/scenario.ts'
 import { activePassive } from '../scenarios/active-passive.ts'
 import { asks } from '../scenarios/asks.ts'
@@ -267,9 +268,16 @@ export const catalogue: readonly Mutant[] = [
     distributedCaches,
     faultyHandlers((handlers) => {
       const deleted = new Set<unknown>()
-      const remove = handlers.delete?.bind(handlers)
-      if (remove === undefined) return {}
-      return { delete: (key) => (deleted.has(key) ? undefined : deleted.add(key) && remove(key)) }
+      const invalidate = handlers.$invalidate?.bind(handlers)
+      if (invalidate === undefined) return {}
+      return {
+        $invalidate(payload) {
+          const request = payload as InvalidationRequest
+          const keys = request.invalidation.keys?.filter((key) => !deleted.has(key)) ?? []
+          for (const key of keys) deleted.add(key)
+          return invalidate({ ...request, invalidation: { ...request.invalidation, keys } })
+        },
+      }
     }),
   ),
   // Failover: one candidate at a time is active.
