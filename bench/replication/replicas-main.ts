@@ -11,7 +11,7 @@ import { killAll, start } from './processes.ts'
 export type Workload = 'healthy' | 'lost' | 'distant'
 
 export interface Figures {
-  /** Of the primary's process, per write. */
+  /** The CPU time of the primary's process, per write. */
   readonly cpuUs: number
   readonly medianMs: number
   readonly failures: number

@@ -78,7 +78,7 @@ const NONE: readonly Ejection[] = []
 export class OutlierEjection {
   readonly #settings: Required<EjectOptions>
   readonly #records = new Map<string, Record>()
-  /** Of all targets, since the start. */
+  /** The total for all targets, since the start. */
   readonly #all: Tally = { ended: 0, rejected: 0 }
   #sweepAtMs: number
   #total = 0

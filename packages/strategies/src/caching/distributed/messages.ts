@@ -102,7 +102,7 @@ export interface FetchedValue {
   readonly tags?: readonly string[] | null
 }
 
-/** What an owner says about itself. */
+/** The clock and settings that an owner reports. */
 export interface OwnerFacts {
   /** Its monotonic clock. */
   readonly nowMs: number

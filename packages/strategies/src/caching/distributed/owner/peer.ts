@@ -15,7 +15,7 @@ import {
 import { SLOTS } from '../slots.ts'
 import type { Handover, OwnerMessages } from './handover.ts'
 
-/** Where the permit of a slot is. Before the first answer of the peer, that is unknown. */
+/** The holder of a slot's permit, which is unknown until the peer first answers. */
 const UNKNOWN = 0
 const OURS = 1
 const THEIRS = 2

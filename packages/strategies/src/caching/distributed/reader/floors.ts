@@ -15,7 +15,7 @@ export interface Exchange {
   readonly askedAtMs: number
 }
 
-/** Where and when the reader last saw a value of a slot. */
+/** The place and time at which the reader last saw a value of a slot. */
 interface Sighting extends Sent {
   /** The run of an owner. Null if no owner is known to have values that are as new. */
   readonly source: string | null
