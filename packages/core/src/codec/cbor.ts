@@ -119,7 +119,7 @@ export class Cbor implements RefForm {
     const outer = this.#resolveRef
     this.#resolveRef = resolve
     try {
-      const value = fastDecode(bytes, start, end, this)
+      const value = fastDecode(bytes, start, end, this, isStrange)
       if (value === NOT_DECODED) return this.decodeAny(bytes.subarray(start, end), resolve, isStrange)
       this.objects = decodedObjects()
       return value

@@ -14,7 +14,7 @@ import { LocalSystem } from '../system/local-system.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import { Cbor, DataCodec, type RefParts } from './cbor.ts'
 import type { Encoded } from './encoded.ts'
-import { fastDecode, NOT_DECODED } from './fast-decode.ts'
+import { decodedObjects, fastDecode, NOT_DECODED } from './fast-decode.ts'
 import { fastEncode } from './fast-encode.ts'
 import { equalInConstantTime, hmacSha256, sha256 } from './hmac.ts'
 import { knownKey } from './known-texts.ts'
@@ -836,12 +836,6 @@ const slow = {
   decode: (bytes: Uint8Array) => fast.decodeAny(bytes, noRef),
 }
 
-/** The fast decoder does not decode objects with the key `__proto__`. */
-const hasProto = (value: unknown): boolean =>
-  typeof value === 'object' &&
-  value !== null &&
-  (Object.hasOwn(value, '__proto__') || Object.values(value).some(hasProto))
-
 const plain = fc.letrec((tie) => ({
   any: fc.oneof(
     { maxDepth: 5 },
@@ -873,12 +867,92 @@ test('a value arrives equal, whichever of the fast and the slow encoder and deco
       const own = bytes.slice(start, end)
       const theirs = Uint8Array.from(slow.encode(sent))
       t.true(isDeepStrictEqual(slow.decode(own), sent))
-      const expected = hasProto(sent) ? NOT_DECODED : sent
-      t.true(isDeepStrictEqual(fastDecode(bytes, start, end), expected))
-      t.true(isDeepStrictEqual(fastDecode(theirs, 0, theirs.length), expected))
+      t.true(isDeepStrictEqual(fastDecode(bytes, start, end), sent))
+      t.true(isDeepStrictEqual(fastDecode(theirs, 0, theirs.length), sent))
     }),
     { numRuns: times(30, 200) },
   )
+})
+
+class Line {
+  sku = 'tea'
+  cents = -3e9
+}
+
+/** Values that are not plain data. */
+const unusual = [
+  new Date(1_700_000_000_123),
+  new Date(-3e12),
+  new Set([1, 'a']),
+  new Map([[{ toString: 1 }, new Map([[new Date(1), 2]])]]),
+  5n,
+  -(2n ** 64n),
+  new RangeError('no'),
+  new Line(),
+  Object.assign(Object.create(null), { a: 1 }),
+  new URL('https://host/path'),
+  { toJSON: () => ({ a: 1, toJSON: () => 2 }) },
+  Float32Array.of(1.5),
+  new ArrayBuffer(3),
+  runInNewContext('({ at: new Date(5), tags: new Set([1]) })'),
+]
+
+test('one unusual value leaves a message to the fast encoder and decoder', (t) => {
+  for (const odd of unusual) {
+    const sent = { before: -3e9, odd, after: -3e9 }
+    const { bytes, start, end } = fastEncode(sent)!
+    t.is(hexOf(bytes.subarray(start, end)), hexOf(slow.encode(sent)))
+    t.deepEqual(fastDecode(bytes, start, end), slow.decode(slow.encode(sent)))
+  }
+})
+
+test('a value that is not plain has the same bytes, copy and number of objects in both codecs', (t) => {
+  const hidden = Object.defineProperty({ secret: 1 }, 'toJSON', { value: () => 'hidden' })
+  const odd = fc.constantFrom(...unusual)
+  fc.assert(
+    fc.property(anyValue(fc.oneof(commonLeaf, odd, fc.constant(hidden))), odd, (first, last) => {
+      const bytes = Uint8Array.from(slow.encode([first, last]))
+      t.is(hexOf(fast.encode([first, last], 'm')), hexOf(bytes))
+      t.true(isDeepStrictEqual(fastDecode(bytes, 0, bytes.length), slow.decode(bytes)))
+      t.is(decodedObjects(), fast.objects)
+    }),
+    { numRuns: times(60, 1_000) },
+  )
+})
+
+test('an integer below -2^31 keeps its stored bytes: a float in a plain value, and an integer beside a date', (t) => {
+  t.is(hexOf(fast.encode([-3e9], 'm')), '81fbc1e65a0bc0000000')
+  t.is(hexOf(fast.encode([-3e9, new Date(0)], 'm')), '823ab2d05dffc100')
+})
+
+test('both codecs have the same limit of depth for each tag', (t) => {
+  const outcome = (run) => {
+    try {
+      return run()
+    } catch (error) {
+      return error.message
+    }
+  }
+  for (const odd of [...unusual, new Set(), new Map()]) {
+    for (let depth = 60; depth <= 65; depth++) {
+      const sent = Array.from({ length: depth }).reduce((inner) => [inner], odd)
+      const bytes = Uint8Array.of(...filled(0x81, depth), ...slow.encode(odd))
+      t.is(
+        outcome(() => hexOf(fast.encode(sent, 'm'))),
+        outcome(() => hexOf(slow.encode(sent))),
+      )
+      t.true(
+        isDeepStrictEqual(
+          outcome(() => fast.decode(bytes, noRef)),
+          outcome(() => slow.decode(bytes)),
+        ),
+      )
+    }
+  }
+})
+
+test('a generator arrives whole in a value that is encoded twice', (t) => {
+  t.deepEqual(there([-3e9, [1, 2].values(), new Date(0)]), [-3e9, [1, 2], new Date(0)])
 })
 
 slowTest('texts longer than a block arrive equal from the fast encoder', (t) => {
@@ -887,7 +961,6 @@ slowTest('texts longer than a block arrive equal from the fast encoder', (t) => 
     .map(([text, times]) => text.repeat(times))
   fc.assert(
     fc.property(long, plain, (text, other) => {
-      fc.pre(!hasProto(other))
       const sent = [other, text, { text }]
       const { bytes, start, end } = fastEncode(sent)!
       const own = bytes.slice(start, end)
@@ -900,7 +973,7 @@ slowTest('texts longer than a block arrive equal from the fast encoder', (t) => 
 
 test('bytes that the fast decoder accepts are well-formed, and the slow one decodes the same value', (t) => {
   const damaged = fc
-    .tuple(plain, fc.nat(), fc.nat(255))
+    .tuple(fc.oneof(plain, commonValue), fc.nat(), fc.nat(255))
     .map(([sent, place, byte]) => {
       const bytes = Uint8Array.from(slow.encode(sent))
       bytes[place % bytes.length] = byte
@@ -915,7 +988,9 @@ test('bytes that the fast decoder accepts are well-formed, and the slow one deco
       if (decoded === NOT_DECODED) return
       taken++
       checkWellFormed(bytes)
-      t.true(isDeepStrictEqual(decoded, slow.decode(bytes)))
+      // Compared as bytes, because two invalid dates are not equal.
+      t.is(hexOf(slow.encode(decoded)), hexOf(slow.encode(slow.decode(bytes))))
+      t.is(decodedObjects(), fast.objects)
     }),
     { numRuns: runs },
   )

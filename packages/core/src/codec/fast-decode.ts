@@ -1,7 +1,19 @@
 import { ownBytes, textWithin } from './block.ts'
-import { REF_TAG, type RefForm } from './forms.ts'
+import {
+  arrayOf,
+  BIG_TAG,
+  bigOfBytes,
+  DATE_TAG,
+  dateOf,
+  ERROR_TAG,
+  errorOf,
+  MAP_TAG,
+  REF_TAG,
+  type RefForm,
+  SET_TAG,
+} from './forms.ts'
 import { cachedText, type KnownKey, keyChain, knownKey, MAX_CACHED } from './known-texts.ts'
-import { MAX_DEPTH, MAX_OBJECTS } from './well-formed.ts'
+import { isHashedNumber, MAX_BIGINT_BYTES, MAX_DEPTH, MAX_HASHED_NUMBERS, MAX_OBJECTS } from './well-formed.ts'
 
 /** Returned by {@link fastDecode} for a value that it does not decode. */
 export const NOT_DECODED: unique symbol = Symbol('not decoded')
@@ -12,8 +24,11 @@ let end = 0
 let isKnown = true
 /** Makes refs. Null to decode none. */
 let refs: RefForm | null = null
-/** Number of arrays, maps, byte strings and refs so far. */
+/** Number of arrays, maps, byte strings and tags so far. */
 let objects = 0
+/** Whether the sender may be malicious, and the numbers in its sets and as keys of its maps so far. */
+let isStrange = false
+let hashedNumbers = 0
 /** Where the value begins. */
 let begun = 0
 /** The value, in memory that its byte strings may keep. Null before the first of them. */
@@ -22,26 +37,34 @@ let kept: Uint8Array | null = null
 const numbers = new DataView(new ArrayBuffer(8))
 
 /**
- * Decodes most messages, in one pass that also checks them: maps with texts as keys, arrays, texts, byte strings, numbers,
- * booleans, null, undefined and refs, at most 64 deep.
+ * Decodes the forms that Troupe writes, in one pass that also checks their limits.
  *
  * @param form makes refs, and must not decode anything meanwhile; null to decode no refs
+ * @param fromStranger whether {@link MAX_HASHED_NUMBERS} applies
  * @returns {@link NOT_DECODED} for anything else, well-formed or not
  */
-export function fastDecode(from: Uint8Array, start: number, stop: number, form: RefForm | null = null): unknown {
+export function fastDecode(
+  from: Uint8Array,
+  start: number,
+  stop: number,
+  form: RefForm | null = null,
+  fromStranger = false,
+): unknown {
   bytes = from
   at = start
   end = stop
   isKnown = true
   refs = form
   objects = 0
+  isStrange = fromStranger
+  hashedNumbers = 0
   begun = start
   kept = null
   const value = read(0)
   return isKnown && at === end ? value : NOT_DECODED
 }
 
-/** Number of arrays, maps, byte strings and refs in the value that was decoded last. */
+/** Number of arrays, maps, byte strings and tags in the value that was decoded last. */
 export function decodedObjects(): number {
   return objects
 }
@@ -56,6 +79,7 @@ function read(depth: number): unknown {
   const major = first >> 5
   if (major === 7) return readSimple(first)
   const info = first & 31
+  if (info === 27) return readInteger64(major)
   const value = info < 24 ? info : readArgument(info)
   switch (major) {
     case 0:
@@ -70,9 +94,9 @@ function read(depth: number): unknown {
       // The items inside are one deeper.
       return isKnown && depth < MAX_DEPTH ? readArray(value, depth) : leave()
     case 5:
-      return isKnown && depth < MAX_DEPTH ? readMap(value, depth) : leave()
+      return isKnown && depth < MAX_DEPTH ? readObject(value, depth) : leave()
     case 6:
-      return isKnown && value === REF_TAG && refs !== null && depth < MAX_DEPTH ? readRef(refs, depth) : leave()
+      return isKnown && depth < MAX_DEPTH ? readTagged(value, depth + 1) : leave()
     default:
       return leave()
   }
@@ -98,10 +122,85 @@ function readArgument(info: number): number {
   return value
 }
 
-function readRef(form: RefForm, depth: number): unknown {
+function readInteger64(major: number): bigint | undefined {
+  if (major > 1 || at + 8 > end) return leave()
+  for (let i = 0; i < 8; i++) numbers.setUint8(i, bytes[at++]!)
+  return major === 0 ? numbers.getBigUint64(0) : -1n - numbers.getBigUint64(0)
+}
+
+/** @param depth of the tag's content */
+function readTagged(tag: number, depth: number): unknown {
   if (++objects > MAX_OBJECTS) return leave()
-  const pieces = read(depth + 1)
-  return isKnown ? form.refOf(pieces) : undefined
+  switch (tag) {
+    case DATE_TAG: {
+      const seconds = read(depth)
+      return typeof seconds === 'number' ? dateOf(seconds) : leave()
+    }
+    case SET_TAG:
+      return readSet(depth)
+    case MAP_TAG:
+      return readMap(depth)
+    case REF_TAG: {
+      const pieces = read(depth)
+      return isKnown && refs !== null ? refs.refOf(pieces) : leave()
+    }
+    case ERROR_TAG:
+      return readError(depth)
+    default:
+      return readTaggedBytes(tag)
+  }
+}
+
+function readSet(depth: number): unknown {
+  const size = readLength(4)
+  if (depth >= MAX_DEPTH || ++objects > MAX_OBJECTS) return leave()
+  const set = new Set<unknown>()
+  for (let i = 0; i < size && isKnown; i++) set.add(readHashed(depth + 1))
+  return set
+}
+
+function readMap(depth: number): unknown {
+  const size = readLength(5)
+  if (depth >= MAX_DEPTH || ++objects > MAX_OBJECTS) return leave()
+  const map = new Map<unknown, unknown>()
+  for (let i = 0; i < size && isKnown; i++) map.set(readHashed(depth + 1), read(depth + 1))
+  return map
+}
+
+/** Reads an item of a set, or a key of a map. */
+function readHashed(depth: number): unknown {
+  if (isStrange && isHashedNumber(bytes, at) && ++hashedNumbers > MAX_HASHED_NUMBERS) return leave()
+  return read(depth)
+}
+
+function readError(depth: number): Error | undefined {
+  const pieces = read(depth)
+  if (!Array.isArray(pieces) || typeof pieces[1] !== 'string') return leave()
+  // The stack would be that of the decoder, and costs 5 us.
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  const error = errorOf(pieces)
+  Error.stackTraceLimit = stackTraceLimit
+  return error
+}
+
+/** Reads a big integer or a typed array. */
+function readTaggedBytes(tag: number): unknown {
+  const length = readLength(2)
+  if (length < 0 || ++objects > MAX_OBJECTS) return leave()
+  const content = bytes.subarray(at, at + length)
+  at += length
+  if (tag === BIG_TAG || tag === BIG_TAG + 1) {
+    // Near the limit, `checkWellFormed` also counts the head.
+    if (length + 2 > MAX_BIGINT_BYTES) return leave()
+    return tag === BIG_TAG ? bigOfBytes(content) : -1n - bigOfBytes(content)
+  }
+  try {
+    return arrayOf(tag, content) ?? leave()
+  } catch {
+    // The length is no multiple of the size of an element.
+    return leave()
+  }
 }
 
 function readSimple(first: number): unknown {
@@ -141,7 +240,7 @@ const MAX_WORDS = 256
 /** The first key of the last map, by the number of keys and by depth. */
 const chains: readonly KnownKey[] = Array.from({ length: 64 }, keyChain)
 
-function readMap(length: number, depth: number): unknown {
+function readObject(length: number, depth: number): unknown {
   if (2 * length > end - at || ++objects > MAX_OBJECTS) return leave()
   const object: Record<string, unknown> = {}
   let previous = chains[((depth & 7) << 3) | (length & 7)]!
@@ -154,8 +253,18 @@ function readMap(length: number, depth: number): unknown {
       previous = known
     } else {
       const text = i < MAX_WORDS ? readKey() : readNewKey()
-      // Setting this key would change the prototype of the object.
-      if (text === undefined || text === '__proto__') return leave()
+      if (text === undefined) return leave()
+      if (text === '__proto__') {
+        // An assignment would change the prototype of the object.
+        Object.defineProperty(object, text, {
+          value: read(depth + 1),
+          writable: true,
+          enumerable: true,
+          configurable: true,
+        })
+        if (!isKnown) return undefined
+        continue
+      }
       key = text
       const found = i < MAX_WORDS ? knownKey(text) : null
       if (found !== null) {
@@ -178,10 +287,10 @@ function isHere(expected: Uint8Array): boolean {
   return true
 }
 
-/** @returns less than 0 for an item that is no key */
-function readKeyLength(): number {
+/** Reads the head of an item. @returns less than 0 for another major type, or a length beyond the end */
+function readLength(major: number): number {
   const first = at < end ? bytes[at++]! : 0
-  const length = first >> 5 === 3 ? readArgument(first & 31) : -1
+  const length = first >> 5 === major ? readArgument(first & 31) : -1
   if (isKnown && length >= 0 && at + length <= end) return length
   leave()
   return -1
@@ -189,14 +298,14 @@ function readKeyLength(): number {
 
 /** Reads a key without a look-up, which would cost more than reading it. */
 function readNewKey(): string | undefined {
-  const length = readKeyLength()
+  const length = readLength(3)
   if (length < 0) return undefined
   at += length
   return textWithin(bytes, at - length, at)
 }
 
 function readKey(): string | undefined {
-  const length = readKeyLength()
+  const length = readLength(3)
   if (length < 0) return undefined
   if (length <= MAX_CACHED) {
     const text = cachedText(bytes, at, length)

@@ -1,10 +1,25 @@
 import { ActorRef } from '../actor/ref.ts'
 import { Block, type NodeBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
-import { answersAll, REF_TAG, type RefEncoder } from './forms.ts'
+import {
+  answersAll,
+  BIG_TAG,
+  bytesOfBig,
+  DATE_TAG,
+  ERROR_TAG,
+  hidesState,
+  kindOf,
+  MAP_TAG,
+  REF_TAG,
+  REFUSED,
+  type RefEncoder,
+  SET_TAG,
+  Tagged,
+  viewItem,
+} from './forms.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
 import { hasHalves, putHalves } from './text.ts'
-import { MAX_DEPTH } from './well-formed.ts'
+import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
 /** Size of the blocks that values are written into, in bytes. A larger value gets a block of its own. */
 const BLOCK_BYTES = 64 * 1024
@@ -36,6 +51,21 @@ let busy = false
 /** A getter in the present value has encoded another one, or tried to. */
 let disturbed = false
 
+/*
+ * Stored bytes are compared and hashed, so a value keeps its bytes in every release. A plain value has only plain objects, arrays,
+ * byte arrays, refs, and primitives other than big integers. Any other value is rich, and gets the bytes of `Cbor.encodeAny`. The
+ * two forms differ in integers from -2^32 to below -2^31, and in a `toJSON` that is not enumerable.
+ */
+const RICH = 1
+/** A part was written in the plain form, and has another rich form. */
+const PLAIN_FORM = 2
+/** A text has half of a surrogate pair. */
+const HALVES = 4
+/** A number was written that `encodeAny` writes differently beside such a text. */
+const WIDE_NUMBER = 8
+/** The flags above, for the present value. */
+let traits = 0
+
 /** Returned instead of an offset for a value that is not encoded. */
 export const NOT_ENCODED = -1
 
@@ -47,10 +77,9 @@ const chains: readonly KnownKey[] = Array.from({ length: MAX_DEPTH }, keyChain)
 const empty = {}
 
 /**
- * Encodes most messages: plain objects, arrays, strings, byte arrays, numbers, booleans, null, undefined and refs, at most
- * 64 deep.
+ * Encodes a value in one pass, without a copy. `itemOf` defines the form of each class.
  *
- * @returns null for any other value
+ * @returns null for a value without a CBOR form, and for a few rare ones that need `Cbor.encodeAny`
  */
 export function fastEncode(value: unknown, form: RefEncoder | null = null): Encoded | null {
   if (isBusy() || everyObjectHasMore()) return null
@@ -98,12 +127,20 @@ function encode(value: unknown, at: number): number {
   begun = at
   let end = NOT_ENCODED
   try {
+    traits = 0
     end = write(value, at, 0)
+    if (end !== NOT_ENCODED && has(RICH | PLAIN_FORM)) end = write(value, begun, 0)
+    if (has(HALVES | WIDE_NUMBER)) end = NOT_ENCODED
   } catch {
-    // A getter threw. The slower encoder calls it again, and reports the error.
+    // A getter or `toJSON` threw. The slower encoder calls it again, and reports the error.
+    end = NOT_ENCODED
   }
   busy = false
   return end
+}
+
+function has(flags: number): boolean {
+  return (traits & flags) === flags
 }
 
 function use(next: Block): void {
@@ -155,6 +192,8 @@ function write(value: unknown, from: number, depth: number): number {
     case 'undefined':
       bytes[at] = 0xf7
       return at + 1
+    case 'bigint':
+      return writeBigInteger(value, at)
     default:
       return NOT_ENCODED
   }
@@ -168,8 +207,11 @@ function writeObject(value: object, from: number, depth: number): number {
     for (let i = 0; i < length && at !== NOT_ENCODED; i++) at = write(value[i], at, depth + 1)
     return at
   }
-  if (Object.getPrototypeOf(value) !== Object.prototype)
-    return value instanceof Uint8Array ? writeBytes(value, from) : writeRef(value, from, depth)
+  if (Object.getPrototypeOf(value) !== Object.prototype) return writeInstance(value, from, depth, false)
+  if (hasToJson(value)) {
+    if (has(RICH) || Object.keys(value).includes('toJSON')) return writeJson(value, from, depth)
+    traits |= PLAIN_FORM
+  }
   // Relative to the beginning of the value, which may move.
   const place = from - begun
   let at = from + 1
@@ -194,10 +236,99 @@ function writeObject(value: object, from: number, depth: number): number {
   return count === 0 && answersAll(value) ? NOT_ENCODED : writeCount(place, count, at)
 }
 
-/** @returns {@link NOT_ENCODED} for an object that is no ref */
-function writeRef(value: object, at: number, depth: number): number {
-  if (refs === null || !(value instanceof ActorRef)) return NOT_ENCODED
-  return write(refs.piecesOf(value as ActorRef<never>), writeHead(0xc0, REF_TAG, at), depth + 1)
+/** @param isJson whether `toJSON` has returned this value: then its own is not called */
+function writeInstance(value: object, at: number, depth: number, isJson: boolean): number {
+  if (value instanceof Date) return writeDate(value, at)
+  if (value instanceof Uint8Array) return writeBytes(value, at)
+  if (value instanceof ActorRef)
+    return refs === null ? NOT_ENCODED : writeTagged(REF_TAG, refs.piecesOf(value as ActorRef<never>), at, depth)
+  traits |= RICH
+  if (ArrayBuffer.isView(value)) {
+    const item = viewItem(value)
+    return item instanceof Tagged ? writeTagged(item.tag, item.content, at, depth) : write(item, at, depth)
+  }
+  const kind = value instanceof Map ? 'Map' : value instanceof Set ? 'Set' : kindOf(value)
+  switch (kind) {
+    case 'Date':
+      return writeDate(value as Date, at)
+    case 'Set':
+      return writeTagged(SET_TAG, [...(value as Set<unknown>)], at, depth)
+    case 'Map':
+      return writeMap(value as Map<unknown, unknown>, writeHead(0xc0, MAP_TAG, at), depth + 1)
+    case 'Error':
+      return writeTagged(ERROR_TAG, [(value as Error).name, (value as Error).message], at, depth)
+    case 'ArrayBuffer':
+      return writeBytes(new Uint8Array(value as ArrayBuffer), at)
+  }
+  if (kind in REFUSED) return NOT_ENCODED
+  if (!isJson && hasToJson(value)) return writeJson(value, at, depth)
+  // A value may be encoded twice, and an unknown iterable may be empty the second time.
+  if (Symbol.iterator in value || Symbol.asyncIterator in value) return NOT_ENCODED
+  const keys = Object.keys(value)
+  return writeFields(value, isJson ? keys.filter((key) => key !== 'toJSON') : keys, at, depth)
+}
+
+function writeFields(value: object, keys: readonly string[], from: number, depth: number): number {
+  if (keys.length === 0 && hidesState(value)) return NOT_ENCODED
+  let at = writeHead(0xa0, keys.length, from)
+  for (const key of keys) {
+    at = write(key, at, depth + 1)
+    at = write(value[key as keyof object], at, depth + 1)
+    if (at === NOT_ENCODED) break
+  }
+  return at
+}
+
+interface HasToJson {
+  toJSON(key: string): unknown
+}
+
+function hasToJson(value: object): value is HasToJson {
+  return typeof (value as Partial<HasToJson>).toJSON === 'function'
+}
+
+function writeJson(value: HasToJson, at: number, depth: number): number {
+  traits |= RICH
+  const json = value.toJSON('')
+  const hasAnother = typeof json === 'object' && json !== null && 'toJSON' in json && !Array.isArray(json)
+  return hasAnother ? writeInstance(json, at, depth, true) : write(json, at, depth)
+}
+
+function writeTagged(tag: number, content: unknown, at: number, depth: number): number {
+  return write(content, writeHead(0xc0, tag, at), depth + 1)
+}
+
+function writeDate(date: Date, at: number): number {
+  traits |= RICH
+  return writeNumber(date.getTime() / 1000, writeHead(0xc0, DATE_TAG, at))
+}
+
+function writeMap(map: ReadonlyMap<unknown, unknown>, from: number, depth: number): number {
+  if (depth >= MAX_DEPTH) return NOT_ENCODED
+  // A getter may change the map meanwhile.
+  let left = map.size
+  let at = writeHead(0xa0, left, from)
+  for (const [key, value] of map) {
+    // `toJSON` may turn two keys into one.
+    if (typeof key === 'object' && key !== null && !(key instanceof Date) && hasToJson(key)) return NOT_ENCODED
+    at = write(key, at, depth + 1)
+    if (at !== NOT_ENCODED) at = write(value, at, depth + 1)
+    if (at === NOT_ENCODED || --left < 0) return NOT_ENCODED
+  }
+  return left === 0 ? at : NOT_ENCODED
+}
+
+function writeBigInteger(value: bigint, at: number): number {
+  traits |= RICH | WIDE_NUMBER
+  const isNegative = value < 0n
+  const magnitude = isNegative ? -1n - value : value
+  if (-0x1_0000_0000_0000_0000n < value && value < 0x1_0000_0000_0000_0000n) {
+    bytes[at] = isNegative ? 0x3b : 0x1b
+    view.setBigUint64(at + 1, magnitude)
+    return at + 9
+  }
+  if (BigInt.asUintN(8 * MAX_BIGINT_BYTES, magnitude) !== magnitude) return NOT_ENCODED
+  return writeBytes(bytesOfBig(magnitude), writeHead(0xc0, isNegative ? BIG_TAG + 1 : BIG_TAG, at))
 }
 
 /** @returns {@link NOT_ENCODED} for a long one, if the value may not move */
@@ -253,6 +384,10 @@ function writeHead(major: number, value: number, at: number): number {
 function writeNumber(value: number, at: number): number {
   if ((value | 0) === value) return value >= 0 ? writeHead(0x00, value, at) : writeHead(0x20, -1 - value, at)
   if (value >>> 0 === value) return writeHead(0x00, value, at)
+  if (value < 0 && value >= -(2 ** 32) && Number.isInteger(value)) {
+    traits |= has(RICH) ? WIDE_NUMBER : PLAIN_FORM
+    if (has(RICH)) return writeHead(0x20, -1 - value, at)
+  }
   bytes[at] = 0xfb
   view.setFloat64(at + 1, value)
   return at + 9
@@ -301,7 +436,10 @@ function writeLongText(text: string, from: number): number {
   const start = at + guess
   const written =
     node === null ? utf8.encodeInto(text, bytes.subarray(start)).written : node.utf8Write(text, start, 3 * length)
-  if (written !== length && hasHalves(text)) putHalves(text, bytes, start)
+  if (written !== length && hasHalves(text)) {
+    traits |= HALVES
+    putHalves(text, bytes, start)
+  }
   const needed = headLength(written)
   if (needed !== guess) bytes.copyWithin(at + needed, start, start + written)
   return writeHead(0x60, written, at) + written

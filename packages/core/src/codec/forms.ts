@@ -158,7 +158,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     if (kind !== 'Map') return undefined
     const entries = new Map<unknown, unknown>()
     for (const [key, inner] of [...(value as Map<unknown, unknown>)])
-      entries.set(step('.keys()', key, depth + 2), step(`.get(${String(key)})`, inner, depth + 2))
+      entries.set(step('.keys()', key, depth + 2), step(`.get(${Object(key) === key ? '…' : key})`, inner, depth + 2))
     return new Tagged(MAP_TAG, entries)
   }
 
@@ -197,7 +197,7 @@ function nameOf(value: object): string {
  * Whether an object without properties has hidden state, and would arrive as `{}`. That holds for objects of the
  * platform, and for classes with accessors. An instance of an empty class may be a message by itself.
  */
-function hidesState(value: object): boolean {
+export function hidesState(value: object): boolean {
   if (nameOf(value) !== 'Object' || answersAll(value)) return true
   // The last prototype is `Object.prototype` of some realm.
   for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) {
@@ -217,7 +217,7 @@ export function answersAll(value: object): boolean {
 /** The typed array of a tag and its bytes. Null if they do not fit. */
 export function arrayOf(tag: number, bytes: Uint8Array): ArrayBufferView | null {
   const Class = TYPED_ARRAYS[tag]
-  return Class === undefined ? null : new Class(Uint8Array.from(bytes).buffer)
+  return Class === undefined ? null : new Class(new Uint8Array(bytes).buffer)
 }
 
 /** The bytes of a non-negative integer in big-endian order (RFC 8949, 3.4.3). */

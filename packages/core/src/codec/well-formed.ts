@@ -120,20 +120,24 @@ function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY
 
 /** @param at offset of item `i` of a set, or of a map, where each second one is a value */
 function countHashed(bytes: Uint8Array, at: number, major: number, i: number): void {
-  if (major === MAP && i % 2 === 1) return
+  if ((major !== MAP || i % 2 === 0) && isHashedNumber(bytes, at)) hashedNumbers++
+}
+
+/** Whether the item at `at`, in a set or as the key of a map, counts towards {@link MAX_HASHED_NUMBERS}. */
+export function isHashedNumber(bytes: Uint8Array, at: number): boolean {
   const info = bytes[at]! & 31
   switch (bytes[at]! >> 5) {
     case 0:
     case 1:
       // Too few integers below 2^24 have the same hash.
-      if (info > 26 || (info === 26 && bytes[at + 1] !== 0)) hashedNumbers++
-      return
+      return info > 26 || (info === 26 && bytes[at + 1] !== 0)
     case 6:
       // A tag may be written in more bytes than it needs.
-      if (isBigInteger(argument(bytes, at, info))) hashedNumbers++
-      return
+      return isBigInteger(argument(bytes, at, info))
     case 7:
-      if (info >= 25 && info <= 27) hashedNumbers++
+      return info >= 25 && info <= 27
+    default:
+      return false
   }
 }
 
