@@ -106,8 +106,13 @@ function isContainer(value: object): boolean {
   return value.constructor === Object || Array.isArray(value) || value instanceof Map || value instanceof Set
 }
 
+/** Node compares bytes natively. Up to this length a loop is faster than that call. */
+const MAX_LOOPED_BYTES = 64
+const { Buffer: Bytes } = globalThis as { readonly Buffer?: { compare(a: Uint8Array, b: Uint8Array): number } }
+
 export function areEqual(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false
+  if (a.length > MAX_LOOPED_BYTES && Bytes !== undefined) return Bytes.compare(a, b) === 0
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
   return true
 }

@@ -11,6 +11,8 @@ import { misfitOf } from './state-shape.ts'
 type Migrate = (saved: unknown, version: number) => unknown
 
 const NONE: readonly never[] = []
+/** The search for losses walks the whole state. After the first change, it covers about this many bytes per change on average. */
+const SEARCHED_BYTES = 16 * 1024
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
 /** The state object that the handlers of one incarnation mutate in place. */
@@ -21,6 +23,8 @@ export class EntityState {
   #fields: readonly string[]
   /** The encoded state after the last turn. Before the first turn it may differ from the row, because of defaults or a migration. */
   #applied: Uint8Array
+  /** The number of changes before the next search for losses. */
+  #changesToSkip = 0
 
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
   constructor(activation: Activation, initial: object, options: StateOptions<object>) {
@@ -105,7 +109,7 @@ export class EntityState {
     turn.isStateChanged = !areEqual(bytes, this.#applied)
     turn.state = turn.isStateChanged ? bytes.slice() : this.#applied
     turn.stateVersion = this.#version
-    if (turn.isStateChanged) this.#warnOfLosses(activation)
+    if (turn.isStateChanged) this.#sampleLosses(activation, bytes.length)
     if (!turn.hasEffects) return
     turn.deleted = this.#deleted()
     turn.terms = turn.isForgotten ? NONE : this.#terms(activation)
@@ -149,6 +153,15 @@ export class EntityState {
   /** @returns a view into a larger buffer */
   #encode(activation: Activation): Uint8Array {
     return encoded(activation.row, 'the state', () => activation.type.codec.viewStored(this.value))
+  }
+
+  #sampleLosses(activation: Activation, stateBytes: number): void {
+    if (this.#changesToSkip > 0 && stateBytes >= SEARCHED_BYTES) {
+      this.#changesToSkip--
+      return
+    }
+    this.#changesToSkip = Math.floor(stateBytes / SEARCHED_BYTES)
+    this.#warnOfLosses(activation)
   }
 
   #warnOfLosses(activation: Activation): void {

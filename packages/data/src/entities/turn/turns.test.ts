@@ -280,6 +280,28 @@ test('a second ctx.state and an object of a class are warnings (E8)', async (t) 
   t.regex(cluster.log.join(), /\/entities\/money\/x contains an instance of Money/)
 })
 
+test('a large state saves each change, and warns of a class at its first change or a few changes later', async (t) => {
+  class Early {}
+  class Late {}
+  const cluster = await EntityCluster.start({
+    large: (ctx) => {
+      const state = ctx.state({ text: 'x'.repeat(50_000), item: null, n: 0 })
+      return {
+        add: () => {
+          state.item = state.n === 0 ? new Early() : new Late()
+          return ++state.n
+        },
+      }
+    },
+  })
+  await cluster.ask('large/x', 'add')
+  t.regex(cluster.log.join(), /an instance of Early/)
+  for (let i = 0; i < 4; i++) await cluster.ask('large/x', 'add')
+  t.regex(cluster.log.join(), /an instance of Late/)
+  await cluster.restart()
+  t.is(await cluster.ask('large/x', 'add'), 6)
+})
+
 test('a program that does not take the state leaves it as it is (E8)', async (t) => {
   let hasState = true
   const cluster = await EntityCluster.start({
