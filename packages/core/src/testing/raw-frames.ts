@@ -50,7 +50,7 @@ export function cbor(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return join(head(2, value.length), value)
   if (Array.isArray(value)) return join(head(4, value.length), ...value.map(cbor))
   if (value instanceof Tagged) return join(head(6, value.tag), cbor(value.value))
-  const entries = Object.entries(value as object)
+  const entries = value instanceof Map ? [...value] : Object.entries(value as object)
   return join(head(5, entries.length), ...entries.flat().map(cbor))
 }
 

@@ -195,7 +195,7 @@ export class Frames {
   /** Returns a value that a careless decoder might mishandle. */
   #odd(depth: number): unknown {
     const { below } = this
-    switch (below(depth > 3 ? 9 : 13)) {
+    switch (below(depth > 3 ? 9 : 15)) {
       case 0:
         return null
       case 1:
@@ -220,9 +220,24 @@ export class Frames {
         return Object.fromEntries([['__proto__', this.#odd(depth + 1)]])
       case 11:
         return { node: this.#odd(depth + 1), listings: [{ protocol: 'x', refs: [this.#odd(depth + 1)] }] }
+      case 12:
+      case 13:
+        return this.#tagged(depth + 1)
       default:
         return { constructor: this.#odd(depth + 1), isPolluted: true }
     }
+  }
+
+  /** Returns a date, set, map, error, big integer or typed array whose content has the right type, and odd values. */
+  #tagged(depth: number): Tagged {
+    const items = (): unknown[] => Array.from({ length: this.below(4) }, () => this.#odd(depth))
+    return this.#pick<() => Tagged>(
+      () => new Tagged(1, this.#pick(0, -1, 1_700_000_000.123, 8.64e12, 1e308, Number.NaN)),
+      () => new Tagged(258, items()),
+      () => new Tagged(259, new Map(items().map((key) => [key, this.#odd(depth)]))),
+      () => new Tagged(0x5471, items()),
+      () => new Tagged(this.#pick(2, 3, 69, 79, 86), this.#bytes(this.below(17))),
+    )()
   }
 
   #leaf(): unknown {
