@@ -57,6 +57,7 @@ class HostScheduler implements Scheduler {
   readonly afterReactions = nextTickOfNode
   /** Browsers have no `setImmediate`. */
   readonly #turns = typeof setImmediate === 'function' ? null : new MessageTurns(new MessageChannel())
+  readonly afterCallbacks = this.#turns === null ? (task: () => void): void => this.yield(task) : undefined
   #detached: (() => void)[] = []
   #startDetached = this.#prepareDetached()
 

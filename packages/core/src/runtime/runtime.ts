@@ -58,6 +58,11 @@ export interface Scheduler {
    * reaction. Optional: without it only `yield` waits for them.
    */
   readonly afterReactions?: ((task: () => void) => void) | undefined
+  /**
+   * Runs `task` after the other callbacks of this iteration of the event loop, without waiting for I/O. It must not throw. Optional:
+   * without it each callback sends its own frames to other nodes.
+   */
+  readonly afterCallbacks?: ((task: () => void) => void) | undefined
   /** Runs `task` after timers and I/O have had a turn. It must not throw. */
   yield(task: () => void): void
   /**

@@ -58,6 +58,7 @@ export class Session {
   }
 
   #disconnect(why: string): void {
+    this.#association.sender.coalescer.release()
     const { link } = this.#association
     if (link !== null) this.#association.closed(link.connection, why)
   }
@@ -66,6 +67,7 @@ export class Session {
   revoke(): void {
     this.#isRevoked = true
     this.#remoting.revokedClients.add(firstUidOf(this.#association.peer.uid), this.#signIn!)
+    this.#association.sender.coalescer.release()
     this.#association.end('node-down')
     // A client that has said goodbye is down already, but may have kept its connection.
     this.#disconnect('the session was revoked')
@@ -86,6 +88,7 @@ export class Session {
     if (rate.take(key, sizeBytes)) return null
     if (!rates.rejections.take(key, sizeBytes)) {
       rates.rejections.block(key, BLOCKED_MS)
+      this.#association.sender.coalescer.release()
       this.#association.expel('the client repeatedly exceeded its rate limit')
     }
     return rate.error

@@ -13,6 +13,7 @@ import { DIALECT, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { askOf, type Envelope, encodePayload, Kind, type SystemEnvelope, type To, tellOf } from '../wire/envelopes.ts'
 import { marked, WITH_CALLER, type WithCaller } from '../wire/with-caller.ts'
 import { encodeBatch } from '../wire/write.ts'
+import { Coalescer } from './coalescing.ts'
 import { OutgoingMessage } from './messages.ts'
 import { NextFrame } from './next-frame.ts'
 import { type Lost, Offers, SendQueue } from './send-queue.ts'
@@ -23,10 +24,11 @@ const ACKNOWLEDGE_MS = 50
 
 /**
  * Sends to one run of a peer: user messages, answers and system messages. Most are written into the next frame at once
- * (`NextFrame`). The others wait in a `SendQueue`. One frame is sent for each turn.
+ * (`NextFrame`). The others wait in a `SendQueue`. The `Coalescer` decides when a frame leaves.
  */
 export class Sender {
   readonly log: SystemLog = new SystemLog()
+  readonly coalescer: Coalescer
   readonly #remoting: Remoting
   readonly #association: Association
   readonly #scope: PeerScope
@@ -54,6 +56,7 @@ export class Sender {
     this.#association = association
     this.#scope = scope
     this.#credit = credit
+    this.coalescer = new Coalescer(remoting.node.runtime, () => this.#flush())
     this.#queue = new SendQueue(remoting.traffic)
     this.#nextFrame = new NextFrame(remoting, this.#queue, scope)
     this.#offers = new Offers(this.#queue)
@@ -384,7 +387,7 @@ export class Sender {
     else this.#scheduleFlush()
   }
 
-  /** Sends all messages of one turn of the event loop in one frame. */
+  /** Sends the messages of this callback together, at its end or with those of later callbacks. */
   #scheduleFlush(): void {
     if (this.#link === null) return void this.#association.want()
     if (this.#isFlushing || this.#link.isFull) return
@@ -394,7 +397,7 @@ export class Sender {
 
   readonly #flushAtEnd = (): void => {
     this.#isFlushing = false
-    this.#flush()
+    if (!this.coalescer.holds()) this.#flush()
   }
 
   #flush(): void {

@@ -214,6 +214,7 @@ export class OpenLink implements Pulse {
     const beforeMs = this.lastHeardMs
     this.receivedFrames++
     this.#heartbeat.heard()
+    this.#association.sender.coalescer.heard()
     if (this.meter?.heard(this.lastHeardMs, frameBytes, this.lastHeardMs - beforeMs) === true) this.measure()
   }
 
