@@ -1049,13 +1049,19 @@ slowTest('a save is committed although the application has left transactions ope
     await node.ask('x', 'add')
     t.not(await stored(), before)
   }
+  // `pg` learns of these transactions only after the release.
+  for (const client of await Promise.all([pool.connect(), pool.connect()])) {
+    client.query('BEGIN; SELECT pg_sleep(0.2); SELECT 1 / 0').catch(() => {})
+    client.release()
+  }
+  await node.ask('x', 'add')
   t.deepEqual(node.log, [])
   const [before, clients] = [await stored(), await Promise.all([pool.connect(), pool.connect()])]
   for (const client of clients) {
     void client.query('BEGIN; SELECT pg_sleep(0.2)')
     client.release()
   }
-  t.is(await node.ask('x', 'add'), 4)
+  t.is(await node.ask('x', 'add'), 5)
   t.not(await stored(), before)
 })
 

@@ -49,6 +49,7 @@ const MAX_ABANDONED = 16
 const MAX_ATTEMPTS = 10
 /** SQLSTATE codes, from "PostgreSQL Error Codes". */
 const CONCURRENT: readonly string[] = ['40001', '40P01']
+const IN_FAILED_TRANSACTION = '25P02'
 
 /** The failures that a connection to a former primary has. */
 const FAILOVER: readonly EngineError['reason'][] = ['unreachable', 'read-only', 'timeout']
@@ -121,6 +122,11 @@ export class Queries {
         return result
       } catch (cause) {
         if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) continue
+        // `pg` rejects the application's query before it learns the state of the transaction. The server has ignored this query.
+        if (attempt < MAX_ATTEMPTS && codeOf(cause) === IN_FAILED_TRANSACTION) {
+          warnLimited(this.#system, `${this.#title}: ${LEFT_OPEN}`)
+          continue
+        }
         const error = cause instanceof EngineError ? cause : this.#explained(cause as Error)
         // After a failover the other connections would fail too, one at a time.
         if (FAILOVER.includes(error.reason)) this.dropSilent(sentMs, 'idle')
