@@ -10,11 +10,11 @@ const COUNTS: Readonly<Record<Case, number>> = { hit: 1_000_000, miss: 50_000, m
 
 export const cacheActor: Bench = {
   name: 'cache-actor',
-  about: 'the CPU time of a hit and a miss of a cache actor; --against=COMMIT compares HEAD with that commit',
+  about: 'the CPU time of a hit and a miss of a cache actor; --before=COMMIT compares HEAD with that commit',
   rounds: 15,
-  extra: { against: /^[0-9a-f]{7,40}$/ },
-  async run({ rounds, quick, extra: { against } }: RunOptions): Promise<Report> {
-    const programs = against === undefined ? [measure] : [await bundled('HEAD'), await bundled(against)]
+  extra: { before: /^[0-9a-f]{7,40}$/ },
+  async run({ rounds, quick, extra: { before } }: RunOptions): Promise<Report> {
+    const programs = before === undefined ? [measure] : [await bundled('HEAD'), await bundled(before)]
     const samples: Record<string, number[]> = {}
     for (const [name, count] of Object.entries(COUNTS) as [Case, number][]) {
       const timesNs: number[][] = programs.map(() => [])
@@ -26,7 +26,7 @@ export const cacheActor: Bench = {
         }
       }
       samples[`${name}Ns`] = timesNs[0]!
-      if (against !== undefined) samples[`${name}Ratio`] = ratiosOf(timesNs[0]!, timesNs[1]!)
+      if (before !== undefined) samples[`${name}Ratio`] = ratiosOf(timesNs[0]!, timesNs[1]!)
     }
     return samplesReport(samples)
   },

@@ -140,10 +140,18 @@ async function graphile(connectionString: string): Promise<Partial<Works>> {
   const options = { connectionString, logger: new Logger(() => () => {}) }
   const mails = await makeWorkerUtils(options)
   await mails.migrate()
+  // The settings of its own benchmark. By default it does not batch.
+  const preset = { worker: { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } }
   return jobsOf({
     add: () => mails.addJob('mail', MAIL),
     async work(onCompleted) {
-      const runner = await run({ ...options, concurrency: IN_FLIGHT, noHandleSignals: true, taskList: { mail() {} } })
+      const runner = await run({
+        ...options,
+        preset,
+        concurrency: IN_FLIGHT,
+        noHandleSignals: true,
+        taskList: { mail() {} },
+      })
       runner.events.on('job:complete', onCompleted)
       return () => runner.stop()
     },

@@ -24,7 +24,7 @@ const PACKAGES: Readonly<Record<PeerName, Readonly<Record<string, string>>>> = {
   restate: { '@restatedev/restate-server': '1.7.12', '@restatedev/restate-sdk': '1.17.2' },
   bullmq: { bullmq: '6.7.6', ioredis: '6.1.0' },
   // Later versions need Node 22.
-  graphile: { 'graphile-worker': '0.16.6' },
+  graphile: { 'graphile-worker': '0.17.3' },
 }
 /** Git ignores this folder. */
 const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))

@@ -1,7 +1,7 @@
 import { type ActorRef, createSystem } from 'comedy'
 import type { Runtime } from '../runtime.ts'
 import { idleOf } from './idle.ts'
-import type { Behaviour, Kit } from './kit.ts'
+import { type Behaviour, type Kit, withDeadline } from './kit.ts'
 import { workloadsOf } from './workloads.ts'
 
 const root = await createSystem({ test: true }).rootActor()
@@ -22,7 +22,7 @@ const kit: Kit<ActorRef> = {
     void ref.send('message', message)
   },
   ask(ref, value) {
-    return ref.sendAndReceive('question', value)
+    return withDeadline((answer) => void ref.sendAndReceive('question', value).then(answer))
   },
   stop(ref) {
     void ref.destroy()

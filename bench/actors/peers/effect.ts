@@ -2,7 +2,7 @@ import { Effect, Fiber, Queue } from 'effect'
 import { Gate, type Pass, type Runtime } from '../runtime.ts'
 import { CAPACITY, type Size } from '../workloads.ts'
 import { idleOf } from './idle.ts'
-import type { Behaviour, Kit } from './kit.ts'
+import { type Behaviour, type Kit, withDeadline } from './kit.ts'
 import { workloadsOf } from './workloads.ts'
 
 class Question {
@@ -41,7 +41,7 @@ const kit: Kit<Process> = {
     Queue.offerUnsafe(queue, message)
   },
   ask({ queue }, value) {
-    return new Promise((resolve) => Queue.offerUnsafe(queue, new Question(value, resolve)))
+    return withDeadline((answer) => Queue.offerUnsafe(queue, new Question(value, answer)))
   },
   stop({ fiber }) {
     Effect.runFork(Fiber.interrupt(fiber))

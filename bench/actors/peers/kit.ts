@@ -19,6 +19,19 @@ export interface Kit<R = unknown> {
   stop(ref: R): void
 }
 
+export const ASK_TIMEOUT_MS = 30_000
+
+/** Gives a deadline to the ask of a peer that has none, because each ask of Troupe has one. */
+export function withDeadline(send: (answer: (value: number) => void) => void): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error('the ask has timed out')), ASK_TIMEOUT_MS)
+    send((value) => {
+      clearTimeout(timer)
+      resolve(value)
+    })
+  })
+}
+
 export async function spawn<R>(kit: Kit<R>, behaviour: Behaviour<never>): Promise<R> {
   return await new Promise<R>((resolve) => kit.spawn(behaviour, resolve))
 }

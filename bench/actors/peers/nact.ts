@@ -1,7 +1,7 @@
 import { dispatch, query, type Ref, spawn, start, stop } from 'nact'
 import type { Runtime } from '../runtime.ts'
 import { idleOf } from './idle.ts'
-import type { Behaviour, Kit } from './kit.ts'
+import { ASK_TIMEOUT_MS, type Behaviour, type Kit } from './kit.ts'
 import { workloadsOf } from './workloads.ts'
 
 /** A message, or a question with the actor that gets the answer. */
@@ -28,7 +28,7 @@ const kit: Kit<Ref<Envelope>> = {
     dispatch(ref, { message, from: null })
   },
   ask(ref, value) {
-    return query(ref, (from: Ref<number>): Envelope => ({ message: value, from }), 30_000)
+    return query(ref, (from: Ref<number>): Envelope => ({ message: value, from }), ASK_TIMEOUT_MS)
   },
   stop(ref) {
     stop(ref)

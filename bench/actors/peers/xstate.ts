@@ -1,7 +1,7 @@
 import { type ActorRefFrom, createActor, fromTransition } from 'xstate'
 import type { Runtime } from '../runtime.ts'
 import { idleOf } from './idle.ts'
-import type { Behaviour, Kit } from './kit.ts'
+import { type Behaviour, type Kit, withDeadline } from './kit.ts'
 import { workloadsOf } from './workloads.ts'
 
 type Event =
@@ -30,7 +30,7 @@ const kit: Kit<ActorRefFrom<typeof logic>> = {
     ref.send({ type: 'message', message })
   },
   ask(ref, value) {
-    return new Promise((resolve) => ref.send({ type: 'question', value, answer: resolve }))
+    return withDeadline((answer) => ref.send({ type: 'question', value, answer }))
   },
   stop(ref) {
     ;(ref as ReturnType<typeof createActor<typeof logic>>).stop()
