@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is, type OptionCheck } from '../options.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { Actor, AnyActor, Context } from './context.ts'
-import type { ChildFailed, Handlers, MessageName, Protocol, ProtocolShape } from './protocol.ts'
+import type { ChildFailed, Handler, Handlers, MessageName, OnePayload, Protocol, ProtocolShape } from './protocol.ts'
 
 /**
  * Defines an actor by a protocol token, or by a name with the protocol inferred from the handlers. With a name only,
@@ -42,7 +42,7 @@ interface ChildFailures {
  * The result of a set-up. Compilers report the error of the last overload. If a name is given in place of a protocol, that
  * error must be about the handlers, not about the name.
  */
-type SetUp<P> = unknown extends P ? Readonly<Record<string, (payload: never) => unknown>> & ChildFailures : Handlers<P>
+type SetUp<P> = unknown extends P ? Readonly<Record<string, Handler<OnePayload>>> & ChildFailures : Handlers<P>
 
 /** How the actors of one definition take their messages, and their failures: part of the behaviour, so its author decides. */
 export interface ActorOptions<P> {

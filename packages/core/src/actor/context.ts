@@ -84,9 +84,19 @@ export interface SpawnOptions {
 
 /** The arguments after the actor: options, which must hold `args` if its set-up takes any. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a set-up without arguments has `void`
-export type SpawnArgs<A> = [A] extends [void]
+export type SpawnArgs<A, Given = never> = [A] extends [void]
   ? [options?: SpawnOptions]
-  : [options: SpawnOptions & { readonly args: A }]
+  : [options: SpawnOptions & { readonly args: A }] | MissingArgs<A, Given>
+
+/**
+ * Allows no further call. If no options are given, it makes the compiler print this advice instead of a count of arguments. The
+ * unreachable branch lets it infer `Given`. With an overload instead, wrappers of `spawn` would lose the types of their parameters.
+ */
+type MissingArgs<A, Given> = Given extends []
+  ? [options: SpawnOptions & { readonly args: A }] & { 'this actor needs spawn(actor, { args })': never }
+  : Given extends never
+    ? Given
+    : never
 
 /** How long {@link Context.find} waits. */
 export interface FindOptions {
@@ -134,7 +144,7 @@ export interface Context<P> {
    * @throws {NameTakenError | InvalidOptionError | UnknownOptionError}
    * @throws {SystemStoppedError} while this actor is ending
    */
-  spawn<Q, A>(actor: Actor<Q, A>, ...options: SpawnArgs<A>): Ref<Q>
+  spawn<Q, A, Given = never>(actor: Actor<Q, A>, ...options: SpawnArgs<A, Given>): Ref<Q>
   /** Its children that are not gone, in the order they were spawned: more than none at set-up where they are kept. */
   readonly children: readonly AnyRef[]
   /**

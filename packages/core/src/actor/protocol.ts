@@ -7,7 +7,11 @@ import type { AnyRef } from './ref.ts'
  * members as arrow properties if you pass refs on with a narrower payload, because TypeScript compares method shorthand
  * loosely.
  */
-export type ProtocolShape<P> = { [K in keyof P]: (payload: never) => unknown }
+export type ProtocolShape<P> = { [K in keyof P]: Handler<OnePayload> }
+
+/** The compiler prints the type argument if a function has more parameters. */
+export type Handler<_Rule> = (payload: never) => unknown
+export type OnePayload = 'a handler takes one payload: pass several values in an object'
 
 /** Members of a behaviour that the runtime calls: no messages. */
 type Reserved = 'unhandled' | 'childFailed'

@@ -45,7 +45,7 @@ export interface ActorSystem {
   readonly stopped: boolean
 
   /** Starts an actor below `/user`. @throws {NameTakenError | SystemStoppedError} */
-  spawn<P, A>(actor: Actor<P, A>, ...options: SpawnArgs<A>): Ref<P>
+  spawn<P, A, Given = never>(actor: Actor<P, A>, ...options: SpawnArgs<A, Given>): Ref<P>
   /**
    * Registers an actor of this node under a protocol until it ends. All connected nodes can find it.
    *
