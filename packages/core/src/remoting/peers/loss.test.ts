@@ -254,6 +254,27 @@ test('a restart ends all earlier runs at its address, also those known only from
   await world.stop()
 })
 
+test('a late hello of an earlier run spares a successor that is known only from a third node (law 11)', async (t) => {
+  const world = new World()
+  const [a, b, c] = [await world.node('a'), await world.node('b'), await world.node('c')]
+  await world.connect(c, a)
+  await world.connect(c, b)
+  const successor = await world.lend(recorder(a).ref, a, c)
+  const directory = await world.lend(c.system.spawn(actor('directory', () => ({ get: () => successor }))), c, b)
+  const earlier = await world.raw()
+  const link = await earlier.dial(B)
+  const heard = directory.ask('get').then((ref) => {
+    link.send(earlier.hello({ address: A }))
+    return watcher(b, ref)
+  })
+
+  const { reasons } = await world.during(heard)
+  await world.time.advance(1_000)
+  t.deepEqual(reasons, [])
+  t.true(b.system.peers.some(({ uid }) => uid === a.system.uid))
+  await world.stop()
+})
+
 test('a restart at the same address ends watches of the old run with node-restarted at once (law 11)', async (t) => {
   const { world, a, b, remote } = await linked()
   const { reasons } = watcher(b, remote)
