@@ -8,9 +8,7 @@ import type { ReadStrategy, ReadVerdict } from '../patterns/read-strategy.ts'
 import { signalFor } from '../signal-for.ts'
 import type { SharedStore } from '../stores/shared/shared-store.ts'
 import { Flight } from './flight.ts'
-import { Holds } from './holds.ts'
 import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
-import { Overlaps } from './overlaps.ts'
 
 const NOTHING = { value: undefined, freshUntilMs: 0, tags: null } as const
 
@@ -353,4 +351,72 @@ function valuesOf(keys: readonly string[], values: LoadedMany<unknown>): unknown
   const wrong = is.objectWith('a function that returns a Map', 'get')(values)
   if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
   return keys.map((key) => values.get(key))
+}
+
+/** Maximum number of held keys. The oldest one is forgotten, and its source is asked a little too early. */
+const MAX_HELD = 10_000
+
+interface Hold {
+  readonly error: unknown
+  readonly untilMs: number
+}
+
+/** Keys whose load has failed, and that are not loaded again for a while. */
+class Holds {
+  readonly #holds = new Map<string, Hold>()
+
+  /** @param untilMs when the key may be loaded again */
+  hold(key: string, error: unknown, untilMs: number): void {
+    this.#holds.delete(key)
+    this.#holds.set(key, { error, untilMs })
+    if (this.#holds.size > MAX_HELD) this.#holds.delete(this.#holds.keys().next().value!)
+  }
+
+  release(key: string): void {
+    this.#holds.delete(key)
+  }
+
+  keys(): Iterable<string> {
+    return this.#holds.keys()
+  }
+
+  /** The error of the last load, until the key may be loaded again. */
+  of(key: string, nowMs: number): { readonly error: unknown } | null {
+    const hold = this.#holds.get(key)
+    if (hold === undefined) return null
+    if (nowMs < hold.untilMs) return hold
+    this.#holds.delete(key)
+    return null
+  }
+}
+
+/** Maximum number of keys. Only those with a load in progress matter, and they are the latest. */
+const MAX_OVERLAPS = 10_000
+
+/**
+ * The keys that changed during a load, so that a second load may run beside the first. The source may answer the two in either order:
+ * the discarded load can return the newer value.
+ */
+class Overlaps {
+  /** By key, whether the present entry comes from a second load. */
+  readonly #isLoaded = new Map<string, boolean>()
+
+  add(key: string): void {
+    const isLoaded = this.hasSecondEntry(key)
+    this.#isLoaded.delete(key)
+    this.#isLoaded.set(key, isLoaded)
+    if (this.#isLoaded.size > MAX_OVERLAPS) this.#isLoaded.delete(this.#isLoaded.keys().next().value!)
+  }
+
+  changed(key: string): void {
+    if (this.#isLoaded.has(key)) this.#isLoaded.set(key, false)
+  }
+
+  stored(key: string): void {
+    if (this.#isLoaded.has(key)) this.#isLoaded.set(key, true)
+  }
+
+  hasSecondEntry(key: string): boolean {
+    return this.#isLoaded.get(key) === true
+  }
 }
