@@ -21,6 +21,7 @@ import type {
   Reply,
 } from './protocol.ts'
 import type { AnyRef, Ref } from './ref.ts'
+import type { Threading } from './threading.ts'
 import type { KeyedTimer } from './timer.ts'
 import type { Terminated } from './watcher.ts'
 
@@ -47,6 +48,8 @@ export interface AnyActor {
   readonly isUrgent?: boolean
   /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */
   readonly isUnchecked?: boolean
+  /** Set by `threaded` and `inFrontOf`. For the packages of Troupe. */
+  readonly threading?: Threading
 }
 
 /** How a child is started. */

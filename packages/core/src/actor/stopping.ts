@@ -1,7 +1,10 @@
 import { STOPPING } from '../supervision/states.ts'
+import { isAwaited } from './ask/origin.ts'
 import { Cell } from './cell/cell.ts'
+import { afterQueued, drainAndStop } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import type { AnyRef } from './ref.ts'
+import { threadLoadOf } from './threading.ts'
 
 /**
  * The time until a stopping actor is killed, in ms: the earliest `stopTimeoutMs` of the actor and its stopping ancestors.
@@ -27,4 +30,35 @@ export function timeToStopMs(ref: AnyRef): number | null {
  */
 export function isStopping(ref: AnyRef): boolean {
   return ref instanceof LocalRef && (!(ref.target instanceof Cell) || ref.target.state >= STOPPING)
+}
+
+const RETIRE_CHECK_MS = 50
+
+/**
+ * Drains and stops an actor once it has finished its accepted work, however long that takes. Unlike a drain alone, this covers
+ * deferred replies, stashed asks, asks that children handle, and the messages in a thread.
+ *
+ * @returns false if the actor does not run in this node's runtime
+ * @internal for the pools of `@troupe/strategies`
+ */
+export function retire(ref: AnyRef): boolean {
+  if (!(ref instanceof LocalRef) || !(ref.target instanceof Cell)) return false
+  const cell = ref.target
+  const { timers, runtime } = cell.host
+  const check = (): void => {
+    if (!hasOpenWork(cell)) return void drainAndStop(cell)
+    const timer = timers.after(RETIRE_CHECK_MS, () => retire(ref))
+    threadLoadOf(ref).whenEmpty?.(() => {
+      timer.cancel()
+      retire(ref)
+    })
+  }
+  // Children first have to begin the messages that were forwarded to them.
+  afterQueued(cell, () => (cell.oldestChild === null ? check() : runtime.scheduler.yield(check)))
+  return true
+}
+
+function hasOpenWork(cell: Cell): boolean {
+  if (isAwaited(cell.currentOrigin) || cell.incarnation?.owesReplies || cell.waiting?.stash?.isAwaited()) return true
+  return threadLoadOf(cell.ref).hasOpenWork || cell.children.some(hasOpenWork)
 }

@@ -1,17 +1,67 @@
-/** A proxy and its thread exchange messages over a port, and the progress of requests in shared memory. */
-import type { AbandonReason } from '../actor/ask/origin.ts'
+/** The messages that a proxy and its thread exchange over a port. Each one is cloned alone, so two requests share nothing. */
+import type { OfferFailureReason } from '../actor/ask/offer.ts'
+import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
+import { isDeclined, markDeclined } from '../actor/ask/replied.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
+import type { AnyRef } from '../actor/ref.ts'
+import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf } from '../errors.ts'
+import { type Moved, movedWith, type Parcel, pack, unpack } from './payloads.ts'
 
-/** @param dueMs on the clock `sharedNowMs`; null for a tell */
-export type Request = readonly [id: number, name: string, payload: unknown, dueMs: number | null]
+/** A ref to an actor outside the thread. */
+export interface RefAddress {
+  readonly id: string
+  readonly address: string
+  readonly nodeUid: string
+  readonly path: string
+  readonly uid: number
+}
+
+type Value = Parcel<RefAddress>
 
 export type ToThread =
-  | readonly ['requests', readonly Request[]]
-  /** The thread answers with `done` when its actor has handled all earlier requests. */
-  | readonly ['probe', id: number]
-  /** The actor handles its mailbox and stops. The thread then exits. */
-  | readonly ['stop']
+  | readonly ['start', args: Value, askTimeoutMs: number, stopTimeoutMs: number]
+  /** `dueMs` is on the link's clock, and null for a tell. */
+  | readonly ['request', id: number, name: string, payload: Value, dueMs: number | null]
+  /** Nobody waits for this request. The thread answers with `done` when its actor has handled all earlier messages. */
+  | readonly ['cancel', id: number]
+  /** The thread exits when its actor has stopped. */
+  | readonly ['stop', drains: boolean]
+  | Outcome
+  | readonly ['offered', id: number, failure: OfferFailureReason | null]
+
+/** A thread ends each request with exactly one `Outcome`, `done` or `unreadable`. The proxy may then use its id again. */
+export type FromThread =
+  /** The setup has run, at the start or at a restart. */
+  | readonly ['ready']
+  | readonly ['setup-failed', error: ErrorFields]
+  | Outcome
+  | readonly ['done', id: number]
+  /** The handler has ended, and the reply comes later. */
+  | readonly ['deferred', id: number]
+  /** The thread could not deserialize the message at this position, counted from 1. */
+  | readonly ['unreadable', position: number, error: ErrorFields]
+  | Call
+  | readonly ['log', level: LogLevel, message: string, data: unknown]
+  /** The actor has stopped gracefully. */
+  | readonly ['stopped']
+
+/** A message of the thread for an actor outside it. */
+export type Call = readonly [
+  kind: 'tell' | 'ask' | 'offer',
+  id: number,
+  to: RefAddress,
+  name: string,
+  payload: Value,
+  timeoutMs: number,
+]
+
+/** The end of an ask, in either direction. */
+export type Outcome =
+  | readonly ['reply', id: number, value: Value]
+  | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorFields]
+  | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorFields | null]
+  | readonly ['undelivered', id: number, reason: DeadLetterReason, cause: ErrorFields | null]
 
 /** An error without its stack, as it would reach another node. */
 export interface ErrorFields {
@@ -22,114 +72,87 @@ export interface ErrorFields {
   readonly isDeclined: boolean
 }
 
-export type FromThread =
-  | readonly ['reply', id: number, value: unknown]
-  | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorFields]
-  | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorFields | null]
-  | readonly ['undelivered', id: number, reason: DeadLetterReason]
-  /** The thread no longer holds these requests, and nobody waits for their replies. */
-  | readonly ['done', ids: readonly number[]]
-  | readonly ['log', level: LogLevel, message: string, data: unknown]
-  /** The actor has stopped gracefully. */
-  | readonly ['stopped']
-
-/** Milliseconds on a monotonic clock that all threads of a process share. */
-export function sharedNowMs(): number {
-  const [seconds, nanoseconds] = process.hrtime()
-  return seconds * 1e3 + nanoseconds / 1e6
+export function errorFields(error: unknown): ErrorFields {
+  const isWrapped = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
+  const texts = isWrapped ? { message: error.message, name: error.causeName, code: error.causeCode } : textsOf(error)
+  return { ...texts, retryable: isRetryable(error), isDeclined: isDeclined(error) }
 }
 
-/** Ids are 32-bit integers that wrap around. 0 is no id. */
-export function idAfter(id: number): number {
-  return (id + 1) | 0 || 1
+export function errorOf({ message, name, code, retryable, isDeclined }: ErrorFields): ReplyError {
+  const error = new ReplyError(message, name, code, undefined, retryable)
+  return isDeclined ? markDeclined(error) : error
 }
 
-/** A thread waits while this many of its log lines are on their way, so that it cannot flood the main thread. */
-export const MAX_PENDING_LOGS = 100
+/** Stands for an asker on the other side of the port. */
+export abstract class PortOrigin implements Origin {
+  message: string
+  readonly own: boolean = false
+  protected readonly id: number
 
-// Indexes of the shared integers. Two rings follow them, with the ids of started and of cancelled requests.
-const IS_READY = 0
-const IS_CLOSED = 1
-const LAST_STARTED = 2
-const PENDING_LOGS = 3
-const RINGS = 4
-
-/** Says which requests a thread has started, and which ones it must skip. It works while the thread is blocked, and after its crash. */
-export class Progress {
-  readonly #shared: Int32Array
-  readonly #started: Int32Array
-  readonly #cancelled: Int32Array
-
-  constructor(buffer: SharedArrayBuffer) {
-    this.#shared = new Int32Array(buffer)
-    const capacity = (this.#shared.length - RINGS) / 2
-    this.#started = this.#shared.subarray(RINGS, RINGS + capacity)
-    this.#cancelled = this.#shared.subarray(RINGS + capacity)
+  constructor(id: number, name: string) {
+    this.id = id
+    this.message = name
   }
 
-  /** @param capacity the maximum number of requests that the thread holds */
-  static bufferFor(capacity: number): SharedArrayBuffer {
-    return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * (RINGS + 2 * capacity))
+  abstract begin(): boolean
+  abstract remainingMs(): number | null
+  protected abstract addressOf(ref: AnyRef): RefAddress
+  /** @throws if the outcome cannot be cloned */
+  protected abstract end(outcome: Outcome, moved?: Moved): void
+
+  settle(value: unknown): void {
+    try {
+      this.end(['reply', this.id, pack(value, this.addressOf)], movedWith(value))
+    } catch (error) {
+      this.end(['abandoned', this.id, 'not-serializable', errorFields(error)])
+    }
   }
 
-  /** Whether the thread has loaded its module. */
-  get isReady(): boolean {
-    return Atomics.load(this.#shared, IS_READY) === 1
+  fail(error: Error, reason: 'handler' | 'refused'): void {
+    this.end(['failed', this.id, reason, errorFields(error)])
   }
 
-  markReady(): void {
-    Atomics.store(this.#shared, IS_READY, 1)
+  abandoned(reason: AbandonReason, cause?: Error): void {
+    this.end(['abandoned', this.id, reason, cause ? errorFields(cause) : null])
   }
 
-  get isClosed(): boolean {
-    return Atomics.load(this.#shared, IS_CLOSED) === 1
+  /** The system outside the thread reports the dead letter. */
+  undelivered(reason: DeadLetterReason, cause?: Error): boolean {
+    this.end(['undelivered', this.id, reason, cause ? errorFields(cause) : null])
+    return false
   }
+}
 
-  /** From now on the thread starts no request, so `mayHaveStarted` is final. */
-  close(): void {
-    Atomics.store(this.#shared, IS_CLOSED, 1)
-  }
-
-  /** Called by the thread before a handler. @returns false after `close` */
-  start(id: number): boolean {
-    if (this.isClosed) return false
-    if (!this.mayHaveStarted(id)) Atomics.store(this.#started, this.#indexOf(id), id)
-    Atomics.store(this.#shared, LAST_STARTED, id)
-    // The proxy may have closed and read in between.
-    return !this.isClosed
-  }
-
-  /** Also true if a later request has taken its place in the ring. */
-  mayHaveStarted(id: number): boolean {
-    return ((id - Atomics.load(this.#started, this.#indexOf(id))) | 0) <= 0
-  }
-
-  isLastStarted(id: number): boolean {
-    return Atomics.load(this.#shared, LAST_STARTED) === id
-  }
-
-  cancel(id: number): void {
-    Atomics.store(this.#cancelled, this.#indexOf(id), id)
-  }
-
-  isCancelled(id: number): boolean {
-    return Atomics.load(this.#cancelled, this.#indexOf(id)) === id
-  }
-
-  /** Called by the thread before it posts a log line. It blocks until there is room. */
-  reserveLog(): void {
-    // The notification of an earlier release may arrive when its room is taken again.
-    while (Atomics.load(this.#shared, PENDING_LOGS) >= MAX_PENDING_LOGS)
-      Atomics.wait(this.#shared, PENDING_LOGS, MAX_PENDING_LOGS)
-    Atomics.add(this.#shared, PENDING_LOGS, 1)
-  }
-
-  releaseLog(): void {
-    Atomics.sub(this.#shared, PENDING_LOGS, 1)
-    Atomics.notify(this.#shared, PENDING_LOGS)
-  }
-
-  #indexOf(id: number): number {
-    return (id >>> 0) % this.#started.length
+/** Ends an ask as the other side has reported. */
+export function conclude(
+  origin: Origin,
+  outcome: Outcome,
+  asked: { readonly path: string },
+  refTo: (address: RefAddress) => AnyRef,
+): void {
+  switch (outcome[0]) {
+    case 'reply': {
+      let value: unknown
+      try {
+        value = unpack(outcome[2], refTo)
+      } catch (error) {
+        return void origin.abandoned('not-serializable', errorOf(errorFields(error)))
+      }
+      return void origin.settle(value)
+    }
+    case 'failed': {
+      const [, , reason, fields] = outcome
+      const { message, name, code } = fields
+      const error = reason === 'refused' ? errorOf(fields) : new ActorFailedError(asked.path, message, name, code)
+      return void origin.fail(error, reason)
+    }
+    case 'abandoned': {
+      const [, , reason, cause] = outcome
+      return void origin.abandoned(reason, cause === null ? undefined : errorOf(cause))
+    }
+    case 'undelivered': {
+      const [, , reason, cause] = outcome
+      origin.undelivered(reason, cause === null ? undefined : errorOf(cause))
+    }
   }
 }

@@ -1,55 +1,159 @@
-import { ActorRef } from '../actor/ref.ts'
+import { types } from 'node:util'
+import * as workerThreads from 'node:worker_threads'
+import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { InvalidOptionError } from '../errors.ts'
 
-const marked = /* @__PURE__ */ new WeakMap<object, readonly ArrayBuffer[]>()
+/** A buffer or a `MessagePort`. The port is described by its shape, so that the types of Node and of the DOM both fit. */
+type Movable = ArrayBufferLike | { postMessage(value: never): void; close(): void }
+
+export type Moved = readonly (ArrayBuffer | workerThreads.MessagePort)[]
+
+const NONE: readonly never[] = []
+const marked = /* @__PURE__ */ new WeakMap<object, Moved>()
+/** The results of `snapshot`, each with the refs in it. */
+const snapshots = /* @__PURE__ */ new WeakMap<object, readonly AnyRef[]>()
 
 /**
  * Marks a payload or a reply, so that its buffers are moved to the other thread instead of copied. They are empty on this side
- * afterwards.
+ * once the value is sent.
  *
  * ```ts
  * const small = await resizers.ask('resize', transfer({ pixels, width }, [pixels.buffer]))
  * ```
- * @param buffers default: that of `value`, if it is an `ArrayBuffer` or a view of a whole one
+ * @param buffers `ArrayBuffer`s and `MessagePort`s. Default: `value` if it is one, or its buffer if it is a view of a whole one
  * @returns `value`
  * @throws {InvalidOptionError}
  */
-export function transfer<T extends object>(value: T, buffers: readonly ArrayBufferLike[] = ownBuffers(value)): T {
-  if (typeof value !== 'object' || value === null) throw new InvalidOptionError('transfer', 'value', 'an object', value)
-  if (!Array.isArray(buffers) || !buffers.every((buffer) => buffer instanceof ArrayBuffer))
-    throw new InvalidOptionError('transfer', 'buffers', 'a list of ArrayBuffers, such as [bytes.buffer]', buffers)
-  marked.set(value, buffers)
+export function transfer<T extends object>(value: T, buffers: readonly Movable[] = ownBuffers(value)): T {
+  if (!isObject(value)) throw new InvalidOptionError('transfer', 'value', 'an object', value)
+  if (!Array.isArray(buffers) || !buffers.every(isMovable)) {
+    const expected = 'a list of ArrayBuffers or MessagePorts, such as [bytes.buffer]'
+    throw new InvalidOptionError('transfer', 'buffers', expected, buffers)
+  }
+  const moved = [...new Set(buffers)].filter((one) => !isPooled(one))
+  marked.set(value, moved)
   return value
 }
 
+/** Node 20 copies the pool of small Buffers by itself. Later versions refuse to move it, and have this function. */
+function isPooled(buffer: object): boolean {
+  return Reflect.get(workerThreads, 'isMarkedAsUntransferable')?.(buffer) === true
+}
+
 /** A part of a buffer is copied, because other views may use the rest. Node's small Buffers are such parts. */
-function ownBuffers(value: object): readonly ArrayBufferLike[] {
+function ownBuffers(value: object): Moved {
   const buffer = ArrayBuffer.isView(value) && value.byteLength === value.buffer.byteLength ? value.buffer : value
-  return buffer instanceof ArrayBuffer ? [buffer] : []
+  return isMovable(buffer) ? [buffer] : NONE
 }
 
-const NONE: readonly ArrayBuffer[] = []
-
-/** The buffers to move with a value. @throws {TypeError} if the value holds a ref, whose clone would be an empty object */
-export function buffersOf(value: unknown): readonly ArrayBuffer[] {
-  if (typeof value !== 'object' || value === null) return NONE
-  if (holdsRef(value)) throw new TypeError('a ref cannot be sent to or from a threaded actor; send plain data')
-  return marked.get(value) ?? NONE
+/** Jest runs tests in another realm, where `instanceof ArrayBuffer` is unreliable. */
+function isMovable(value: unknown): value is Moved[number] {
+  return types.isArrayBuffer(value) || value instanceof workerThreads.MessagePort
 }
 
-/** The search ends after this many values, so that large and circular payloads cost no more. */
-const MAX_SEARCHED = 256
+export function isMarked(value: unknown): boolean {
+  return isObject(value) && (marked.get(value) ?? NONE).length > 0
+}
 
-function holdsRef(value: object): boolean {
-  const found = [value]
-  let searched = 0
-  for (const one of found) {
-    if (ArrayBuffer.isView(one)) continue
-    if (Object.getPrototypeOf(one) !== Object.prototype && one instanceof ActorRef) return true
-    for (const part of Array.isArray(one) ? one : Object.values(one)) {
-      if (++searched > MAX_SEARCHED) break
-      if (typeof part === 'object' && part !== null) found.push(part)
-    }
+/** The buffers and ports to move with a value. @throws {TypeError} for a detached buffer, which Node 20 would send */
+export function movedWith(value: unknown): Moved {
+  const moved = (isObject(value) && marked.get(value)) || NONE
+  if (moved.some(isDetached))
+    throw new TypeError('an ArrayBuffer is detached, because it was moved already; omit transfer() to send it twice')
+  return moved
+}
+
+function isDetached(buffer: Moved[number]): boolean {
+  if (!types.isArrayBuffer(buffer) || buffer.byteLength > 0) return false
+  try {
+    buffer.slice(0)
+    return false
+  } catch {
+    return true
   }
-  return false
+}
+
+/**
+ * Returns a copy that the sender cannot change. It takes over the marked buffers. A snapshot is not copied again.
+ *
+ * @throws if the value cannot be cloned
+ */
+export function snapshot(value: unknown): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol') return structuredClone(value)
+  if (!isObject(value) || snapshots.has(value) || value instanceof ActorRef) return value
+  const refs: AnyRef[] = []
+  const parcel = pack(value, (ref) => ({ index: refs.push(ref) - 1 }))
+  const moved = movedWith(value)
+  const [cloned, movedOn] = structuredClone([parcel, moved] as const, { transfer: [...moved] })
+  const copy = unpack(cloned, ({ index }) => refs[index]!) as object
+  // The `key` function of a router may call the payload's methods.
+  Object.setPrototypeOf(copy, Object.getPrototypeOf(value))
+  if (movedOn.length > 0) marked.set(copy, movedOn)
+  snapshots.set(copy, refs)
+  return copy
+}
+
+/** A value in which addresses stand for refs. A structured clone keeps the identity of objects, so the list identifies them. */
+export type Parcel<Address> = readonly [value: unknown, ...addresses: Address[]]
+
+export function pack<Address extends object>(value: unknown, addressOf: (ref: AnyRef) => Address): Parcel<Address> {
+  const refs = isObject(value) ? (snapshots.get(value) ?? refsIn(value)) : NONE
+  if (refs.length === 0) return [value]
+  const addresses = new Map(refs.map((ref) => [ref, addressOf(ref)]))
+  return [replaced(value, new Map(addresses)), ...addresses.values()]
+}
+
+export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (address: Address) => AnyRef): unknown {
+  if (parcel.length === 1) return parcel[0]
+  const [value, ...addresses] = parcel
+  return replaced(value, new Map(addresses.map((address) => [address, refTo(address)])))
+}
+
+function refsIn(value: object): AnyRef[] {
+  const refs: AnyRef[] = []
+  const found = new Set([value])
+  for (const one of found) {
+    if (!isPlain(one) && one instanceof ActorRef) refs.push(one)
+    else for (const part of partsOf(one)) if (isObject(part)) found.add(part)
+  }
+  return refs
+}
+
+function partsOf(value: object): Iterable<unknown> {
+  if (isPlain(value)) return Object.values(value)
+  if (ArrayBuffer.isView(value)) return NONE
+  if (types.isMap(value)) return [...value.keys(), ...value.values()]
+  return types.isSet(value) ? value : Object.values(value)
+}
+
+/** Copies the containers of a value. @param replacements by original. The copies are added, so that cycles are kept */
+function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
+  if (!isObject(value)) return value
+  if (replacements.has(value)) return replacements.get(value)
+  if (types.isMap(value)) {
+    const copy = new Map()
+    replacements.set(value, copy)
+    for (const [key, part] of value) copy.set(replaced(key, replacements), replaced(part, replacements))
+    return copy
+  }
+  if (types.isSet(value)) {
+    const copy = new Set()
+    replacements.set(value, copy)
+    for (const part of value) copy.add(replaced(part, replacements))
+    return copy
+  }
+  const isOpaque = !isPlain(value) && (types.isNativeError(value) || !Object.values(partsOf(value)).some(isObject))
+  if (isOpaque) return value
+  const copy: object = Array.isArray(value) ? value.slice() : { ...value }
+  replacements.set(value, copy)
+  for (const [key, part] of Object.entries(value)) Reflect.set(copy, key, replaced(part, replacements))
+  return copy
+}
+
+function isPlain(value: object): boolean {
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
 }

@@ -1,269 +1,389 @@
-import {
-  MessageChannel,
-  type MessagePort,
-  type ResourceLimits,
-  receiveMessageOnPort,
-  type Worker,
-} from 'node:worker_threads'
-import type { Origin } from '../actor/ask/origin.ts'
-import { markDeclined } from '../actor/ask/replied.ts'
+import { PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
-import { requeue } from '../actor/cell/stash.ts'
-import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import { ActorFailedError, HandlerOverdueError, ReplyError, toError } from '../errors.ts'
+import type { AnyRef } from '../actor/ref.ts'
+import { HandlerOverdueError, toError } from '../errors.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
+import type { LocalSystem } from '../system/local-system.ts'
 import { ThreadExitedError } from './errors.ts'
-import {
-  type ErrorFields,
-  type FromThread,
-  idAfter,
-  MAX_PENDING_LOGS,
-  Progress,
-  type Request,
-  sharedNowMs,
-  type ToThread,
-} from './messages.ts'
-import { buffersOf } from './payloads.ts'
-import { startWorker } from './start-worker.ts'
+import type { Link, LinkListener, StartLink } from './link.ts'
+import { type Call, conclude, errorOf, type FromThread, type RefAddress, type ToThread } from './messages.ts'
+import { addressOf, makeCall } from './outside-refs.ts'
+import { isMarked, type Moved, movedWith, pack } from './payloads.ts'
+import { MAX_NOTICES, Progress } from './progress.ts'
+import type { ProxyRef } from './proxy-ref.ts'
+import { isAsk, isShared, isWanted, reject, type SharedTask, type Task } from './task.ts'
 
 export interface ThreadSettings {
-  /** The URL of the module that defines the actor. */
-  readonly module: string
-  /** The id of the actor's protocol. */
-  readonly id: string
   readonly maxQueued: number
   readonly overdueHandlerMs: number
-  readonly resourceLimits: ResourceLimits | undefined
+  readonly interleave: ReadonlySet<string> | null
 }
 
-/** A message that the thread has not finished. */
+/** A request that the thread has not ended. Times are on the link's clock. */
 interface Held {
+  readonly id: number
   readonly name: string
-  readonly payload: unknown
-  readonly buffers: readonly ArrayBuffer[]
-  readonly origin: Origin | null
-  /** The time at which the check found that its asker no longer waits; null before that. */
-  givenUpMs: number | null
+  /** Null once it was taken back. The thread then only has to skip it. */
+  task: Task | null
+  /** Its position among the messages to the thread. */
+  readonly position: number
+  readonly sentMs: number
+  /** Nobody waits for it after this time. Infinity for a tell. */
+  dueMs: number
+  isCancelled: boolean
 }
 
-/** An asker does not announce that it has stopped waiting, so the held requests are checked at this interval. */
+/** Only a local abort is announced, so the held requests are checked at this interval. */
 const CHECK_MS = 50
 
-/** One worker thread, as its proxy sees it. It keeps the process alive only while it holds a request. */
-export class Thread {
+/**
+ * A thread whose handlers are quick gets this many tasks of a pool ahead, and others get one. It then need not sleep between tasks:
+ * see `tiny64PerSecond` of `npm run bench -- threads`.
+ */
+const PREFETCH = 32
+
+/** One real or simulated thread, as its proxy sees it. It keeps the process alive only while it holds a request. */
+export class Thread implements LinkListener {
+  readonly #proxy: ProxyRef
   readonly #cell: Cell
   readonly #settings: ThreadSettings
   readonly #onEnd: (failure: Error | null) => void
-  readonly #worker: Worker
-  readonly #port: MessagePort
+  readonly #link: Link
   readonly #progress: Progress
   /** By id, in the order of their arrival. */
   readonly #held = new Map<number, Held>()
-  /** The requests of this turn, which are posted together. */
-  #unsent: Request[] = []
-  #lastId = 0
+  /** The held requests whose handlers have not ended. */
+  readonly #active = new Set<Held>()
+  readonly #freeIds: number[] = []
+  #posted = 0
+  #received = 0
   #nextCheck: Cancellable | null = null
-  #phase: 'running' | 'stopped' | 'ended' = 'running'
+  /** The last time at which the thread was seen to work, or had a reason not to answer. */
+  #excusedMs = 0
+  #hasAdvanced = false
+  /** Set when tasks were taken back, until the thread ends a request. */
+  #isBehind = false
+  /** The error of the actor's last setup, if that has failed. */
+  #setupError: Error | null = null
+  #phase: 'starting' | 'ready' | 'stopped' | 'ended' = 'starting'
 
   /** @param onEnd called once, with null if the actor has stopped gracefully or `end` was called */
-  constructor(cell: Cell, settings: ThreadSettings, onEnd: (failure: Error | null) => void) {
-    this.#cell = cell
+  constructor(proxy: ProxyRef, settings: ThreadSettings, startLink: StartLink, onEnd: (failure: Error | null) => void) {
+    this.#proxy = proxy
+    this.#cell = proxy.cell
     this.#settings = settings
     this.#onEnd = onEnd
-    const { port1, port2 } = new MessageChannel()
+    const { host, options } = proxy.cell
     const progress = Progress.bufferFor(settings.maxQueued)
     this.#progress = new Progress(progress)
-    this.#port = port1.on('message', (message: FromThread) => {
-      this.#receive(message)
-      // The askers then continue together, and their next requests share a batch.
-      this.#receiveWaiting()
-    })
-    this.#worker = startWorker(
-      { module: settings.module, id: settings.id, port: port2, progress },
-      settings.resourceLimits,
-    )
-    let crash: Error | null = null
-    this.#worker.on('error', (error) => {
-      crash = toError(error)
-    })
-    this.#worker.on('exit', (status) => this.#exited(status, crash))
-    this.#port.unref()
-    this.#worker.unref()
+    this.#link = startLink(progress, this)
+    try {
+      this.#post([
+        'start',
+        pack(options.args, addressOf),
+        host.askTimeoutMs,
+        options.stopTimeoutMs ?? host.stopTimeoutMs,
+      ])
+    } catch (cause) {
+      const why = `its args cannot be cloned: ${toError(cause).message}`
+      this.#setupError = new ThreadExitedError(proxy.path, why, { cause })
+      host.runtime.scheduler.defer(() => this.end(this.#setupError))
+    }
   }
 
-  send(name: string, payload: unknown, origin: Origin | null): void {
-    if (this.#held.size >= this.#settings.maxQueued) return void this.#reject({ name, payload, origin }, 'mailbox-full')
-    let buffers: readonly ArrayBuffer[]
-    try {
-      buffers = buffersOf(payload)
-    } catch (error) {
-      return void this.#reject({ name, payload, origin }, 'not-serializable', toError(error))
-    }
-    const { timers, runtime } = this.#cell.host
+  /** The number of requests that it holds. */
+  get load(): number {
+    return this.#held.size
+  }
+
+  get isReady(): boolean {
+    return this.#phase === 'ready'
+  }
+
+  /** Whether it would start a task of its pool now, or very soon. */
+  get hasRoom(): boolean {
+    if (!this.isReady || this.load >= this.#settings.maxQueued) return false
+    if (this.isIdle) return true
+    return this.#active.size < PREFETCH && this.#progress.isQuick && !this.#isBehind
+  }
+
+  get isIdle(): boolean {
+    return this.#active.size === 0
+  }
+
+  /** Whether it is held up by a request that nobody waits for, or by a failing setup. */
+  get isStalled(): boolean {
+    const [oldest] = this.#active
+    return this.#setupError !== null || (oldest !== undefined && !isAwaited(oldest))
+  }
+
+  get hasOpenWork(): boolean {
+    return [...this.#held.values()].some(isAwaited)
+  }
+
+  /** Whether a task of its pool may still return to the shared queue. */
+  get hasUnstarted(): boolean {
+    return this.#unstarted(isReturnable).length > 0
+  }
+
+  send(task: Task): void {
+    const { name, payload, origin } = task
     const leftMs = origin?.remainingMs() ?? null
-    this.#lastId = idAfter(this.#lastId)
-    this.#held.set(this.#lastId, { name, payload, buffers, origin, givenUpMs: null })
-    if (this.#unsent.length === 0) runtime.scheduler.defer(() => this.#flush())
-    this.#unsent.push([this.#lastId, name, payload, leftMs === null ? null : sharedNowMs() + leftMs])
-    this.#nextCheck ??= timers.after(CHECK_MS, () => this.#check())
+    if (leftMs === 0) return
+    if (leftMs !== null && this.#setupError !== null) return void reject(this.#cell, task, 'stopped', this.#setupError)
+    if (this.load >= this.#settings.maxQueued) return void reject(this.#cell, task, 'mailbox-full')
+    const id = this.#freeIds.pop() ?? this.load
+    const sentMs = this.#link.nowMs()
+    const dueMs = sentMs + (leftMs ?? Infinity)
+    this.#progress.reset(id)
+    try {
+      this.#post(['request', id, name, pack(payload, addressOf), leftMs === null ? null : dueMs], movedWith(payload))
+    } catch (error) {
+      this.#freeIds.push(id)
+      return void reject(this.#cell, task, 'not-serializable', toError(error))
+    }
+    const held: Held = { id, name, task, position: this.#posted, sentMs, dueMs, isCancelled: false }
+    this.#held.set(id, held)
+    this.#active.add(held)
+    const ask = origin?.inner ?? origin
+    if (ask instanceof PendingAsk) ask.whenAborted(() => this.#cancel(held))
+    this.#nextCheck ??= this.#cell.host.timers.after(CHECK_MS, () => this.#check())
+  }
+
+  /** Takes back the tasks of its pool, if it has not started the oldest one in time. */
+  takeBackLate(): readonly SharedTask[] {
+    const [oldest] = this.#unstarted(isReturnable)
+    if (oldest === undefined || this.#link.nowMs() - oldest.sentMs < (oldest.task as SharedTask).patienceMs) return []
+    this.#isBehind = true
+    return this.#takeBack(isReturnable).filter(isShared)
   }
 
   /** Lets the running handler finish, and then the thread exit. @param drains whether it first handles all that it holds */
   stop(drains: boolean): void {
-    this.#flush()
-    if (!drains) this.#progress.close()
-    this.#post(['stop'])
+    if (!drains) this.#proxy.giveBack(this.#takeBack(() => true))
+    this.#post(['stop', drains])
   }
 
-  /** Terminates the thread. The messages that it has not started return to the front of the proxy's mailbox. */
+  /** Terminates the thread. The messages that it has not started return to their queues. */
   end(failure: Error | null = null): void {
     if (this.#phase === 'ended') return
-    this.#progress.close()
+    const unstarted = this.#takeBack(() => true)
+    const isStarting = this.#phase === 'starting'
+    this.#phase = 'stopped'
     this.#receiveWaiting()
     this.#phase = 'ended'
-    this.#unsent = []
     this.#nextCheck?.cancel()
-    this.#port.close()
-    void this.#worker.terminate()
-    // The next thread would fail in the same way, and the askers would only see a timeout.
-    const cannotStart = failure !== null && !this.#progress.isReady
-    const returned: Held[] = []
-    for (const [id, held] of this.#held) {
-      if (this.#progress.mayHaveStarted(id)) held.origin?.abandoned('stopped', failure ?? undefined)
-      else if (cannotStart || held.buffers.length > 0) this.#reject(held, 'stopped', failure ?? undefined)
-      else returned.push(held)
-    }
+    this.#link.terminate()
+    for (const { task } of this.#held.values()) task?.origin?.abandoned('stopped', failure ?? undefined)
     this.#held.clear()
+    this.#active.clear()
     this.#onEnd(failure)
-    requeue(
-      this.#cell,
-      returned.map(({ name, payload, origin }) => [origin ?? name, payload]),
-    )
+    if (failure === null || !isStarting) return void this.#proxy.giveBack(unstarted, failure ?? undefined)
+    // The next thread would fail in the same way, and the askers would only see a timeout.
+    const cause = this.#setupError ?? failure
+    for (const task of unstarted) reject(this.#cell, task, 'stopped', cause)
+    this.#proxy.startFailed(cause)
   }
 
-  #exited(status: number, crash: Error | null): void {
+  // The link's listener
+
+  received(message: FromThread): void {
+    if (this.#phase === 'ended') return
+    this.#received++
+    this.#handle(message)
+    this.#proxy.changed()
+  }
+
+  unreadable(error: Error): void {
+    const position = ++this.#received
+    const id = [...this.#held.keys()].find((one) => this.#progress.isReplyAt(one, position))
+    if (id === undefined) {
+      this.#releaseNotice()
+      return void this.#warn('dropped a message of its thread that cannot be deserialized', error)
+    }
+    this.#release(id)?.origin?.abandoned('not-serializable', error)
+    this.#proxy.changed()
+  }
+
+  exited(status: number, crash: Error | null): void {
     this.#receiveWaiting()
     if (this.#phase === 'stopped') return void this.end()
     const why = crash?.message ?? `its status is ${status}; see the log`
     this.end(new ThreadExitedError(this.#cell.path, why, crash === null ? {} : { cause: crash }))
   }
 
-  #flush(): void {
-    const requests = this.#unsent
-    if (requests.length === 0) return
-    this.#unsent = []
-    if (this.#tryPost(requests) === null) return
-    // One payload cannot be cloned, and the others must not fail with it.
-    for (const request of requests) {
-      const error = this.#tryPost([request])
-      if (error !== null) this.#reject(this.#take(request[0])!, 'not-serializable', error)
+  #handle(message: FromThread): void {
+    const cell = this.#cell
+    switch (message[0]) {
+      case 'reply':
+      case 'failed':
+      case 'abandoned': {
+        const origin = this.#release(message[1])?.origin
+        if (origin != null) conclude(origin, message, cell, this.#refTo)
+        return
+      }
+      case 'undelivered': {
+        const [, id, reason, cause] = message
+        const task = this.#release(id)
+        if (task !== null) reject(cell, task, reason, cause === null ? undefined : errorOf(cause))
+        return
+      }
+      case 'done':
+        return void this.#release(message[1])
+      case 'deferred':
+        return void this.#active.delete(this.#held.get(message[1])!)
+      case 'unreadable':
+        return void this.#notRead(message[1], errorOf(message[2]))
+      case 'ready':
+        return void this.#setUp(null)
+      case 'setup-failed':
+        return void this.#setUp(errorOf(message[1]))
+      case 'log': {
+        const [, level, text, data] = message
+        this.#releaseNotice()
+        return void cell.host.logger(cell.path)[level](text, data)
+      }
+      case 'stopped':
+        this.#phase = 'stopped'
+        return
+      default:
+        this.#call(message)
     }
   }
 
-  /** @returns the error if nothing was sent */
-  #tryPost(requests: readonly Request[]): Error | null {
-    const buffers: ArrayBuffer[] = []
-    for (const [id] of requests) for (const buffer of this.#held.get(id)!.buffers) buffers.push(buffer)
+  /** While the setup fails, asks fail with its error. Tells wait for the next attempt. */
+  #setUp(error: Error | null): void {
+    if (this.#phase === 'stopped') return
+    this.#setupError = error
+    this.#phase = error === null ? 'ready' : 'starting'
+    if (error === null) return void this.#proxy.started()
+    this.#proxy.giveBack(this.#takeBack(isReturnable))
+    for (const task of this.#takeBack(isAsk)) reject(this.#cell, task, 'stopped', error)
+    this.#proxy.startFailed(error)
+  }
+
+  #notRead(position: number, error: Error): void {
+    const held = [...this.#held.values()].find((one) => one.position === position)
+    if (held === undefined) return void this.#warn('its thread cannot deserialize the reply to an ask', error)
+    const task = this.#release(held.id)
+    if (task !== null) reject(this.#cell, task, 'not-serializable', error)
+  }
+
+  #call(call: Call): void {
+    this.#releaseNotice()
     try {
-      this.#post(['requests', requests], buffers)
-      return null
+      makeCall(call, this.#refTo, (answer, moved) => this.#post(answer, moved))
     } catch (error) {
-      return toError(error)
+      this.#warn('cannot send a message of its thread', toError(error))
     }
   }
 
-  #post(message: ToThread, buffers?: readonly ArrayBuffer[]): void {
-    this.#port.postMessage(message, buffers)
+  readonly #refTo = (address: RefAddress): AnyRef => (this.#cell.host as LocalSystem).refTo(address)
+
+  #warn(text: string, error: Error): void {
+    this.#cell.host.logger(this.#cell.path).warn(text, error)
+  }
+
+  /** In a later turn, so that timers and sockets run between the messages of a thread that logs or tells in a loop. */
+  #releaseNotice(): void {
+    this.#cell.host.runtime.scheduler.yield(() => this.#progress.releaseNotice())
+  }
+
+  #post(message: ToThread, moved?: Moved): void {
+    this.#link.post(message, moved)
+    this.#posted++
   }
 
   /** Takes no more messages than can be waiting now, because the thread may keep posting. */
   #receiveWaiting(): void {
-    for (let left = 2 * this.#held.size + MAX_PENDING_LOGS + 1; left > 0 && this.#phase !== 'ended'; left--) {
-      const next = receiveMessageOnPort(this.#port)
-      if (next === undefined) return
-      this.#receive(next.message)
-    }
+    let left = 3 * (this.load + 1) + MAX_NOTICES
+    while (left > 0 && this.#phase !== 'ended' && this.#link.poll()) left--
   }
 
-  #receive(message: FromThread): void {
-    const { host, path } = this.#cell
-    switch (message[0]) {
-      case 'reply': {
-        const [, id, value] = message
-        return void this.#take(id)?.origin?.settle(value)
-      }
-      case 'failed': {
-        const [, id, reason, fields] = message
-        const error =
-          reason === 'refused'
-            ? refusalOf(fields)
-            : new ActorFailedError(path, fields.message, fields.name, fields.code)
-        return void this.#take(id)?.origin?.fail(error, reason)
-      }
-      case 'abandoned': {
-        const [, id, reason, cause] = message
-        return void this.#take(id)?.origin?.abandoned(reason, cause === null ? undefined : refusalOf(cause))
-      }
-      case 'undelivered': {
-        const [, id, reason] = message
-        const held = this.#take(id)
-        if (held !== undefined) this.#reject(held, reason)
-        return
-      }
-      case 'done':
-        for (const id of message[1]) this.#held.delete(id)
-        return
-      case 'log': {
-        const [, level, text, data] = message
-        // In a later turn, so that timers and sockets run between the lines of a thread that logs in a loop.
-        host.runtime.scheduler.yield(() => this.#progress.releaseLog())
-        return void host.logger(path)[level](text, data)
-      }
-      case 'stopped':
-        this.#phase = 'stopped'
-    }
-  }
+  // Held requests
 
-  #take(id: number): Held | undefined {
-    const held = this.#held.get(id)
+  #release(id: number): Task | null {
+    const held = this.#held.get(id)!
     this.#held.delete(id)
-    return held
+    this.#active.delete(held)
+    this.#freeIds.push(id)
+    this.#hasAdvanced = true
+    this.#isBehind = false
+    return held.task
   }
 
-  #reject(
-    { name, payload, origin }: Pick<Held, 'name' | 'payload' | 'origin'>,
-    reason: DeadLetterReason,
-    cause?: Error,
-  ): void {
-    const { host, path } = this.#cell
-    // The sender of a tell learns the cause only from the log.
-    if (cause !== undefined && origin?.remainingMs() == null)
-      host.logger(path).warn(`"${name}" is a dead letter`, cause)
-    if (origin === null || origin.undelivered(reason, cause)) host.undelivered(reason, path, name, payload, null)
+  #unstarted(matches: (task: Task) => boolean): Held[] {
+    return [...this.#active].filter(
+      ({ id, task, isCancelled }) => task !== null && !isCancelled && matches(task) && !this.#progress.hasStarted(id),
+    )
   }
 
-  /** Cancels the requests whose askers no longer wait, and ends the thread if it is stuck in one of them. */
-  #check(): void {
-    const { timers, runtime } = this.#cell.host
-    const nowMs = runtime.clock.now()
-    this.#flush()
-    this.#receiveWaiting()
-    for (const [id, held] of this.#held) {
-      if (held.givenUpMs !== null) {
-        const overdueMs = nowMs - held.givenUpMs
-        if (overdueMs >= this.#settings.overdueHandlerMs && this.#progress.isLastStarted(id))
-          return void this.end(new HandlerOverdueError(this.#cell.path, held.name, overdueMs))
-      } else if (held.origin?.remainingMs() === 0) {
-        held.givenUpMs = nowMs
-        this.#progress.cancel(id)
-        this.#post(['probe', id])
-      }
+  #takeBack(matches: (task: Task) => boolean): Task[] {
+    const tasks: Task[] = []
+    // From the newest, so that the thread cannot skip one and start the next.
+    for (const held of this.#unstarted(matches).reverse()) {
+      if (!this.#progress.withdraw(held.id)) continue
+      tasks.push(held.task!)
+      held.task = null
     }
-    this.#nextCheck = this.#held.size === 0 ? null : timers.after(CHECK_MS, () => this.#check())
+    return tasks.reverse()
+  }
+
+  #cancel(held: Held): void {
+    if (held.isCancelled || this.#held.get(held.id) !== held) return
+    held.isCancelled = true
+    held.dueMs = Math.min(held.dueMs, this.#link.nowMs())
+    this.#progress.cancel(held.id)
+    if (this.#progress.hasStarted(held.id)) this.#post(['cancel', held.id])
+  }
+
+  /** Cancels the requests whose askers no longer wait, and ends the thread if it is stuck. */
+  #check(): void {
+    this.#receiveWaiting()
+    const nowMs = this.#link.nowMs()
+    // A new thread would take as long to start.
+    if (this.#hasAdvanced || !this.isReady) this.#excusedMs = nowMs
+    this.#hasAdvanced = false
+    for (const held of this.#held.values()) {
+      if (held.task === null || held.isCancelled) continue
+      if (!isWanted(held.task)) this.#cancel(held)
+      else if (this.#progress.hasStarted(held.id)) this.#excusedMs = nowMs
+    }
+    const overdue = this.#overdue(nowMs)
+    if (overdue !== null) return void this.end(overdue)
+    this.#nextCheck = this.load === 0 ? null : this.#cell.host.timers.after(CHECK_MS, () => this.#check())
+  }
+
+  #overdue(nowMs: number): HandlerOverdueError | null {
+    const { overdueHandlerMs, interleave } = this.#settings
+    // A healthy thread gets the time of one check to confirm a cancellation.
+    const limitMs = Math.max(overdueHandlerMs, CHECK_MS)
+    const isSilent = nowMs - this.#excusedMs >= limitMs
+    for (const held of this.#held.values()) {
+      const overdueMs = nowMs - held.dueMs
+      if (overdueMs < limitMs) continue
+      const isRunning = this.#active.has(held) && this.#progress.hasStarted(held.id) && !interleave?.has(held.name)
+      if (!isRunning && !isSilent) continue
+      const error = new HandlerOverdueError(this.#cell.path, held.name, overdueMs)
+      if (!isRunning) error.message = stuckOutside(this.#cell.path, held.name, overdueMs)
+      return error
+    }
+    return null
   }
 }
 
-function refusalOf({ message, name, code, retryable, isDeclined }: ErrorFields): ReplyError {
-  const error = new ReplyError(message, name, code, undefined, retryable)
-  return isDeclined ? markDeclined(error) : error
+function isAwaited({ task }: Held): boolean {
+  return task !== null && isWanted(task)
+}
+
+/** Moved buffers cannot be taken back from a thread. */
+function isReturnable(task: Task): boolean {
+  return isShared(task) && !isMarked(task.payload)
+}
+
+function stuckOutside(path: string, name: string, overdueMs: number): string {
+  return (
+    `the thread of ${path} is still blocked ${Math.round(overdueMs)} ms after the ask "${name}" ended; ` +
+    'check its timers and callbacks, or raise overdueHandlerMs'
+  )
 }

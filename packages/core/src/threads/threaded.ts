@@ -1,22 +1,25 @@
 import { realpathSync } from 'node:fs'
+import { isAbsolute } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isMainThread, type ResourceLimits } from 'node:worker_threads'
 import { actor, hosted } from '../actor/actor.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import type { LocalRef } from '../actor/cell/local-ref.ts'
-import type { Actor, Context } from '../actor/context.ts'
+import type { Actor, AnyActor, Context } from '../actor/context.ts'
 import { Forwarded, type Handlers } from '../actor/protocol.ts'
-import type { Ref } from '../actor/ref.ts'
+import type { AnyRef } from '../actor/ref.ts'
 import { checkActor } from '../actor/spawn-options.ts'
+import type { Threading } from '../actor/threading.ts'
 import { InvalidOptionError } from '../errors.ts'
-import { bounded } from '../mailbox/bounded.ts'
 import { checkOptions, is } from '../options.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
-import type { Supervision } from '../supervision/supervision.ts'
-import { buffersOf } from './payloads.ts'
-import { serve } from './serve.ts'
-import { ownThread } from './start-worker.ts'
+import type { StartLink } from './link.ts'
+import { PoolQueue } from './pool-queue.ts'
+import { ProxyRef, RouterRef } from './proxy-ref.ts'
+import { warningsAbout } from './resource-limits.ts'
+import { simulatedLink } from './simulated-link.ts'
 import { Thread, type ThreadSettings } from './thread.ts'
+import { ownThread, serve, workerLink } from './worker-link.ts'
 
 /** The limits of each thread. */
 export interface ThreadOptions {
@@ -26,11 +29,9 @@ export interface ThreadOptions {
   readonly resourceLimits?: ResourceLimits
 }
 
-type AnyProtocol = Record<string, (payload: unknown) => unknown>
-
 /**
  * Makes an actor run in a worker thread. Each actor that is spawned from the result has a thread of its own, which imports the module
- * again. On virtual time it runs without a thread.
+ * again. On virtual time the thread is simulated.
  *
  * ```ts
  * // hasher.ts
@@ -38,42 +39,69 @@ type AnyProtocol = Record<string, (payload: unknown) => unknown>
  * // main.ts
  * const hashers = system.spawn(pool(hasher, { size: 4, strategy: new LeastConnections() }))
  * ```
- * @param module `import.meta.url` of the calling module, which must call this function at its top level
- * @param definition an actor without `args`
+ * @param module `import.meta.url` or `__filename` of the calling module, which must call this function at its top level
+ * @param definition its `args` are cloned for each thread
  * @throws {InvalidOptionError | UnknownOptionError}
  */
-export function threaded<P>(module: string, definition: Actor<P>, options?: ThreadOptions): Actor<P>
-export function threaded(module: string, definition: Actor<AnyProtocol>, options: ThreadOptions = {}): Actor<object> {
-  checkModule(module)
+export function threaded<P, A = void>(module: string, definition: Actor<P, A>, options?: ThreadOptions): Actor<P, A>
+export function threaded(file: string, definition: AnyActor, options: ThreadOptions = {}): AnyActor {
+  const module = urlOf(file)
   checkActor('threaded', definition)
   checkOptions('threaded', options, { maxQueued: is.integer(1, 1_000_000), resourceLimits: is.object })
-  const service = hosted(definition)
-  const { id } = service
-  const { supervise = alwaysRestart, overdueHandlerMs } = service.options!
-  const { maxQueued = 10_000, resourceLimits } = options
-  const settings = { module, id, maxQueued, resourceLimits, overdueHandlerMs: overdueHandlerMs! }
+  const { id } = definition
+  const { overdueHandlerMs, interleave } = hosted(definition).options!
+  const { maxQueued = 10_000, resourceLimits = {} } = options
+  const settings = { maxQueued, interleave, overdueHandlerMs: overdueHandlerMs! }
   const own = ownThread?.module === module && ownThread.id === id ? ownThread : null
   if (own?.serve !== undefined) throw new InvalidOptionError('threaded', 'actor', EXPECTED_ACTOR, id)
-  if (own !== null) own.serve = () => serve(definition as Actor<unknown>, supervise, own)
+  if (own !== null) own.serve = () => serve(definition, own)
+  const warnedSystems = new WeakSet<object>()
   const setUp = (ctx: Context<object>): Handlers<object> => {
     // Each new thread would start another one.
     if (own !== null) throw new InvalidOptionError('threaded', 'module', EXPECTED_MODULE, module)
-    const cell = (ctx.self as LocalRef<object>).target as Cell
-    if (cell.host.runtime.hasThreads === true) return inThread(ctx, cell, settings)
-    return inPlace(ctx, cell, service, supervise, maxQueued)
+    const proxy = refAs(ProxyRef, ctx.self, maxQueued)
+    const { host } = proxy.cell
+    if (!warnedSystems.has(host)) for (const warning of warningsAbout(resourceLimits)) ctx.log.warn(warning)
+    warnedSystems.add(host)
+    const link = host.runtime.hasThreads
+      ? workerLink(module, id, resourceLimits)
+      : simulatedLink(proxy.cell, definition)
+    return proxyHandlers(ctx, proxy, settings, link)
   }
-  return actor<object>({ id }, setUp, { supervise: alwaysRestart })
+  return { ...actor<object>({ id }, setUp, { supervise: alwaysRestart }), threading: threadingWith(settings) }
+}
+
+function threadingWith(settings: ThreadSettings): Threading {
+  const { maxQueued } = settings
+  const ofRouter: Threading = {
+    refTo: (cell) => new RouterRef(cell, maxQueued),
+    get ofRouter() {
+      return ofRouter
+    },
+  }
+  return {
+    refTo: (cell) => new ProxyRef(cell, maxQueued),
+    ofRouter,
+    queueFor: (pool) => new PoolQueue(refAs(RouterRef, pool, maxQueued), settings),
+  }
+}
+
+/** An actor that calls the setup of another one as its own has a plain ref. */
+function refAs<R>(Class: new (cell: Cell, maxQueued: number) => R, ref: AnyRef, maxQueued: number): R {
+  return ref instanceof Class ? ref : new Class((ref as LocalRef<object>).target as Cell, maxQueued)
 }
 
 const EXPECTED_ACTOR = 'the only threaded actor of its protocol in its module'
 const EXPECTED_MODULE =
   'a module that only defines actors, because each thread runs it again; move the actor to a file of its own'
 
-function checkModule(module: string): void {
+function urlOf(file: string): string {
+  const module = typeof file === 'string' && isAbsolute(file) ? pathToFileURL(file).href : file
   if (typeof module !== 'string' || !URL.canParse(module))
-    throw new InvalidOptionError('threaded', 'module', 'import.meta.url', module)
+    throw new InvalidOptionError('threaded', 'module', 'import.meta.url or __filename', module)
   if (isMainThread && module === programUrl())
     throw new InvalidOptionError('threaded', 'module', EXPECTED_MODULE, module)
+  return module
 }
 
 /** Null if the program is not a file, as with `node --eval`. */
@@ -86,62 +114,39 @@ function programUrl(): string | null {
 }
 
 /** The handlers of a proxy, which passes each message to its thread. The proxy fails when the thread does. */
-function inThread(ctx: Context<object>, cell: Cell, settings: ThreadSettings): Handlers<object> {
+function proxyHandlers(
+  ctx: Context<object>,
+  proxy: ProxyRef,
+  settings: ThreadSettings,
+  link: StartLink,
+): Handlers<object> {
+  const { cell } = proxy
   let onEnd: (() => void) | null = null
-  const start = (): Thread =>
-    new Thread(cell, settings, (failure) => {
-      thread = null
+  const running = (): Thread => {
+    proxy.thread ??= new Thread(proxy, settings, link, (failure) => {
+      proxy.thread = null
       if (onEnd !== null) onEnd()
       else if (failure !== null) cell.fail(failure)
       else if (!cell.isEnding) ctx.stop()
     })
-  /** Null after its end, until a proxy that has resumed gets the next message. */
-  let thread: Thread | null = start()
+    return proxy.thread
+  }
+  proxy.wake = running
+  running()
   ctx.onStop(
     () =>
       new Promise((resolve) => {
         onEnd = resolve
-        if (thread === null) resolve()
-        else thread.stop(cell.ending?.draining === true)
+        if (proxy.thread === null) resolve()
+        else proxy.thread.stop(cell.ending?.draining === true)
       }),
   )
-  cell.incarnation!.atEnd(() => thread?.end())
+  cell.incarnation!.atEnd(() => proxy.thread?.end())
   return {
     unhandled(name, payload) {
-      thread ??= start()
-      thread.send(name, payload, cell.takeOrigin())
+      running().send({ name, payload, origin: cell.takeOrigin() })
+      proxy.changed()
       return Forwarded.instance
-    },
-  }
-}
-
-/** The handlers of a proxy without a thread. Payloads are cloned as for a thread, so that a simulation rejects the same ones. */
-function inPlace(
-  ctx: Context<object>,
-  cell: Cell,
-  service: Actor<AnyProtocol>,
-  supervise: Supervision,
-  capacity: number,
-): Handlers<object> {
-  const mailbox = bounded({ capacity, overflow: 'drop-newest' })
-  const ref = ctx.spawn(service, { name: 'thread', supervise, mailbox }) as LocalRef<AnyProtocol>
-  ref.addWatcher({
-    terminated(reason) {
-      if (reason === 'stopped' && !cell.isEnding) ctx.stop()
-    },
-  })
-  return {
-    childFailed({ error }) {
-      throw error
-    },
-    unhandled(name, payload) {
-      let clone: unknown
-      try {
-        clone = structuredClone(payload, { transfer: [...buffersOf(payload)] })
-      } catch {
-        return void cell.undelivered('not-serializable', cell.takeOrigin() ?? name, payload)
-      }
-      return ctx.forward(ref as Ref<AnyProtocol>, name, clone)
     },
   }
 }

@@ -1,5 +1,6 @@
 // [real time]
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { promisify } from 'node:util'
 import { threadId } from 'node:worker_threads'
 import test from 'ava'
@@ -10,7 +11,7 @@ import { fragile, impatient, small, twins, worker } from '../testing/threads/wor
 import { watchEnds } from '../testing/world.ts'
 import { manualRuntime } from '../testing.ts'
 import { threaded, transfer } from '../threads.ts'
-import { Progress } from './messages.ts'
+import { Progress } from './progress.ts'
 
 async function start(t, options = {}) {
   const lines = []
@@ -26,9 +27,9 @@ async function start(t, options = {}) {
 const ending = (ask) => ask.catch(({ outcome, reason }) => `${outcome} ${reason}`)
 
 /** Blocks the thread in a handler. */
-async function held(ref, options = {}) {
+async function held(ref, options = {}, name = 'hold') {
   const gate = new Int32Array(new SharedArrayBuffer(8))
-  const answer = ending(ref.ask('hold', gate, options))
+  const answer = ending(ref.ask(name, gate, options))
   while (Atomics.load(gate, 0) === 0) await new Promise((resolve) => setTimeout(resolve, 5))
   const release = () => {
     Atomics.store(gate, 1, 1)
@@ -53,7 +54,7 @@ for (const place of ['in a thread', 'on virtual time'])
     const mixed = [
       ref.ask('echo', 1),
       ref.ask('echo', () => {}),
-      ref.ask('echo', { to: [ref] }),
+      ref.ask('echo', { to: [Symbol()] }),
       ref.ask('other'),
       ref.ask('echo', 2),
     ]
@@ -79,6 +80,98 @@ for (const place of ['in a thread', 'on virtual time'])
     ref.tell('stop')
     t.is(await ended, 'stopped')
   })
+
+for (const place of ['in a thread', 'on virtual time']) {
+  const startIn = (t) => start(t, place === 'in a thread' ? {} : { runtime: manualRuntime() })
+
+  test(`requests share nothing, and a bad value fails only its own ask ${place}`, async (t) => {
+    const { system, failures } = await startIn(t)
+    const ref = system.spawn(worker)
+    const counter = { n: 0 }
+    const bumps = [ref.ask('bump', counter), ref.ask('bump', counter)]
+    ref.tell('note', counter)
+    void ref.offer('note', counter)
+    counter.n = 100
+    t.deepEqual(await Promise.all([...bumps, ref.ask('seen')]), [1, 1, [{ n: 0 }, { n: 0 }]])
+    t.deepEqual(await ref.ask('buffer'), Uint8Array.of(97))
+
+    const bytes = transfer(new Uint8Array(8))
+    const [first, second] = [ref.ask('increment', bytes), t.throwsAsync(ref.ask('increment', bytes))]
+    t.regex((await second).message, /moved already/)
+    t.is((await first).length, 8)
+
+    // AVA's thread has a larger stack than a main thread, so one of these depths fails only at deserialization.
+    const deep = [5_000, 10_000, 15_000, 100_000].map((depth) => ending(ref.ask('nest', depth).then(() => 'read')))
+    const bad = 'unknown not-serializable'
+    t.deepEqual(await Promise.all([deep[3], ending(ref.ask('self')), ref.ask('echo', 1)]), [bad, bad, 1])
+    t.true((await Promise.all(deep)).every((end) => end === bad || end === 'read'))
+    t.deepEqual(failures(), [])
+  })
+
+  test(`a threaded actor takes args, and uses refs and ports ${place}`, async (t) => {
+    const { system } = await startIn(t)
+    const seen = []
+    const to = system.spawn(actor('listener', () => ({ progress: (n) => seen.push(n) })))
+    const ref = system.spawn(worker, { args: new Map([['to', [to]]]) })
+    t.is((await ref.ask('args')).get('to')[0], to)
+    t.deepEqual(await ref.ask('report', { padding: Array(1_000).fill({}), to }), [3, 'unhandled', to])
+    t.deepEqual(seen, [1, 2, 3])
+    const { port1, port2 } = new MessageChannel()
+    ref.tell('post', transfer(port2))
+    t.deepEqual(await once(port1, 'message'), ['hello'])
+  })
+
+  test(`asks fail with the cause while the actor cannot start ${place}`, async (t) => {
+    const { system } = await startIn(t)
+    const failing = system.spawn(worker, { args: { fails: true } })
+    const uncloneable = system.spawn(worker, { args: () => {} })
+    for (let i = 0; i < 3; i++) {
+      const cause = { message: 'no model', causeCode: 'E_MODEL' }
+      t.like(await t.throwsAsync(failing.ask('where')), { outcome: 'not-sent', cause })
+      t.regex((await t.throwsAsync(uncloneable.ask('where'))).message, /args cannot be cloned/)
+    }
+  })
+
+  test(`offers wait for room below maxQueued ${place}`, async (t) => {
+    const { system } = await startIn(t)
+    const ref = system.spawn(small)
+    await Promise.all(Array.from({ length: 20 }, (_, n) => ref.offer('note', n)))
+    await new Promise((resolve) => ref.whenEmpty(resolve))
+    t.deepEqual(await ref.ask('seen'), [...Array(20).keys()])
+  })
+}
+
+test('a blocked handler sees an abort, and a thread that is stuck in a callback is replaced', async (t) => {
+  const { system, failures } = await start(t)
+  const [ref, stuck] = [system.spawn(worker), system.spawn(impatient)]
+  const abort = new AbortController()
+  const listener = system.spawn(actor('listener', () => ({ progress: () => abort.abort() })))
+  t.is(await ending(ref.ask('untilAborted', listener, { signal: abort.signal })), 'unknown aborted')
+  t.deepEqual([await ref.ask('echo', 1), failures()], [1, []])
+
+  await held(stuck, {}, 'blockLater')
+  const late = new AbortController()
+  const waiting = ending(stuck.ask('echo', 1, { signal: late.signal }))
+  await system.yield()
+  late.abort()
+  t.deepEqual([await waiting, await stuck.ask('echo', 2), failures()], ['unknown aborted', 2, ['HANDLER_OVERDUE']])
+})
+
+test.serial('a misspelled or overridden resource limit causes one warning', async (t) => {
+  const { system, lines } = await start(t, { runtime: manualRuntime() })
+  process.execArgv.push('--max-old-space-size=4096')
+  t.teardown(() => process.execArgv.pop())
+  const resourceLimits = { maxOldGenerationSizeMb: 64, stackSizeMB: 8 }
+  const limited = threaded(
+    import.meta.url,
+    actor('limited', () => ({ ping() {} })),
+    { resourceLimits },
+  )
+  for (let i = 0; i < 2; i++) await system.spawn(limited).ask('ping')
+  t.is(lines.length, 2)
+  t.regex(lines[0], /stackSizeMB.*stackSizeMb/)
+  t.regex(lines[1], /--max-old-space-size=\d+ overrides/)
+})
 
 for (const supervise of [undefined, alwaysResume])
   test(`a crash fails only the running request, and a new thread handles the others in order, with ${supervise?.name ?? 'restarts'}`, async (t) => {
@@ -137,7 +230,7 @@ test('a thread that is woken without room for its log line waits again', async (
   for (let wakes = 0; wakes < 2 && !isDone; await new Promise((resolve) => setTimeout(resolve, 5)))
     for (const index of shared.keys()) wakes += Atomics.notify(shared, index)
   t.false(isDone)
-  new Progress(buffer).releaseLog()
+  new Progress(buffer).releaseNotice()
   await reserved
 })
 

@@ -49,6 +49,11 @@ export function originOf(head: Head): Origin | null {
   return typeof head === 'string' ? null : head
 }
 
+/** Whether the message is an ask whose caller still waits. */
+export function isAwaited(origin: Origin | null): boolean {
+  return (origin?.remainingMs() ?? 0) > 0
+}
+
 /** The head of a message that may have somebody behind it. */
 export function headOf(name: string, origin: Origin | null): Head {
   if (origin === null) return name

@@ -175,9 +175,22 @@ export class PendingAsk implements Origin, LazyTimeout {
 
   /** Ends with `head`, which its asker is handling, if a signal ends that. @param end ends all asks made for `head` */
   protected endWith(head: PendingAsk, end: () => void): void {
-    if ((head.#state & ABORTABLE) === 0) return
+    if (!head.isAbortable) return
     this.#state |= ABORTABLE
     head.rare.onAborted ??= end
+  }
+
+  get isAbortable(): boolean {
+    return (this.#state & ABORTABLE) !== 0
+  }
+
+  /** Calls `task` if the ask is aborted, after the tasks that were added before. */
+  whenAborted(task: () => void): void {
+    const { onAborted } = this.rare
+    this.rare.onAborted = () => {
+      onAborted?.()
+      task()
+    }
   }
 
   /** The ask that waits for the asker was aborted. That is no failure of the asker. */

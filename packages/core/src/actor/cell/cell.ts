@@ -102,7 +102,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.uid = host.nextUid()
     this.actor = actor
     this.options = options
-    this.ref = new LocalRef<never>(this)
+    this.ref = actor.threading === undefined ? new LocalRef<never>(this) : actor.threading.refTo(this)
     this.older = null
     this.younger = null
     if (options.mailbox !== undefined || host.queuesOnly || actor.isUrgent === true) this.makeMailbox()

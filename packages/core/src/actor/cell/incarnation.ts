@@ -284,6 +284,11 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#resources?.senders ?? []
   }
 
+  /** Whether a caller waits for a deferred reply. */
+  get owesReplies(): boolean {
+    return this.#resources?.owesReplies ?? false
+  }
+
   get ownSignal(): AbortSignal | null {
     return this.#resources?.ownSignal ?? null
   }

@@ -87,13 +87,17 @@ export function drainAndStopItself(cell: Cell): void {
   drain(cell, stopItself)
 }
 
+/** Calls `task` when the actor has handled all that is queued by now, unless it stops before that. */
+export function afterQueued(cell: Cell, task: () => void): void {
+  cell.enqueueOwn(new DrainMarker(task), undefined)
+}
+
 function drain(cell: Cell, stopIt: (cell: Cell) => void): void {
-  const marker = new DrainMarker(() => {
+  afterQueued(cell, () => {
     stopIt(cell)
     const { ending } = cell
     if (ending !== null && cell.state === STOPPING) ending.draining = true
   })
-  cell.enqueueOwn(marker, undefined)
 }
 
 /** Queued behind everything sent so far. It ends the drain when its turn comes, and is never handled itself. */
@@ -117,7 +121,7 @@ class DrainMarker extends OwnMessage {
 }
 
 /** Terminates immediately: kills the children, abandons the pending handler, and skips the cleanups. */
-function kill(cell: Cell, why: string): void {
+export function kill(cell: Cell, why: string): void {
   if (cell.state === STOPPED || cell.ending?.reason === 'killed') return
   cell.host.report({ type: 'actor-killed', path: cell.path, why })
   cell.useQueues()

@@ -4,7 +4,8 @@ import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
 import { refuse } from '../ask/ask-failure.ts'
-import { type Origin, OwnMessage } from '../ask/origin.ts'
+import { isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
+import { PendingAsk } from '../ask/pending-ask.ts'
 import { asReplied } from '../ask/replied.ts'
 import type { Logger } from '../logger.ts'
 import type { Deferred } from '../protocol.ts'
@@ -134,6 +135,10 @@ export class Resources {
     return reply
   }
 
+  get owesReplies(): boolean {
+    return [...this.#owed].some((reply) => isAwaited(reply.origin))
+  }
+
   onStop(cleanUp: CleanUp): void {
     this.#cleanUps ??= new CleanUps((error) => this.log.error('a cleanup failed', error))
     this.#cleanUps.add(cleanUp)
@@ -223,6 +228,11 @@ export class OwedReply implements Deferred<unknown> {
     this.#onEnd = onEnd
   }
 
+  /** Null for a tell, and after the answer. */
+  get origin(): Origin | null {
+    return this.#origin
+  }
+
   resolve(value: unknown): void {
     this.#take()?.settle(value)
   }
@@ -245,6 +255,21 @@ export class OwedReply implements Deferred<unknown> {
 }
 
 bindOnAccess(OwedReply.prototype)
+
+/**
+ * Returns a signal that is aborted with the ask that waits for `reply`. A router needs it to pass that ask on in a later turn.
+ *
+ * @returns null if no signal can end the ask
+ */
+export function abortSignalOf(reply: Deferred<unknown> | null): AbortSignal | null {
+  const origin = reply instanceof OwedReply ? reply.origin : null
+  const ask = origin?.inner ?? origin
+  if (!(ask instanceof PendingAsk) || !ask.isAbortable) return null
+  const controller = new AbortController()
+  if (ask.givenUp) controller.abort()
+  else ask.whenAborted(() => controller.abort())
+  return controller.signal
+}
 
 /** One actor watching another: turns the end of the target into one message of the watcher's own. */
 export class Watch implements Watcher {

@@ -76,6 +76,11 @@ export class Stash {
     return hasRoom
   }
 
+  /** Whether a caller waits for one of the messages. */
+  isAwaited(): boolean {
+    return this.#dropOver() < Number.POSITIVE_INFINITY
+  }
+
   /** Removes the asks that are over. The others keep their order. @returns ms until the first of them times out */
   #dropOver(): number {
     const { messages } = this

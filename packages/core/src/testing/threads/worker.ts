@@ -1,7 +1,7 @@
 // The actor of threads.test.ts.
-import { isMainThread, threadId } from 'node:worker_threads'
-import { actor, protocol, stopOnFailure } from '../../index.ts'
-import { MAX_PENDING_LOGS, Progress } from '../../threads/messages.ts'
+import { isMainThread, type MessagePort, threadId } from 'node:worker_threads'
+import { actor, protocol, type Ref, stopOnFailure } from '../../index.ts'
+import { MAX_NOTICES, Progress } from '../../threads/progress.ts'
 import { threaded, transfer } from '../../threads.ts'
 
 type Messages = Record<string, (payload?: never) => unknown>
@@ -9,11 +9,37 @@ type Messages = Record<string, (payload?: never) => unknown>
 function define(id: string, overdueHandlerMs: number, options: object = {}) {
   return actor(
     protocol<Messages>(id),
-    (ctx) => {
+    (ctx, args?: { readonly fails?: boolean }) => {
+      if (args?.fails) throw Object.assign(new Error('no model'), { code: 'E_MODEL' })
       const seen: unknown[] = []
       return {
         where: () => (isMainThread ? 0 : threadId),
         echo: (value) => value,
+        args: () => args,
+        nest(depth) {
+          let value = {}
+          for (let i = 0; i < depth!; i++) value = { value }
+          return value
+        },
+        bump: (counter) => ++(counter! as { n: number }).n,
+        buffer: () => Buffer.from('a'),
+        self: () => ctx.self,
+        async report(payload) {
+          const { to } = payload! as { to: Ref<Messages> }
+          to.tell('progress', 1 as never)
+          await to.offer('progress', 2 as never)
+          return [await to.ask('progress', 3 as never), await to.ask('other').catch(({ reason }) => reason), to]
+        },
+        post: (port) => (port! as MessagePort).postMessage('hello'),
+        untilAborted(to) {
+          ;(to! as Ref<Messages>).tell('progress')
+          while (ctx.remainingMs !== 0);
+        },
+        blockLater: (gate) =>
+          void setImmediate(() => {
+            Atomics.store(gate!, 0, 1)
+            Atomics.wait(gate!, 1, 0)
+          }),
         note: (value) => seen.push(value),
         seen: () => seen,
         remaining: () => ctx.remainingMs,
@@ -31,7 +57,7 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
         },
         reserveLogs(buffer) {
           const progress = new Progress(buffer!)
-          for (let i = 0; i <= MAX_PENDING_LOGS; i++) progress.reserveLog()
+          for (let i = 0; i <= MAX_NOTICES; i++) progress.reserveNotice()
         },
         exitLater: () => ctx.sleep(200).then(() => process.exit(3)),
         never: () => ctx.reply(),

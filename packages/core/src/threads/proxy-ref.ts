@@ -1,0 +1,210 @@
+import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
+import { OfferLine, type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
+import type { Origin } from '../actor/ask/origin.ts'
+import { PendingAsk } from '../actor/ask/pending-ask.ts'
+import type { Cell } from '../actor/cell/cell.ts'
+import { afterQueued } from '../actor/cell/lifecycle.ts'
+import { LocalRef } from '../actor/cell/local-ref.ts'
+import { requeue } from '../actor/cell/stash.ts'
+import type { DeadLetterReason } from '../actor/dead-letter.ts'
+import { queuedFor } from '../actor/queued-for.ts'
+import type { ThreadLoad } from '../actor/threading.ts'
+import { toError } from '../errors.ts'
+import { isMarked, snapshot } from './payloads.ts'
+import type { PoolQueue } from './pool-queue.ts'
+import { isShared, reject, type Task } from './task.ts'
+import type { Thread } from './thread.ts'
+
+/** The ref of an actor in front of threads. It copies each payload before that waits in a mailbox. */
+abstract class CopyingRef extends LocalRef<never> {
+  protected readonly maxQueued: number
+  /** Null until an offer has to wait. */
+  #offers: OfferLine | null = null
+
+  constructor(cell: Cell, maxQueued: number) {
+    super(cell)
+    this.maxQueued = maxQueued
+  }
+
+  get cell(): Cell {
+    return this.target as Cell
+  }
+
+  /** Whether another message would exceed `maxQueued`. */
+  protected abstract get isFull(): boolean
+
+  override tell(name: string, payload?: unknown): boolean {
+    const copy = this.#copyOrReject(name, payload, null)
+    return copy === REJECTED || super.tell(name, copy)
+  }
+
+  override deliver(name: string, payload: unknown, origin: Origin | null): void {
+    const copy = this.#copyOrReject(name, payload, origin)
+    if (copy !== REJECTED) super.deliver(name, copy, origin)
+  }
+
+  override ask(name: string, payload?: unknown, options?: AskOptions): Promise<never> {
+    if (isRefused(name, options)) return super.ask(name, payload, options)
+    let copy: unknown
+    try {
+      copy = this.copy(name, payload)
+    } catch (error) {
+      return this.rejectedAsk(name, payload, 'not-serializable', toError(error))
+    }
+    return super.ask(name, copy, options)
+  }
+
+  override offer(name: string, payload?: unknown, options?: OfferOptions): Promise<void> {
+    if (isRefused(name, options) || this.cell.stopped) return super.offer(name, payload, options)
+    const { timers, askTimeoutMs } = this.cell.host
+    const newOffer = (): PendingOffer => new PendingOffer(this, name, options?.timeoutMs ?? askTimeoutMs)
+    let copy: unknown
+    try {
+      copy = this.copy(name, payload)
+    } catch (error) {
+      const offer = newOffer()
+      offer.reject('not-serializable', error)
+      return offer.queued
+    }
+    if (!this.isFull && this.#offers?.empty !== false) return super.offer(name, copy, options)
+    const offer = newOffer()
+    timers.add(offer, offer.timeoutMs)
+    if (options?.signal !== undefined) offer.listen(options.signal)
+    // The messages in the mailbox may never reach a thread.
+    if (this.#offerLine().empty) afterQueued(this.cell, () => this.admitOffers())
+    this.#offerLine().add(offer, () => !this.isFull && this.cell.offer(name, copy) === null)
+    return offer.queued
+  }
+
+  admitOffers(): void {
+    this.#offers?.admit()
+  }
+
+  /** @throws if the payload cannot be cloned */
+  protected copy(_name: string, payload: unknown): unknown {
+    // The sender of a rejected message keeps its buffers, so that it can try again.
+    if (isMarked(payload) && (this.isFull || this.cell.waiting?.mailbox?.full === true)) return payload
+    return snapshot(payload)
+  }
+
+  protected rejectedAsk(name: string, payload: unknown, reason: DeadLetterReason, cause: Error): Promise<never> {
+    const origin = new PendingAsk(this, name, 0)
+    const answer = origin.answer()
+    reject(this.cell, { name, payload, origin }, reason, cause)
+    return answer
+  }
+
+  #copyOrReject(name: string, payload: unknown, origin: Origin | null): unknown {
+    if (isRefused(name, undefined)) return payload
+    try {
+      return this.copy(name, payload)
+    } catch (error) {
+      reject(this.cell, { name, payload, origin }, 'not-serializable', toError(error))
+      return REJECTED
+    }
+  }
+
+  #offerLine(): OfferLine {
+    if (this.#offers !== null) return this.#offers
+    const offers = new OfferLine()
+    this.#offers = offers
+    this.addWatcher({ terminated: () => offers.rejectAll('stopping') })
+    return offers
+  }
+}
+
+const REJECTED = Symbol('rejected')
+
+/** Whether any ref rejects the call without sending it. */
+function isRefused(name: unknown, options: AskOptions | undefined): boolean {
+  if (typeof name !== 'string') return true
+  return options !== undefined && (wrongWaitOptions('ask', options) !== null || options.signal?.aborted === true)
+}
+
+/** The ref of a pool, group, balancer or node whose targets are all threaded. */
+export class RouterRef extends CopyingRef {
+  /** Null unless it is a pool with a shared queue. */
+  queue: PoolQueue | null = null
+  #hasPlainTargets = false
+
+  protected get isFull(): boolean {
+    // Before the setup it is not known whether there will be a queue.
+    const room = this.queue?.room ?? (this.cell.hasHandlers ? Infinity : this.maxQueued)
+    return queuedFor(this)! >= room
+  }
+
+  protected override copy(name: string, payload: unknown): unknown {
+    if (name === '$add' && !((Object(payload).ref ?? payload) instanceof CopyingRef)) this.#hasPlainTargets = true
+    const isControl = name.startsWith('$') && name !== '$broadcast'
+    return isControl || this.#hasPlainTargets ? payload : super.copy(name, payload)
+  }
+}
+
+/** The ref of a threaded actor. It holds the state that outlives a restart. */
+export class ProxyRef extends CopyingRef implements ThreadLoad {
+  #onEmpty: (() => void) | null = null
+  /** Null between the end of a thread and the start of the next one. */
+  thread: Thread | null = null
+  /** Starts the next thread of a proxy that has resumed after the end of the last one. Null before the setup. */
+  wake: (() => void) | null = null
+  /** Null unless its pool has a shared queue. */
+  queue: PoolQueue | null = null
+  /** The reason why the last thread or setup has not started. */
+  startError: Error | null = null
+
+  get load(): number {
+    return this.thread?.load ?? 0
+  }
+
+  get isStalled(): boolean {
+    return this.thread?.isStalled ?? false
+  }
+
+  get hasOpenWork(): boolean {
+    return this.thread?.hasOpenWork ?? false
+  }
+
+  protected get isFull(): boolean {
+    return this.cell.queued + this.load >= this.maxQueued
+  }
+
+  override ask(name: string, payload?: unknown, options?: AskOptions): Promise<never> {
+    if (this.startError === null || !this.cell.isRestarting) return super.ask(name, payload, options)
+    return this.rejectedAsk(name, payload, 'stopped', this.startError)
+  }
+
+  whenEmpty(task: () => void): void {
+    this.#onEmpty = task
+  }
+
+  started(): void {
+    this.startError = null
+    this.queue?.started()
+  }
+
+  startFailed(error: Error): void {
+    this.startError = error
+    this.queue?.startFailed(error, this.thread === null)
+  }
+
+  /** The thread may have room. */
+  changed(): void {
+    this.admitOffers()
+    this.queue?.dispatch()
+    if (this.load > 0) return
+    this.#onEmpty?.()
+    this.#onEmpty = null
+  }
+
+  /** Returns tasks that the thread has not started to the front of their queues. Those with moved buffers fail. */
+  giveBack(tasks: readonly Task[], cause?: Error): void {
+    for (const task of tasks) if (isMarked(task.payload)) reject(this.cell, task, 'stopped', cause)
+    const whole = tasks.filter(({ payload }) => !isMarked(payload))
+    const own = whole.filter((task) => !isShared(task))
+    requeue(
+      this.cell,
+      own.map(({ name, payload, origin }) => [origin ?? name, payload]),
+    )
+    this.queue?.putBack(whole.filter(isShared))
+  }
+}

@@ -1,0 +1,55 @@
+import type { Cell } from '../actor/cell/cell.ts'
+import type { AnyActor } from '../actor/context.ts'
+import { Ring } from '../runtime/ring.ts'
+import type { StartLink } from './link.ts'
+import type { FromThread } from './messages.ts'
+import type { Moved } from './payloads.ts'
+import { Server } from './server.ts'
+
+/** Runs the thread's side in this thread, on the runtime of the proxy `cell`. */
+export function simulatedLink(cell: Cell, definition: AnyActor): StartLink {
+  const { clock, scheduler, ids } = cell.host.runtime
+  const random = cell.host.runtime.random.stream(`${cell.place}/thread#${cell.restarts}`)
+  const nowMs = (): number => clock.now()
+  return (progress, listener) => {
+    const inbox = new Ring<FromThread>()
+    let isRunning = true
+    const poll = (): boolean => {
+      if (inbox.size === 0) return false
+      listener.received(inbox.shift()!)
+      return true
+    }
+    const server = new Server(definition, {
+      progress,
+      runtime: { clock, scheduler, ids, random },
+      nowMs,
+      post(message, moved) {
+        if (!isRunning) return
+        inbox.push(cloned(message, moved))
+        scheduler.defer(poll)
+      },
+      exit(status) {
+        isRunning = false
+        scheduler.defer(() => listener.exited(status, null))
+      },
+    })
+    return {
+      nowMs,
+      poll,
+      post(message, moved) {
+        const clone = cloned(message, moved)
+        scheduler.defer(() => {
+          if (isRunning) server.received(clone)
+        })
+      },
+      terminate() {
+        isRunning = false
+        server.kill()
+      },
+    }
+  }
+}
+
+function cloned<T>(message: T, moved: Moved = []): T {
+  return structuredClone(message, { transfer: [...moved] })
+}

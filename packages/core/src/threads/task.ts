@@ -1,0 +1,39 @@
+import type { Origin } from '../actor/ask/origin.ts'
+import type { Cell } from '../actor/cell/cell.ts'
+import type { DeadLetterReason } from '../actor/dead-letter.ts'
+
+/** A message for a thread. */
+export interface Task {
+  readonly name: string
+  readonly payload: unknown
+  readonly origin: Origin | null
+}
+
+/** A task that any thread of a pool may take. */
+export interface SharedTask extends Task {
+  /** Its place in the order of arrival. */
+  readonly sequence: number
+  /** The time that a thread has to start it. */
+  patienceMs: number
+}
+
+export function isShared(task: Task): task is SharedTask {
+  return 'sequence' in task
+}
+
+export function isAsk({ origin }: Task): boolean {
+  return origin?.remainingMs() != null
+}
+
+/** False for an ask that has timed out or was aborted. */
+export function isWanted({ origin }: Task): boolean {
+  return origin?.remainingMs() !== 0
+}
+
+/** Reports that no handler will see the task. */
+export function reject({ host, path }: Cell, task: Task, reason: DeadLetterReason, cause?: Error): void {
+  const { name, payload, origin } = task
+  // The sender of a tell learns the cause only from the log.
+  if (cause !== undefined && !isAsk(task)) host.logger(path).warn(`"${name}" is a dead letter`, cause)
+  if (origin === null || origin.undelivered(reason, cause)) host.undelivered(reason, path, name, payload, null)
+}

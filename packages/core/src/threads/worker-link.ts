@@ -1,0 +1,128 @@
+import { createRequire } from 'node:module'
+import { pathToFileURL } from 'node:url'
+import {
+  MessageChannel,
+  type MessagePort,
+  type ResourceLimits,
+  receiveMessageOnPort,
+  Worker,
+  workerData,
+} from 'node:worker_threads'
+import type { AnyActor } from '../actor/context.ts'
+import { toError } from '../errors.ts'
+import type { Receiver, StartLink } from './link.ts'
+import { Server } from './server.ts'
+
+/** The data that a proxy passes to its new thread. */
+export interface ThreadData {
+  /** The URL of the module that defines the actor. */
+  readonly module: string
+  /** The id of the actor's protocol. */
+  readonly id: string
+  readonly port: MessagePort
+  readonly progress: SharedArrayBuffer
+}
+
+/** The `workerData` of such a thread. `threaded` sets `serve` while the module loads. */
+interface WorkerData {
+  readonly troupe?: ThreadData & { serve?: () => void }
+}
+
+/** Null unless this thread runs a threaded actor. */
+export const ownThread: NonNullable<WorkerData['troupe']> | null = (workerData as WorkerData | null)?.troupe ?? null
+
+/** The program of a thread. It is not a file, so that it needs no path in a bundle of Troupe. */
+const PROGRAM = `
+import { workerData } from 'node:worker_threads'
+const { troupe, tsx } = workerData
+if (tsx !== null) (await import(tsx)).register()
+await import(troupe.module)
+if (troupe.serve === undefined)
+  throw new Error(\`\${troupe.module} does not call threaded(import.meta.url, ...) for "\${troupe.id}" at its top level\`)
+troupe.serve()
+`
+
+/** Runs the thread's side in a worker thread, which imports `module`. */
+export function workerLink(module: string, id: string, resourceLimits: ResourceLimits): StartLink {
+  return (progress, listener) => {
+    const { port1: port, port2 } = new MessageChannel()
+    const troupe: ThreadData = { module, id, port: port2, progress }
+    const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(PROGRAM)}`), {
+      workerData: { troupe, tsx: tsxFor(module) },
+      transferList: [port2],
+      resourceLimits,
+    })
+    let crash: Error | null = null
+    worker.on('error', (error) => {
+      crash = toError(error)
+    })
+    worker.on('exit', (status) => listener.exited(status, crash))
+    listen(port, listener)
+    port.unref()
+    worker.unref()
+    return {
+      nowMs,
+      post: (message, moved) => port.postMessage(message, moved),
+      poll: () => poll(port, listener),
+      terminate() {
+        port.close()
+        void worker.terminate()
+      },
+    }
+  }
+}
+
+/** Runs the actor in this worker thread. */
+export function serve(definition: AnyActor, { port, progress }: ThreadData): void {
+  const server = new Server(definition, {
+    progress,
+    runtime: null,
+    nowMs,
+    post: (message, moved) => port.postMessage(message, moved),
+    exit: (status) => process.exit(status),
+  })
+  listen(port, server)
+}
+
+function listen<Message>(port: MessagePort, receiver: Receiver<Message>): void {
+  port.on('message', (message) => receiver.received(message))
+  port.on('messageerror', (error) => receiver.unreadable(toError(error)))
+}
+
+function poll<Message>(port: MessagePort, receiver: Receiver<Message>): boolean {
+  let next: { message: Message } | undefined
+  try {
+    next = receiveMessageOnPort(port)
+  } catch (error) {
+    receiver.unreadable(toError(error))
+    return true
+  }
+  if (next !== undefined) receiver.received(next.message)
+  return next !== undefined
+}
+
+/** All threads of a process share this clock. */
+function nowMs(): number {
+  const [seconds, nanoseconds] = process.hrtime()
+  return seconds * 1e3 + nanoseconds / 1e6
+}
+
+/**
+ * Before Node 22.14, tsx registers itself only in the main thread.
+ *
+ * @returns the URL of its API; null if the module does not need it, or if it is not installed
+ */
+function tsxFor(module: string): string | null {
+  if (!/\.[cm]?tsx?$/.test(new URL(module).pathname)) return null
+  const loader = process.execArgv
+    .map((argument) => /file:.*\/tsx\/dist\/loader\.mjs$/.exec(argument)?.[0])
+    .find(Boolean)
+  if (loader === undefined && Reflect.get(process.features, 'typescript')) return null
+  try {
+    const manifest = createRequire(loader ?? module).resolve('tsx/package.json')
+    return new URL('dist/esm/api/index.mjs', pathToFileURL(manifest)).href
+  } catch {
+    // Another loader may be in use. Otherwise the import fails with the reason.
+    return null
+  }
+}
