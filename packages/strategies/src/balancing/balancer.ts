@@ -11,6 +11,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
+import { inFrontOf } from '@troupe/core/internal'
 import { type AnyProtocol, orRefuse, refuse } from '../relay.ts'
 import {
   type BalancerOptions,
@@ -104,7 +105,7 @@ export function balancer<P>(options: BalancerOptions<P>): Actor<P & BalancerCont
 export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerControl<AnyProtocol>> {
   const settings = balancerSettings(options)
   const token: Protocol<Inner> = { id: options.follow?.id ?? 'balancer' }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const started = new Balancer(ctx, chosen(options.strategy, ctx.random), settings)
@@ -114,6 +115,8 @@ export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerC
     },
     { supervise: alwaysResume },
   )
+  const refs = (options.targets ?? []).map((target) => asTarget(target).ref)
+  return options.follow === undefined ? inFrontOf(refs, definition) : definition
 }
 
 class Balancer {

@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, type Clock, queuedFor, type Ref } from '@troupe/core'
-import { isRestarting } from '@troupe/core/internal'
+import { isRestarting, threadLoadOf } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'
@@ -110,7 +110,7 @@ export class Chooser<T extends Askable> {
     }
   }
 
-  /** Prefers a target whose service is not restarting. If all are, the message waits with the first one. */
+  /** Prefers a target whose service is not restarting, and whose thread is not stalled. Without one, the message waits with the first one. */
   #another(resting: T, targets: readonly T[], nowMs: number): T {
     // The same list first: a strategy that takes turns loses its position with another one.
     for (let last = resting, left = targets.length - 1; left > 0; left--) {
@@ -285,7 +285,7 @@ function isBusyness(requests: unknown, serviceMs: unknown): boolean {
 }
 
 function isResting({ ref }: Askable): boolean {
-  return isRestarting(ref, SERVICE_NAME)
+  return isRestarting(ref, SERVICE_NAME) || threadLoadOf(ref).isStalled === true
 }
 
 /** The load of an actor on this node, known to the runtime; null for actors elsewhere. */

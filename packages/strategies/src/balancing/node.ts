@@ -13,9 +13,9 @@ import {
   relayed,
   type Supervision,
 } from '@troupe/core'
-import { askingFor, defined, hosted, isStopping } from '@troupe/core/internal'
+import { askingFor, defined, hosted, inFrontOf, isStopping } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
-import { type AnyProtocol, refuse } from '../relay.ts'
+import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
 import { recentMean } from './strategy.ts'
@@ -103,7 +103,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Inner> = { id: service.id }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       if (options.weight !== undefined) announceWeight(ctx, options.weight)
@@ -116,6 +116,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     },
     { supervise: alwaysResume },
   )
+  return inFrontOf([service], definition)
 }
 
 class Node {
@@ -213,7 +214,7 @@ class Node {
     const nowMs = this.#ctx.clock.now()
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
-    this.#service.ask(name, payload, askingFor(caller, { timeoutMs }, isTold)).then(
+    this.#service.ask(name, payload, askingFor(caller, waitingFor(reply, timeoutMs), isTold)).then(
       (value) => {
         this.#answered++
         this.#inFlight--

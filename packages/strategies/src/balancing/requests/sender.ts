@@ -1,6 +1,6 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, warnLimited } from '@troupe/core/internal'
-import { passOn } from '../../relay.ts'
+import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
+import { passOn, waitingFor } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'
 import type { StrategyFailedError } from '../errors.ts'
@@ -140,7 +140,9 @@ export class Sender {
     const copy = new Copy(this, request, target, abort, isTrial, nowMs)
     request.copies = request.copies.length === 0 ? [copy] : [...request.copies, copy]
     request.tried = request.tried.length === 0 ? [target] : [...request.tried, target]
-    const options = abort === null ? { timeoutMs } : { timeoutMs, signal: abort.signal }
+    const waiting = waitingFor(request.reply, timeoutMs)
+    if (abort !== null && waiting.signal !== undefined) onAbort(waiting.signal, () => abort.abort())
+    const options = abort === null ? waiting : { timeoutMs, signal: abort.signal }
     this.chooser.ask(target, request.name, request.payload, askingFor(request.caller, options), copy)
   }
 

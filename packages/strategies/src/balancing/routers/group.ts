@@ -10,6 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
+import { inFrontOf } from '@troupe/core/internal'
 import { type AnyProtocol, orRefuse, refuse } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'
@@ -52,7 +53,7 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
   const follow = checkTargets(targets)
   requireOptions('group', options, { strategy: isChoice }, routerChecks)
   const token: Protocol<Inner> = { id: follow?.id ?? 'group' }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const router = new Router(ctx, options, follow === null ? null : following(ctx, follow))
@@ -74,6 +75,12 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
     },
     { supervise: alwaysResume },
   )
+  return 'follow' in targets
+    ? definition
+    : inFrontOf(
+        targets.map((target) => asTarget(target).ref),
+        definition,
+      )
 }
 
 /** @returns the protocol to follow, or null */

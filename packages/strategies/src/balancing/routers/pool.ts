@@ -15,7 +15,7 @@ import {
   type Supervision,
   type Terminated,
 } from '@troupe/core'
-import { defined, hosted } from '@troupe/core/internal'
+import { defined, hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'
@@ -47,6 +47,9 @@ export interface PoolOptions extends RouterOptions {
   readonly drainTimeoutMs?: number
 }
 
+// biome-ignore lint/suspicious/noConfusingVoidType: a setup without arguments has `void`
+type ArgsOption<A> = [A] extends [void] ? unknown : undefined extends A ? { readonly args?: A } : { readonly args: A }
+
 /**
  * 100 ms keep a routee that cannot start from being started in a loop; 4 s leave the rest of the 5 that an actor
  * has to stop for those that overrun them.
@@ -56,7 +59,7 @@ const DEFAULTS = { replaceAfterMs: 100, whenEmpty: 'refuse', drainTimeoutMs: 4_0
 /** The messages of a pool besides its routees' protocol. */
 export interface PoolControl<P> extends RouterControl<P> {
   /**
-   * Starts routees, or retires some: those handle the messages they have, then stop. Replaces ended ones at once.
+   * Starts routees, or retires some: those finish the messages they have, then stop. Replaces ended ones at once.
    */
   $resize: (size: number) => void
 }
@@ -70,23 +73,27 @@ interface Inner extends PoolControl<AnyProtocol>, RouterNotices {
  * A router over routees of its own: it starts and supervises them, and replaces those that end. It speaks their protocol,
  * and forwards each message to one of them, with its asker.
  *
- * It queues nothing and sends nothing again: messages of a routee that ends are lost with it. Use `balancer` where that
- * matters.
+ * It sends nothing again: messages of a routee that ends are lost with it. Use `balancer` where that matters. With
+ * `LeastConnections`, threaded routees take their messages from one queue. Otherwise the pool queues nothing.
  *
  * When the pool stops, the routees first handle the messages they have. Stopped with `drain`, these are all that were sent
  * before; otherwise messages that the pool has not forwarded yet become dead letters.
  *
- * @param definition an actor without `args`. For one with settings write a function: `pool(orders({ currency: 'EUR' }), ...)`
+ * @param options with `args` if the actor takes any. All routees get the same ones
  * @throws {InvalidOptionError | UnknownOptionError}
  */
-export function pool<P>(definition: Actor<P>, options: PoolOptions): Actor<P & PoolControl<P>>
-export function pool(definition: Actor<AnyProtocol>, options: PoolOptions): Actor<PoolControl<AnyProtocol>> {
+export function pool<P, A = void>(
+  definition: Actor<P, A>,
+  options: PoolOptions & ArgsOption<NoInfer<A>>,
+): Actor<P & PoolControl<P>>
+export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptions): Actor<PoolControl<AnyProtocol>> {
   requireOptions(
     'pool',
     options,
     { size: is.integer(1), strategy: isChoice },
     {
       ...routerChecks,
+      args: is.anything,
       supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
       replaceAfterMs: (value) => (value === false || is.number(1)(value) === null ? null : 'false or at least 1'),
       whenEmpty: is.oneOf('refuse', 'stop'),
@@ -95,7 +102,7 @@ export function pool(definition: Actor<AnyProtocol>, options: PoolOptions): Acto
   )
   checkActor('pool', 'definition', definition)
   const token: Protocol<Inner> = { id: definition.id }
-  return actor(
+  const router = actor(
     token,
     (ctx) =>
       new Pool(ctx, hosted(definition), {
@@ -105,6 +112,7 @@ export function pool(definition: Actor<AnyProtocol>, options: PoolOptions): Acto
       }).handlers,
     { supervise: alwaysResume },
   )
+  return inFrontOf([definition], router)
 }
 
 /** A failure that escalates to the crew fails the pool with the same error. */
@@ -114,24 +122,30 @@ class Pool {
   readonly #ctx: Context<Inner>
   readonly #crew: Ref<Crew>
   readonly #router: Router
+  readonly #replaces: boolean
   #size: number
 
   constructor(
     ctx: Context<Inner>,
-    definition: Actor<AnyProtocol>,
-    settings: CrewSettings & RouterOptions & { readonly drainTimeoutMs: number },
+    definition: Actor<AnyProtocol, unknown>,
+    settings: Omit<CrewSettings, 'queue'> & RouterOptions & { readonly drainTimeoutMs: number },
   ) {
     const { drainTimeoutMs } = settings
     this.#ctx = ctx
     this.#size = settings.size
-    this.#crew = ctx.spawn(crew(definition, settings, ctx.self), { name: 'routees', supervise: escalate })
+    this.#replaces = settings.replaceAfterMs !== false
+    const open = async (): Promise<void> => {
+      for (const routee of await gate.ask('routees')) this.#join(routee)
+    }
+    this.#router = new Router(ctx, settings, open, threadingOf(definition)?.queueFor)
+    this.#crew = ctx.spawn(crew(definition, { ...settings, queue: this.#router.queue }, ctx.self), {
+      name: 'routees',
+      supervise: escalate,
+    })
     // The child started last is stopped first: while the gate waits, the routees go on.
     const gate = ctx.spawn(drainGate(this.#crew, drainTimeoutMs), {
       name: 'drain',
       stopTimeoutMs: drainTimeoutMs + 1_000,
-    })
-    this.#router = new Router(ctx, settings, async () => {
-      for (const routee of await gate.ask('routees')) this.#join(routee)
     })
   }
 
@@ -144,6 +158,7 @@ class Pool {
         return refuse(this.#ctx, '$resize', new InvalidOptionError('$resize', 'size', expected, size))
       },
       $joined: (routee) => this.#join(routee),
+      $ended: ({ ref }) => this.#ended(ref),
       $empty: () => this.#ctx.stop(),
     }
   }
@@ -153,6 +168,19 @@ class Pool {
     // The crew started it before it heard of a smaller size.
     if (targets.size >= this.#size) this.#crew.tell('resize', { size: this.#size, retire: [ref] })
     else targets.add({ ref }, String(slot))
+    this.#routeesChanged()
+  }
+
+  #ended(ref: AnyRef): void {
+    const { targets, queue } = this.#router
+    targets.drop(ref)
+    this.#routeesChanged()
+    if (targets.size === 0 && !this.#replaces) queue?.rejectWaiting()
+  }
+
+  #routeesChanged(): void {
+    const { targets, queue } = this.#router
+    queue?.setRoutees([...targets.all].map(({ ref }) => ref))
   }
 
   #resize(size: number): void {
@@ -160,6 +188,7 @@ class Pool {
     const retire = [...targets.all].slice(size).map(({ ref }) => ref)
     // Removed here before they are drained there: no message can follow the ones they have.
     for (const ref of retire) targets.remove(ref)
+    this.#routeesChanged()
     this.#size = size
     this.#crew.tell('resize', { size, retire })
   }
@@ -191,6 +220,8 @@ interface Routee {
 }
 
 interface CrewSettings {
+  readonly args?: unknown
+  readonly queue: SharedQueue | null
   readonly size: number
   readonly supervise: Supervision
   readonly replaceAfterMs: number | false
@@ -219,14 +250,14 @@ interface PoolNotices {
 }
 
 /** Starts the routees of a pool, replaces those that end, and drains them. */
-function crew(definition: Actor<AnyProtocol>, settings: CrewSettings, pool: Ref<PoolNotices>): Actor<Crew> {
+function crew(definition: Actor<AnyProtocol, unknown>, settings: CrewSettings, pool: Ref<PoolNotices>): Actor<Crew> {
   const token: Protocol<CrewMessages> = { id: 'crew' }
   return actor(token, (ctx) => new RouteeCrew(ctx, definition, settings, pool))
 }
 
 class RouteeCrew {
   readonly #ctx: Context<CrewMessages>
-  readonly #definition: Actor<AnyProtocol>
+  readonly #definition: Actor<AnyProtocol, unknown>
   readonly #settings: CrewSettings
   readonly #pool: Ref<PoolNotices>
   readonly #slots = new Map<number, Ref<AnyProtocol>>()
@@ -239,7 +270,7 @@ class RouteeCrew {
 
   constructor(
     ctx: Context<CrewMessages>,
-    definition: Actor<AnyProtocol>,
+    definition: Actor<AnyProtocol, unknown>,
     settings: CrewSettings,
     pool: Ref<PoolNotices>,
   ) {
@@ -250,7 +281,8 @@ class RouteeCrew {
     this.#size = settings.size
     // All at once: children stop one after the other, and those that still drain would begin more than they can finish.
     ctx.signal.addEventListener('abort', () => {
-      if (this.#drained !== null) for (const ref of this.#living.values()) ctx.stop(ref)
+      // After a kill the context is stale, and has no children.
+      if (this.#drained !== null) for (const ref of ctx.children) ctx.stop(ref)
     })
     this.#fill()
   }
@@ -260,11 +292,11 @@ class RouteeCrew {
     return [...this.#slots].map(([slot, ref]) => ({ slot, ref }))
   }
 
-  resize({ size, retire }: { readonly size: number; readonly retire: readonly AnyRef[] }): void {
+  resize({ size, retire: retired }: { readonly size: number; readonly retire: readonly AnyRef[] }): void {
     this.#size = size
-    for (const ref of retire) {
+    for (const ref of retired) {
       this.#vacate(ref)
-      this.#ctx.stop(ref, { drain: true })
+      if (!retire(ref)) this.#ctx.stop(ref, { drain: true })
     }
     this.#fill()
   }
@@ -273,7 +305,17 @@ class RouteeCrew {
     const reply = this.#ctx.reply<void>()
     this.#drained ??= []
     this.#drained.push(reply)
-    for (const ref of this.#living.values()) this.#ctx.stop(ref, { drain: true })
+    // A drain alone would give a thread only its stop timeout.
+    const isThreaded = threadingOf(this.#definition)?.queueFor !== undefined
+    const drainAll = (): void => {
+      for (const ref of this.#ctx.children) {
+        if (isThreaded) retire(ref)
+        else this.#ctx.stop(ref, { drain: true })
+      }
+    }
+    const { queue } = this.#settings
+    if (queue === null) drainAll()
+    else queue.afterWaiting(drainAll)
     this.#endIfDrained()
     return reply
   }
@@ -296,7 +338,8 @@ class RouteeCrew {
     if (this.#drained !== null) return
     for (let slot = 1; this.#slots.size < this.#size; slot++) {
       if (this.#slots.has(slot)) continue
-      const ref = this.#ctx.spawn(this.#definition, { supervise: this.#settings.supervise })
+      const { supervise, args } = this.#settings
+      const ref = this.#ctx.spawn(this.#definition, { supervise, args })
       this.#ctx.watch(ref, 'ended')
       this.#slots.set(slot, ref)
       this.#living.set(ref.id, ref)

@@ -4,7 +4,6 @@ import {
   type Caller,
   type Context,
   type Deferred,
-  type Forwarded,
   type Handlers,
   InvalidOptionError,
   is,
@@ -13,8 +12,8 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { askingFor } from '@troupe/core/internal'
-import { type AnyProtocol, passOn, refuse } from '../../relay.ts'
+import { askingFor, Forwarded, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
+import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload } from '../key-of-payload.ts'
@@ -75,11 +74,13 @@ type RouterHandlers = Handlers<RouterControl<AnyProtocol> & RouterNotices> & {
 const nobody = actor('no-routees', () => ({}))
 
 /**
- * Forwards each message to one of several routees, chosen by a strategy: the common part of `pool` and `group`. It queues
- * nothing and sends nothing twice. Forwarding makes no promise, except for asks that the strategy counts.
+ * Forwards each message to one of several routees, chosen by a strategy: the common part of `pool` and `group`. It sends
+ * nothing twice, and queues only for threads. Forwarding makes no promise, except for asks that the strategy counts.
  */
 export class Router {
   readonly targets: TargetSet
+  /** Null unless the routees are threads that take their messages from one queue. */
+  readonly queue: SharedQueue | null
   readonly #ctx: Context<RouterNotices>
   readonly #chooser: Chooser<Member>
   readonly #key: KeyFinder
@@ -90,15 +91,19 @@ export class Router {
   /**
    * @param open adds the first targets. The first message awaits it, so that later ones keep their order. Null where all
    *   targets are known from the start
+   * @param queueFor creates the shared queue of a pool of threads
    */
   constructor(
     ctx: Context<RouterNotices>,
     { strategy, key = keyOfPayload }: RouterOptions,
     open: ((targets: TargetSet) => Promise<void>) | null,
+    queueFor?: (pool: AnyRef) => SharedQueue,
   ) {
     this.targets = new TargetSet(ctx)
     this.#ctx = ctx
     this.#chooser = new Chooser(chosen(strategy, ctx.random), ctx.clock, this.targets)
+    // The next idle thread is the one with the least connections, so the queue only delays that strategy's choice.
+    this.queue = (this.#chooser.strategy.name === 'least-connections' && queueFor?.(ctx.self)) || null
     this.#key = key
     const { learnsFrom = 'nothing', probeEveryMs } = this.#chooser.strategy
     this.#counts = learnsFrom !== 'nothing'
@@ -132,6 +137,10 @@ export class Router {
   #route(name: string, payload: unknown): unknown {
     if (this.#open !== null) return this.#opened(() => this.#route(name, payload))
     if (name.startsWith('$')) return refuse(this.#ctx, name, new UnknownControlError(this.#ctx.self.path, name))
+    if (this.queue?.bypasses(name) === false && this.targets.size > 0) {
+      this.queue.add(name, payload)
+      return Forwarded.instance
+    }
     const { remainingMs } = this.#ctx
     let target: Member | undefined
     try {
@@ -156,7 +165,11 @@ export class Router {
     }
     return this.whenOpen(() => {
       const [name, payload] = message
-      for (const { ref } of this.targets.all) passOn(this.#ctx, ref, name, payload)
+      const send = (): void => {
+        for (const { ref } of this.targets.all) passOn(this.#ctx, ref, name, payload)
+      }
+      if (this.queue?.bypasses(name) === false) this.queue.afterWaiting(send)
+      else send()
       if (this.targets.size === 0) this.#routeToNobody(name, payload, false)
       return this.targets.size
     })
@@ -169,7 +182,7 @@ export class Router {
         ref,
         id: place,
         weight,
-        inFlight: this.#counts ? openAsks : null,
+        inFlight: this.#counts ? (this.queue === null ? openAsks : threadLoadOf(ref).load!) : null,
       })),
     }
   }
@@ -196,7 +209,7 @@ export class Router {
   #ask(target: Member, request: Relayed): void {
     const { name, payload, reply, dueMs, rejections } = request
     const timeoutMs = Math.max(1, dueMs - this.#ctx.clock.now())
-    this.#chooser.ask(target, name, payload, askingFor(request.caller, { timeoutMs }), {
+    this.#chooser.ask(target, name, payload, askingFor(request.caller, waitingFor(reply, timeoutMs)), {
       rejections,
       answered: (value) => reply.resolve(value),
       failed: (error) => reply.reject(relayed(error)),
