@@ -12,6 +12,7 @@ import { type Input, worker } from './troupe-worker.ts'
 const THREADS = 2
 const PEERS = ['piscina', 'tinypool']
 const INSTALLED = new URL('../dist/pools/', import.meta.url)
+const ORDER = { id: 'o-1', items: [1, 2, 3].map((count) => ({ sku: `sku-${count}`, count, cents: 1_250 })) }
 
 interface Pool {
   readonly name: string
@@ -45,6 +46,8 @@ export const threads: Bench = {
 async function measure({ run }: Pool, forMs: number): Promise<Sample> {
   const tiny64PerSecond = (await closedLoop(() => run(0), 64, forMs)).perSecond
   const tiny1PerSecond = (await closedLoop(() => run(0), 1, forMs)).perSecond
+  const loneCpuUs = await cpuUsOf(() => run(0), forMs)
+  const loneObjectCpuUs = await cpuUsOf(() => run(ORDER), forMs)
   let buffer: Input = new ArrayBuffer(8_000_000)
   const move = async (): Promise<void> => {
     buffer = await run(buffer)
@@ -57,13 +60,30 @@ async function measure({ run }: Pool, forMs: number): Promise<Sample> {
   delays.disable()
   const { user, system } = process.cpuUsage(startCpu)
   const busyCores = (user + system) / 1_000 / (performance.now() - startMs)
-  return { tiny64PerSecond, tiny1PerSecond, moved8MbPerSecond, busyCores, timerP99Ms: delays.percentile(99) / 1e6 }
+  return {
+    tiny64PerSecond,
+    tiny1PerSecond,
+    loneCpuUs,
+    loneObjectCpuUs,
+    moved8MbPerSecond,
+    busyCores,
+    timerP99Ms: delays.percentile(99) / 1e6,
+  }
+}
+
+/** The CPU time of all threads for one task, if tasks run one at a time. */
+async function cpuUsOf(run: () => Promise<unknown>, forMs: number): Promise<number> {
+  const startCpu = process.cpuUsage()
+  let count = 0
+  for (const endMs = performance.now() + forMs; count === 0 || performance.now() < endMs; count++) await run()
+  const { user, system } = process.cpuUsage(startCpu)
+  return (user + system) / count
 }
 
 async function troupePool(): Promise<Pool> {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000 })
   const ref = system.spawn(pool(worker, { size: THREADS, strategy: new LeastConnections() }))
-  const run = (input: Input): Promise<Input> => ref.ask('run', typeof input === 'number' ? input : transfer(input))
+  const run = (input: Input): Promise<Input> => ref.ask('run', input instanceof ArrayBuffer ? transfer(input) : input)
   return { name: 'troupe', run, close: () => system.stop() }
 }
 
@@ -79,7 +99,7 @@ async function peerPools(): Promise<Pool[]> {
       const filename = new URL('peer-worker.mjs', import.meta.url).href
       const peer = new PeerPool({ filename, name: 'run', workerData: url, minThreads: THREADS, maxThreads: THREADS })
       const run = (input: Input): Promise<Input> =>
-        typeof input === 'number' ? peer.run(input) : peer.run(input, { transferList: [input] })
+        input instanceof ArrayBuffer ? peer.run(input, { transferList: [input] }) : peer.run(input)
       return { name, run, close: () => peer.destroy() }
     }),
   )

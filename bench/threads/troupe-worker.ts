@@ -1,7 +1,7 @@
 import { type Actor, actor } from '@troupe/core'
 import { threaded, transfer } from '@troupe/core/threads'
 
-export type Input = number | ArrayBuffer
+export type Input = number | object
 
 // A dynamic import, because this JavaScript module has no types.
 const { task } = (await import(new URL('task.mjs', import.meta.url).href)) as { task(input: Input): Input }
