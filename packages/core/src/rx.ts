@@ -1,4 +1,12 @@
-export { ActorEndedError, type IntoOptions, into, observe, type Told } from './rx/observe.ts'
+export {
+  ActorEndedError,
+  type IntoOptions,
+  into,
+  type ObserveOptions,
+  observe,
+  type Told,
+  ValuesLostError,
+} from './rx/observe.ts'
 export {
   type Output,
   type OutputName,

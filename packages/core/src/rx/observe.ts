@@ -9,11 +9,29 @@ import type { TerminationReason } from '../errors.ts'
 import { SystemStoppedError, TroupeError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
-import type { Output, OutputName, OutputObserver, OutputValue } from './output.ts'
+import {
+  innerRef,
+  type NumberedObserver,
+  type Output,
+  type OutputName,
+  type OutputValue,
+  type Total,
+} from './output.ts'
 import { SystemObservable, untilStopped } from './system.ts'
 
 /** Wait before another request to join, if the outcome of the last one is unknown, in ms. */
 const REJOIN_MS = 1_000
+/** Wait for the last total after the notice of the actor's stop, in ms. The total usually comes first. */
+const TOTAL_MS = 1_000
+
+/** Options of {@link observe}. */
+export interface ObserveOptions {
+  /**
+   * Called at each gap in the values. Throw the error to end the subscription there, or return to accept the loss. Default: the
+   * first gap logs a warning, and the subscription ends with {@link ValuesLostError} instead of completing.
+   */
+  readonly onLost?: (error: ValuesLostError) => void
+}
 
 /**
  * An output of an actor, on this or another node, as an Observable.
@@ -26,7 +44,10 @@ const REJOIN_MS = 1_000
  * {@link ActorEndedError} when the actor fails for good, is killed, has ended before, or its node is down; with the error of
  * the output; and with {@link AskError} when the actor has no such output. It continues over restarts of the actor.
  *
- * Values arrive in order, each at most once. Some may be missing after a lost connection. Listeners run in a turn of `system`,
+ * Values arrive in order, each at most once. Between nodes, a lost connection or a full send queue loses values. The
+ * subscription then continues, but ends with {@link ValuesLostError} instead of completing; see `onLost`.
+ *
+ * Listeners run in a turn of `system`,
  * and their errors go to its log. There is no backpressure. The Observable is cold: each subscription costs an actor here and
  * a watch each way, and each value a message. So `share()` an Observable with many listeners.
  *
@@ -36,21 +57,25 @@ export function observe<P, K extends OutputName<P>>(
   system: ClientSystem,
   ref: Ref<P>,
   name: K,
+  options?: ObserveOptions,
 ): Observable<OutputValue<P, K>>
 export function observe(
   system: ClientSystem,
   ref: Ref<Record<string, Output<unknown>>>,
   name: string,
+  options?: ObserveOptions,
 ): Observable<unknown> {
+  checkOptions('observe', options, { onLost: is.function })
   return new SystemObservable<unknown>(system.log, (subscriber) => {
-    const observation = new Observation(system, ref, name, subscriber)
+    const observation = new Observation(system, ref, name, subscriber, options?.onLost)
     observation.start()
     return () => observation.leave()
   }).pipe(untilStopped(system))
 }
 
 /** The messages of the actor behind one subscription. */
-interface Observing extends OutputObserver<unknown> {
+interface Observing extends NumberedObserver {
+  overdue: () => void
   ended: (notice: Terminated) => void
 }
 const Observing: Protocol<Observing> = protocol<Observing>('observer')
@@ -65,13 +90,26 @@ class Observation {
   #rejoin: Cancellable | null = null
   /** Whether the actor has ended the subscription or rejected it, so that it needs no request to leave. */
   #over = false
+  readonly #onLost: ObserveOptions['onLost']
+  /** The number of the next value. */
+  #expected = 0
+  /** The values that were lost without `onLost`. Null if their number is unknown. */
+  #lost: number | null = 0
+  /** Whether the target's stop must come with a total. A publisher that sends none says so in its reply. */
+  #awaitsTotal = false
+  #hasLastTotal = false
+  #joins = 0
+  /** Whether a connection to the target was lost, and no number has shown since what was lost with it. */
+  #isInDoubt = false
 
   constructor(
     system: ClientSystem,
     target: Ref<Record<string, Output<unknown>>>,
     name: string,
     subscriber: Subscriber<unknown>,
+    onLost: ObserveOptions['onLost'],
   ) {
+    this.#onLost = onLost
     this.#system = system
     this.#target = target
     this.#name = name
@@ -83,12 +121,22 @@ class Observation {
       ctx.watch(this.#target, 'ended')
       // For the stop of this system. In other cases the subscription is over already.
       ctx.onStop(() => this.#complete())
+      if (innerRef(this.#target).nodeUid !== innerRef(ctx.self).nodeUid) ctx.onStop(this.#followLink(ctx.self))
       return {
-        next: (value) => this.#subscriber.next(value),
+        next: (value) => this.#next(value),
         error: (error) => this.#fail(error),
-        complete: () => this.#complete(),
-        ended: ({ reason }) =>
-          reason === 'stopped' ? this.#complete() : this.#fail(new ActorEndedError(String(this.#target), reason)),
+        complete: () => this.#completeUnless(this.#isInDoubt),
+        item: ([number, value]) => {
+          this.#reached(number)
+          this.#next(value)
+        },
+        total: (total) => this.#total(total),
+        ended: ({ reason }) => {
+          if (reason !== 'stopped') this.#fail(new ActorEndedError(String(this.#target), reason))
+          else if (this.#lacksTotal) ctx.after(TOTAL_MS, 'overdue')
+          else this.#completeUnless(this.#isInDoubt)
+        },
+        overdue: () => this.#completeUnless(this.#lacksTotal || this.#isInDoubt),
       }
     })
     try {
@@ -97,6 +145,7 @@ class Observation {
       if (thrown instanceof SystemStoppedError) return void this.#complete()
       throw thrown
     }
+    this.#awaitsTotal = innerRef(this.#target).nodeUid !== innerRef(this.#observer).nodeUid
     this.#join(this.#observer)
   }
 
@@ -113,16 +162,88 @@ class Observation {
   }
 
   #join(observer: Ref<Observing>): void {
-    this.#target.ask(this.#name, { step: 'join', observer }).catch((error) => this.#refused(toError(error), observer))
+    this.#rejoin?.cancel()
+    this.#joins++
+    this.#target.ask(this.#name, { step: 'join', observer, numbered: true }).then(
+      (publisher: unknown) => {
+        this.#awaitsTotal &&= publisher === innerRef(this.#target).uid
+      },
+      (error) => this.#refused(toError(error), observer),
+    )
+  }
+
+  /** The last values or the end may be lost with a connection, so the next one asks for the total. @returns ends that */
+  #followLink(observer: Ref<Observing>): () => void {
+    return this.#system.events.subscribe((event) => {
+      if (event.type !== 'peer-lost' && event.type !== 'peer-up') return
+      if (this.#over || this.#hasLastTotal || event.peer.uid !== innerRef(this.#target).nodeUid) return
+      if (event.type === 'peer-lost') this.#isInDoubt = true
+      // A router might pass the request to another publisher.
+      else if (this.#isInDoubt && this.#awaitsTotal) this.#joinAfter(0, observer)
+    })
+  }
+
+  #joinAfter(delayMs: number, observer: Ref<Observing>): void {
+    this.#rejoin?.cancel()
+    this.#rejoin = this.#system.after(delayMs, () => this.#join(observer))
+  }
+
+  get #lacksTotal(): boolean {
+    return this.#awaitsTotal && !this.#hasLastTotal
+  }
+
+  #next(value: unknown): void {
+    this.#expected++
+    this.#subscriber.next(value)
+  }
+
+  #total({ sent, end }: Total): void {
+    this.#reached(sent)
+    // The watch notice says how the actor has terminated.
+    if (end === 'terminated') this.#hasLastTotal = true
+    else if (end === 'complete') this.#complete()
+    else if (end !== null) this.#fail(end)
+  }
+
+  /** All values before `number` have arrived, or are lost. */
+  #reached(number: number): void {
+    if (number > this.#expected) this.#lose(number - this.#expected)
+    this.#expected = number
+    this.#isInDoubt = false
+  }
+
+  #lose(count: number | null): void {
+    if (this.#over) return
+    const error = new ValuesLostError(String(this.#target), this.#name, count)
+    if (this.#onLost === undefined) {
+      if (this.#lost === 0) this.#system.log.warn(error.message)
+      this.#lost = count === null || this.#lost === null ? null : this.#lost + count
+      return
+    }
+    try {
+      this.#onLost(error)
+    } catch (thrown) {
+      // Not `#fail`: the publisher continues until it is asked to stop.
+      this.#subscriber.error(thrown)
+    }
+  }
+
+  #completeUnless(mayLackValues: boolean): void {
+    if (mayLackValues) this.#lose(null)
+    this.#complete()
   }
 
   #refused(error: Error, observer: Ref<Observing>): void {
     if (this.#over) return
     if (error instanceof AskError) {
       // The watch notice says how the actor ended, after its last value.
-      if (error.outcome === 'not-sent' && GONE.has(error.reason)) return
+      if (error.outcome === 'not-sent' && GONE.has(error.reason)) {
+        // The actor has never known this observer.
+        if (this.#joins === 1) this.#awaitsTotal = false
+        return
+      }
       if (error.outcome === 'unknown' || error.retryable) {
-        this.#rejoin = this.#system.after(REJOIN_MS, () => this.#join(observer))
+        this.#joinAfter(REJOIN_MS, observer)
         return
       }
     }
@@ -131,7 +252,8 @@ class Observation {
 
   #complete(): void {
     this.#over = true
-    this.#subscriber.complete()
+    if (this.#lost === 0) this.#subscriber.complete()
+    else this.#subscriber.error(new ValuesLostError(String(this.#target), this.#name, this.#lost))
   }
 
   #fail(error: Error): void {
@@ -153,6 +275,25 @@ export class ActorEndedError extends TroupeError {
   constructor(target: string, reason: Exclude<TerminationReason, 'stopped'>) {
     super(`the observed actor ${target} has terminated (${reason}); look it up again and observe the new actor`)
     this.reason = reason
+    this.target = target
+  }
+}
+
+/** Values of an observed output were lost between two nodes. */
+export class ValuesLostError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.ValuesLostError')
+  override readonly name = 'ValuesLostError'
+  readonly code = 'VALUES_LOST'
+  /** The number of lost values. Null if it is unknown, and then it may be 0. */
+  readonly count: number | null
+  readonly target: string
+
+  constructor(target: string, output: string, count: number | null) {
+    const loss = count === null ? 'may have lost values' : `has lost ${count} of its values`
+    super(
+      `the output "${output}" of ${target} ${loss}, because a connection broke or did not keep up; read the state again, or pass onLost to observe`,
+    )
+    this.count = count
     this.target = target
   }
 }

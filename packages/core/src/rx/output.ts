@@ -1,7 +1,7 @@
 import type { Observer } from 'rxjs'
 import type { Context } from '../actor/context.ts'
 import type { MessageName } from '../actor/protocol.ts'
-import type { AnyRef, Ref } from '../actor/ref.ts'
+import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
 import { toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 
@@ -19,6 +19,8 @@ export type Output<T> = (request: OutputRequest<T>) => void
 export interface OutputRequest<T> {
   readonly step: 'join' | 'leave' | 'gone' | 'resume'
   readonly observer: Ref<OutputObserver<T>> | null
+  /** Whether the observer reads numbered values. Those of 0.2.0 and earlier do not. */
+  readonly numbered?: boolean
 }
 
 /** The messages from an output to one observer. `observe` implements them. */
@@ -28,6 +30,22 @@ export interface OutputObserver<T> {
   error: (error: Error) => void
   complete: () => void
 }
+
+/** The messages to an observer on another node, which finds lost values by their numbers. */
+export interface NumberedObserver extends OutputObserver<unknown> {
+  /** The values for each observer are numbered from 0. */
+  item: (item: readonly [number: number, value: unknown]) => void
+  total: (total: Total) => void
+}
+
+/** The number of values that were sent to an observer so far. */
+export interface Total {
+  readonly sent: number
+  /** Null while more may follow. */
+  readonly end: End | 'terminated' | null
+}
+
+type End = 'complete' | Error
 
 /** The names of a protocol's outputs. */
 export type OutputName<P> = { [K in MessageName<P>]: [OutputValue<P, K>] extends [never] ? never : K }[MessageName<P>]
@@ -72,7 +90,7 @@ export interface Publisher<T> extends Observer<T> {
  * ```
  * An observer on another node gets an error, and no more values, after a value that cannot be encoded. Observers stay over a
  * restart of the actor. There is no backpressure: values that are published faster than the connection sends them become dead
- * letters of reason `outbound-full`.
+ * letters of reason `outbound-full`, and the observer is told how many it has lost.
  *
  * @throws {UnknownOptionError | InvalidOptionError} for options that are wrong
  */
@@ -90,12 +108,55 @@ export function output(
   return new OutputPublisher(ctx, name, options?.replay ?? 0, options?.onObservers ?? null)
 }
 
-type Observing = Ref<OutputObserver<unknown>>
+/** One subscription. */
+class Observing {
+  readonly ref: Ref<NumberedObserver>
+  readonly isNumbered: boolean
+  #sent = 0
+  #end: Total['end'] = null
+
+  constructor(ref: Ref<OutputObserver<unknown>>, isNumbered: boolean) {
+    this.ref = ref as Ref<NumberedObserver>
+    this.isNumbered = isNumbered
+  }
+
+  /** @throws {NotSerializableError | FrameTooLargeError} */
+  next(value: unknown): void {
+    if (!this.isNumbered || !this.#tellNumbered(value)) this.ref.tell('next', value)
+    this.#sent++
+  }
+
+  /** @returns false if it cannot be encoded. Without its number, the value may fit a limit, or fails with its own path */
+  #tellNumbered(value: unknown): boolean {
+    try {
+      return this.ref.tell('item', [this.#sent, value])
+    } catch {
+      return false
+    }
+  }
+
+  end(end: End | 'terminated'): void {
+    this.#end ??= end
+    if (this.isNumbered) this.sendTotal()
+    else if (end === 'complete') this.ref.tell('complete')
+    else if (end !== 'terminated') this.ref.tell('error', end)
+  }
+
+  /** An observer asks for the total again after each reconnection. */
+  sendTotal(): void {
+    const total = { sent: this.#sent, end: this.#end }
+    if (this.#end === null) this.ref.tell('total', total)
+    // No later value would reveal the loss of the end, so it waits for room.
+    else this.ref.offer('total', total, { timeoutMs: Number.POSITIVE_INFINITY }).catch(() => {})
+  }
+}
 
 /** The state of an output that survives restarts. */
 interface Kept {
   /** By the id of their refs. */
   readonly observers: Map<string, Observing>
+  /** Numbered observers that may not have received their end. Each is kept until it terminates. */
+  readonly ended: Map<string, Observing>
   /** The publisher of the present incarnation. Those of earlier ones do nothing. */
   publisher: OutputPublisher | null
 }
@@ -112,8 +173,8 @@ class OutputPublisher implements Publisher<unknown> {
   readonly #kept: Kept
   readonly #observers: Map<string, Observing>
   readonly #last: unknown[] = []
-  /** Sends the end of the output to later observers; null while the output is open. */
-  #farewell: ((observer: Observing) => void) | null = null
+  /** Null while the output is open. */
+  #ending: End | null = null
 
   constructor(
     ctx: Context<Record<string, Output<unknown>>>,
@@ -132,7 +193,7 @@ class OutputPublisher implements Publisher<unknown> {
     ctx.onStop(() => {
       if (this.#kept.publisher === this) this.#kept.publisher = null
     })
-    for (const observer of this.#observers.values()) this.#watch(observer)
+    for (const { ref } of [...this.#observers.values(), ...this.#kept.ended.values()]) this.#watch(ref)
     // Not now, because the set-up may not have made yet what the callback uses.
     if (onObservers !== null && this.#observers.size > 0) ctx.after(0, name, { step: 'resume', observer: null })
   }
@@ -142,7 +203,7 @@ class OutputPublisher implements Publisher<unknown> {
   }
 
   get #open(): boolean {
-    return this.#farewell === null && this.#kept.publisher === this
+    return this.#ending === null && this.#kept.publisher === this
   }
 
   next(value: unknown): void {
@@ -157,53 +218,67 @@ class OutputPublisher implements Publisher<unknown> {
   }
 
   error(error: unknown): void {
-    const told = toError(error)
-    this.#end((observer) => observer.tell('error', told))
+    this.#end(toError(error))
   }
 
   complete(): void {
-    this.#end((observer) => observer.tell('complete'))
+    this.#end('complete')
   }
 
-  #end(farewell: (observer: Observing) => void): void {
+  #end(end: End): void {
     if (!this.#open) return
-    this.#farewell = farewell
+    this.#ending = end
     this.#last.length = 0
-    for (const observer of this.#observers.values()) farewell(observer)
-    this.#observers.clear()
+    for (const observer of this.#observers.values()) this.#dismiss(observer, end)
   }
 
-  #handle({ step, observer }: OutputRequest<unknown>): void {
+  #dismiss(observer: Observing, end: End): void {
+    this.#observers.delete(observer.ref.id)
+    if (observer.isNumbered) this.#kept.ended.set(observer.ref.id, observer)
+    observer.end(end)
+  }
+
+  /** @returns for a numbered subscription, the uid of the actor that sends a total when it terminates */
+  #handle({ step, observer, numbered }: OutputRequest<unknown>): number | undefined {
     if (observer === null) return void this.#changed()
-    if (step === 'join') return void this.#join(observer)
-    if (!this.#observers.delete(observer.id)) return
+    if (step === 'join') {
+      const { self } = this.#ctx
+      const isNumbered = numbered === true && innerRef(observer).nodeUid !== innerRef(self).nodeUid
+      this.#join(new Observing(observer, isNumbered))
+      return isNumbered ? innerRef(self).uid : undefined
+    }
+    this.#kept.ended.delete(observer.id)
+    if (!this.#observers.delete(observer.id)) return undefined
     if (step === 'leave') this.#ctx.unwatch(observer)
-    this.#changed()
+    return void this.#changed()
   }
 
   #join(observer: Observing): void {
-    if (this.#farewell !== null) return void this.#farewell(observer)
-    // An observer repeats its request if it does not know the outcome.
-    if (this.#observers.has(observer.id)) return
-    this.#observers.set(observer.id, observer)
-    this.#watch(observer)
+    const { ref } = observer
+    // An observer repeats its request if it does not know the outcome, and after a reconnection.
+    const known = this.#observers.get(ref.id) ?? this.#kept.ended.get(ref.id)
+    if (known?.isNumbered) known.sendTotal()
+    if (known !== undefined) return
+    if (this.#ending !== null) return void observer.end(this.#ending)
+    // First, because it throws in a thread.
+    this.#watch(ref)
+    this.#observers.set(ref.id, observer)
     for (const value of this.#last) this.#tell(observer, value)
     this.#changed()
   }
 
-  #watch(observer: Observing): void {
+  #watch(observer: Ref<OutputObserver<unknown>>): void {
     this.#ctx.watch(observer, this.#name, { step: 'gone', observer })
   }
 
   /** Sends a value. An observer that cannot be sent it is removed, and the actor does not fail. */
   #tell(observer: Observing, value: unknown): void {
     try {
-      observer.tell('next', value)
+      observer.next(value)
     } catch (thrown) {
       const error = toError(thrown)
       this.#ctx.log.warn(`output "${this.#name}" dropped an observer because a value could not be sent to it`, error)
-      this.#observers.delete(observer.id)
-      observer.tell('error', error)
+      this.#dismiss(observer, error)
     }
   }
 
@@ -212,10 +287,26 @@ class OutputPublisher implements Publisher<unknown> {
   }
 }
 
+/** The refs of both runtimes have the members of `ActorRef`. */
+export function innerRef(ref: AnyRef): ActorRef<never> {
+  return ref as ActorRef<never>
+}
+
 function keep(self: AnyRef, name: string): Kept {
   const outputs = keptFor.get(self) ?? new Map<string, Kept>()
-  const kept = outputs.get(name) ?? { observers: new Map(), publisher: null }
+  const kept = outputs.get(name) ?? keptUntilEnd(self)
   keptFor.set(self, outputs)
   outputs.set(name, kept)
+  return kept
+}
+
+function keptUntilEnd(self: AnyRef): Kept {
+  const kept: Kept = { observers: new Map(), ended: new Map(), publisher: null }
+  // Unlike `onStop`, a watcher ignores restarts, and follows the values that cleanups publish.
+  innerRef(self).addWatcher({
+    terminated() {
+      for (const observer of kept.observers.values()) observer.end('terminated')
+    },
+  })
   return kept
 }
