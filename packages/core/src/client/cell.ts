@@ -14,7 +14,7 @@ import { contextOf } from './context.ts'
 import { end, fail, failed, NO_HANDLERS } from './life.ts'
 import { goOn, offerTo, put } from './messages.ts'
 import type { Page } from './page.ts'
-import type { OfferLine, QueuedMessage } from './queue.ts'
+import { OfferLine, type QueuedMessage } from './queue.ts'
 import { PageRef, type Target } from './ref.ts'
 
 /** One incarnation of an actor, which begins with its set-up. */
@@ -118,7 +118,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     back: [],
     beside: [],
     stash: [],
-    line: new Map(),
+    line: new OfferLine(page.now),
     visits: 0,
     handlers: NO_HANDLERS,
     at: null,

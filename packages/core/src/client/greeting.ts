@@ -5,7 +5,7 @@ import { DialError, RefusedError } from '../transport/link-errors.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Page } from './page.ts'
 import type { Server } from './server.ts'
-import { seal, unseal } from './wire.ts'
+import { ROOM_REPORTS, seal, unseal } from './wire.ts'
 
 /** The greeting of a server. Each kind has some of these fields. */
 export interface Answer {
@@ -15,6 +15,7 @@ export interface Answer {
   readonly address: string
   readonly epoch: number
   readonly messageBytes?: number
+  readonly features?: number
   readonly isNew?: true
   readonly session?: string
   readonly callerHash?: string
@@ -87,8 +88,8 @@ export function introduce(
       drain: () => server?.drained(),
       close: (_, reason) => end(new DialError(link.peer, reason)),
     })
-    // The features `sequencing` and `flowControl`.
-    const hello = seal({ troupe: 'hello', min: 1, max: 1, features: 1 | 4, ...self })
+    // 1 and 4 are the features `sequencing` and `flowControl`.
+    const hello = seal({ troupe: 'hello', min: 1, max: 1, features: 1 | 4 | ROOM_REPORTS, ...self })
     const hear = prover(hello, page.runtime.ids.next(), (frame) => void link.send(frame))
   })
 }

@@ -11,11 +11,13 @@ import {
   unsentAnswer,
 } from '../errors.ts'
 import { MAX_NAME_BYTES, MAX_NAMES } from '../remoting/wire/envelopes.ts'
+import { GONE, UNBOUNDED } from '../remoting/wire/offer-window.ts'
+import { STOPPING } from '../supervision/states.ts'
 import type { Page } from './page.ts'
 import { offering, type QueuedMessage } from './queue.ts'
-import { CREDIT, type Envelope, EVERYBODY, FAILURE, OFFER, REPLY } from './wire.ts'
+import { CREDIT, type Envelope, EVERYBODY, FAILURE, OFFER, REPLY, ROOM } from './wire.ts'
 
-/** After so many handled messages or bytes, credit is sent in a frame of its own. Less goes with the next frame. */
+/** With so many messages or bytes outstanding, credit is sent in a frame of its own. Otherwise it goes with the next frame. */
 const WORTH_MESSAGES = 512
 const WORTH_BYTES = 512 * 1024
 
@@ -28,9 +30,10 @@ export interface Inbox {
   /**
    * A link is open.
    *
+   * @param reportsRoom whether the server reads reports of room
    * @returns credits for the server: which messages of earlier links are here and not handled
    */
-  opened(): readonly Envelope[]
+  opened(reportsRoom: boolean): readonly Envelope[]
   /**
    * @param said the name itself or its number
    * @throws {MalformedFrameError}
@@ -47,7 +50,7 @@ export interface Inbox {
    */
   read(end: unknown): readonly [payload: unknown, bytes: number]
   deliver(kind: number, to: number, queued: QueuedMessage, bytes: number): void
-  /** Credits for handled messages. */
+  /** Reports of room, and credits for handled messages. */
   credits(): readonly Envelope[]
 }
 
@@ -56,18 +59,37 @@ export interface Inbox {
  * @param onWorth there is enough credit for a frame of its own
  */
 export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: () => void): Inbox {
-  /** By actor: messages without credit, and those of them that are handled. */
-  const accounts = new Map<number, { messages: number; bytes: number; free: number; freeBytes: number }>()
+  /** By actor: messages without credit, those of them that are handled, and offers in front of the mailbox. */
+  const accounts = new Map<
+    number,
+    { messages: number; bytes: number; free: number; freeBytes: number; waiting: number }
+  >()
   let names: string[] = []
   let streams: Uint8Array[][] = []
   let begun: readonly Uint8Array[] = []
+  /** The actors whose room has to be reported, with the offers that have arrived since the last report. */
+  let due: Map<number, number> | null = null
+  const report = (to: number, arrived = 0): void => {
+    if (due?.set(to, (due.get(to) ?? 0) + arrived)) onWorth()
+  }
+  const reports = (): Envelope[] => {
+    const taken = Array.from(due ?? [], ([to, arrived]) => {
+      const actor = page.known.get(to)
+      const capacity = actor && actor.state < STOPPING ? (actor.mailbox?.capacity ?? UNBOUNDED) : GONE
+      return [ROOM, to, arrived, accounts.get(to)?.waiting ?? 0, capacity]
+    })
+    due?.clear()
+    return taken
+  }
   return {
-    opened() {
+    opened(reportsRoom) {
+      due = reportsRoom ? new Map() : null
+      for (const to of accounts.keys()) report(to)
       names = []
       streams = []
       begun = []
       const unhandled = Array.from(accounts, ([to, { messages, bytes }]) => [CREDIT, to, -messages, -bytes])
-      return [...unhandled, [CREDIT, EVERYBODY, 0, 0]]
+      return [...reports(), ...unhandled, [CREDIT, EVERYBODY, 0, 0]]
     },
     nameOf(said) {
       const name = typeof said === 'string' ? said : names[said as number]
@@ -94,7 +116,7 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
       return [decode(bytes, refOf), at]
     },
     deliver(kind, to, queued, bytes) {
-      const account = accounts.get(to) ?? { messages: 0, bytes: 0, free: 0, freeBytes: 0 }
+      const account = accounts.get(to) ?? { messages: 0, bytes: 0, free: 0, freeBytes: 0, waiting: 0 }
       accounts.set(to, account)
       account.messages++
       account.bytes += bytes
@@ -104,20 +126,26 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
         isTaken = true
         account.free++
         account.freeBytes += bytes
-        if (account.free >= WORTH_MESSAGES || account.freeBytes >= WORTH_BYTES) onWorth()
+        // With a backlog, offers may wait at the server. They time out without a sign of progress.
+        if (account.messages >= WORTH_MESSAGES || account.bytes >= WORTH_BYTES) onWorth()
       }
       const actor = page.known.get(to)
       const lost = (reason: unknown): void => page.undelivered(reason as 'stopped', actor?.ref.path ?? `#${to}`, queued)
+      if (kind === OFFER) report(to, 1)
       if (!actor) lost('stale-ref')
-      else if (kind === OFFER)
-        actor.offer(
-          queued,
-          offering((reason) => reason && lost(reason)),
-        )
-      else if (!actor.put(queued)) lost('mailbox-full')
+      else if (kind === OFFER) {
+        const offer = offering((reason) => {
+          account.waiting--
+          report(to)
+          if (reason) lost(reason)
+        })
+        offer.isPromised = true
+        account.waiting++
+        actor.offer(queued, offer)
+      } else if (!actor.put(queued)) lost('mailbox-full')
     },
     credits() {
-      const given: Envelope[] = []
+      const given = reports()
       for (const [to, account] of accounts) {
         const { free, freeBytes } = account
         if (free === 0) continue

@@ -5,7 +5,7 @@ import { MailboxFullError, toError } from '../errors.ts'
 import { RUNNING, STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import { fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
-import { join, next, type Offer, type QueuedMessage, sift, takeBack } from './queue.ts'
+import { join, next, type Offer, offering, type QueuedMessage, sift, takeBack } from './queue.ts'
 
 /** Maximum of messages in `interleave` that pass a bounded mailbox. */
 const MAX_BESIDE = 128
@@ -20,13 +20,22 @@ const MAX_VISITS = 128
  *
  * @returns false if the mailbox has rejected it, and the sender has to handle that
  */
-export function put(cell: Cell, queued: QueuedMessage): boolean {
+export function put(cell: Cell, queued: QueuedMessage, hasWaited = false): boolean {
   const { page, mailbox, beside, state } = cell
   const refused = (reason: 'stopping' | 'stopped' | 'mailbox-full'): true => {
     page.undelivered(reason, cell.ref.path, queued)
     return true
   }
   if (state >= STOPPING) return refused(state === STOPPING ? 'stopping' : 'stopped')
+  // For their senders, offers of servers are queued already. So a watch notice or a drain follows them.
+  if (queued.last && !hasWaited && [...cell.line.keys()].some((offer) => offer.isPromised)) {
+    join(
+      cell.line,
+      offering(() => {}),
+      () => put(cell, queued, true),
+    )
+    return true
+  }
   const isInterleaved = cell.actor.options?.interleave?.has(queued.message)
   if (isInterleaved && !cell.busy) cell.isMixed = true
   if (isInterleaved && cell.busy && (!mailbox || beside.length < MAX_BESIDE)) beside.push(queued)

@@ -28,6 +28,8 @@ export interface Outgoing {
   envelope(payload: Uint8Array): Envelope
   /** The origin of an ask, and null for a tell. Absent for messages of the system, which need no room and no credit. */
   readonly asker?: Origin | null
+  /** The message leaves the outbox. */
+  leaves?(): void
   /** The message was not sent, or not completely. */
   lost?(reason: Lost): void
 }
@@ -108,6 +110,7 @@ export function outbox(): Outbox {
         }
         if (asker?.begin() === false) return false
         if (isUser) count(to, 1, payload.length)
+        item.leaves?.()
         if (isLarge) {
           large = item
           sentBytes = 0

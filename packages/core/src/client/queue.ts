@@ -63,13 +63,26 @@ export function sift(cell: Cell): void {
 }
 
 /** Offers that wait for room, in order. Each comes with a function that queues its message if there is room. */
-export type OfferLine = Map<Offer, () => boolean>
+export class OfferLine extends Map<Offer, () => boolean> {
+  /** When the receiver last made progress. The timeouts of waiting offers count from then. */
+  progressMs: number = -Infinity
+  readonly now: () => number
+
+  constructor(now: () => number) {
+    super()
+    this.now = now
+  }
+}
 
 /** A message that waits until there is room for it. */
 export interface Offer {
   isOver: boolean
   /** Set while the offer waits. */
   line?: OfferLine
+  /** Whether the sender, a server, has been told that the message is queued. */
+  isPromised?: boolean
+  /** Called at the end of the wait. If it returns false, the message is queued already, and the offer resolves. */
+  withdraw?(reason: OfferFailureReason | null): boolean
   /**
    * Ends the wait.
    *
@@ -86,7 +99,7 @@ export function offering(onEnd: Offer['end']): Offer {
       if (offer.isOver) return
       offer.isOver = true
       offer.line?.delete(offer)
-      onEnd(reason, cause)
+      onEnd(offer.withdraw?.(reason) === false ? null : reason, cause)
     },
   }
   return offer
@@ -103,6 +116,7 @@ export function join(line: OfferLine, offer: Offer, put: () => boolean): void {
 export function admit(line: OfferLine): void {
   for (const [offer, put] of line) {
     if (!put()) return
+    line.progressMs = line.now()
     offer.end(null)
   }
 }

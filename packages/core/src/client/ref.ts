@@ -244,7 +244,7 @@ export function offer(
       const detail = cause instanceof Error ? cause.message : `${reason}; ${MORE}`
       rejectWith(() => new OfferError(String(ref), message, reason, detail, { cause }))
     })
-    stopWaiting = limited(page, options.signal, offer.end, () => options.timeoutMs ?? page.askTimeoutMs)
+    stopWaiting = limited(page, options.signal, offer.end, () => options.timeoutMs ?? page.askTimeoutMs, offer)
     if (offer.isOver) return stopWaiting()
     try {
       join(offer)
@@ -265,6 +265,7 @@ function check(where: 'ask' | 'offer', message: string, options: AskOptions): vo
  * Calls `onEnd` after a timeout or an abort. The time begins when the message leaves, which may be long after the call.
  *
  * @param waitMs the timeout, read when the time begins
+ * @param offer its time begins again whenever its receiver makes progress
  * @returns cancels both
  */
 function limited(
@@ -272,11 +273,17 @@ function limited(
   signal: AbortSignal | undefined,
   onEnd: (reason: 'timeout' | 'aborted', cause?: unknown) => void,
   waitMs: () => number,
+  offer?: Offer,
 ): () => void {
   let timer: Cancellable | undefined
   let isOver = false
+  const expire = (): void => {
+    const leftMs = offer?.line ? offer.line.progressMs + waitMs() - page.now() : 0
+    if (leftMs > 0) timer = page.after(leftMs, expire)
+    else onEnd('timeout')
+  }
   page.runtime.scheduler.defer(() => {
-    if (!isOver) timer = page.after(Math.max(0, waitMs()), () => onEnd('timeout'))
+    if (!isOver) timer = page.after(Math.max(0, waitMs()), expire)
   })
   const unlisten = signal && onAbort(signal, () => onEnd('aborted', signal.reason))
   return () => {

@@ -5,15 +5,17 @@ import type { Peer } from '../remoting/peers/peer.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Cell } from './cell.ts'
 import { answering, failWith, inbox } from './inbox.ts'
+import { type Offers, offersOf } from './offers.ts'
 import { mailOf, type Outgoing, outbox } from './outbox.ts'
 import type { Page } from './page.ts'
-import { admit, join, type Offer, type OfferLine, type QueuedMessage, refuse } from './queue.ts'
+import type { Offer, QueuedMessage } from './queue.ts'
 import {
   ASK,
   BYE,
   CHUNK,
   CREDIT,
   type Envelope,
+  EVERYBODY,
   encodePayload,
   FAILURE,
   JOIN,
@@ -21,6 +23,8 @@ import {
   PING,
   PONG,
   REPLY,
+  ROOM,
+  ROOM_REPORTS,
   seal,
   TELL,
   TERMINATED,
@@ -39,6 +43,7 @@ export interface Server {
   /** The largest message that the server accepts. */
   messageBytes: number
   /** From the last welcome. */
+  features: number
   session?: string | undefined
   callerHash?: string | undefined
   /** The actors of this page whose refs were sent in this session. */
@@ -84,7 +89,9 @@ export function serverOf(
 ): Server {
   const out = outbox()
   const mail = mailOf(page)
-  const lines = new Map<number, OfferLine>()
+  const offers = new Map<number, Offers>()
+  /** False during an outage, and for a server that sends no reports of room. */
+  let expectsReports = true
   let link: Link | null = null
   let openedMs = 0
   let pulse: Pulse | null = null
@@ -104,6 +111,7 @@ export function serverOf(
     peer,
     dialled: peer.address,
     epoch: 0,
+    features: 0,
     messageBytes: Infinity,
     lent: new WeakSet(),
     isDown: false,
@@ -114,15 +122,18 @@ export function serverOf(
       page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, queued.origin === null ? TELL : ASK, server.messageBytes)
       if (server.isDown) item.lost?.('node-down')
-      else if (!push(item)) item.lost?.('outbound-full')
+      else if (offers.get(to)?.precede() === false || !push(item)) item.lost?.('outbound-full')
     },
     offer(to, ref, queued, offer) {
       page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, OFFER, server.messageBytes)
-      const line: OfferLine = lines.get(to) ?? new Map()
-      lines.set(to, line)
+      if (!offers.has(to))
+        offers.set(
+          to,
+          offersOf(page.now, pushOffer, () => expectsReports),
+        )
       if (server.isDown) offer.end('node-down')
-      else join(line, offer, () => push(item))
+      else offers.get(to)!.add(item, offer)
     },
     watch(to, watcher) {
       if (server.isDown) watcher.terminated('node-down')
@@ -134,7 +145,8 @@ export function serverOf(
       link = opened
       openedMs = page.now()
       isFull = false
-      first = [...log, ...incoming.opened()]
+      expectsReports = (server.features & ROOM_REPORTS) !== 0
+      first = [...log, ...incoming.opened(expectsReports)]
       pulse = pulseOf(page, opened, heartbeatMs, (silentBeats) => {
         if (silentBeats >= MAX_BEATS) return server.closed('silent')
         if (silentBeats >= 0.5) send([[PING]])
@@ -156,25 +168,28 @@ export function serverOf(
     closed(why, over = link!) {
       if (link === null || link !== over) return
       detach(why)
+      expectsReports = false
       page.report({ type: 'peer-lost', peer: server.peer, why })
       onLost(server)
     },
     unreachable() {
       out.drop('unreachable', false)
-      for (const line of lines.values()) refuse(line, 'unreachable')
+      expectsReports = false
+      for (const each of offers.values()) each.refuse('unreachable')
     },
     end(reason) {
       if (server.isDown) return
       detach(reason)
       server.isDown = true
+      for (const each of offers.values()) each.refuse('node-down')
       out.drop('node-down', true)
-      for (const line of lines.values()) refuse(line, 'node-down')
       watches.end(reason === 'left' ? 'node-down' : reason)
       page.registry.forget(server.peer.uid)
       // A server that was never connected is not reported.
       if (server.epoch > 0) page.report({ type: 'peer-down', peer: server.peer, reason })
     },
     leave() {
+      for (const each of offers.values()) each.precede()
       server.drained()
       send([[BYE]])
     },
@@ -191,9 +206,16 @@ export function serverOf(
     flush()
     return out.push(item)
   }
+  /** Never flushes, because a flush admits offers. */
+  const pushOffer = (item: Outgoing): boolean => {
+    if (!out.push(item)) return false
+    flushSoon()
+    return true
+  }
   /** Sends a system message. @param to all earlier messages for that actor go first */
-  const say = (envelope: Envelope, to = 0): boolean =>
-    push({
+  const say = (envelope: Envelope, to = 0): boolean => {
+    offers.get(to)?.precede()
+    return push({
       to,
       payload: NOTHING,
       envelope() {
@@ -202,6 +224,7 @@ export function serverOf(
         return numbered
       },
     })
+  }
   const watches = watchesOf(page, say)
 
   const flushSoon = (): void => {
@@ -213,7 +236,7 @@ export function serverOf(
     while (link && !isFull) {
       const envelopes = [...first, ...incoming.credits(), ...out.take()]
       first = []
-      for (const line of lines.values()) admit(line)
+      for (const each of offers.values()) each.admit()
       if (envelopes.length === 0 && !isDue) return
       send(envelopes)
     }
@@ -233,6 +256,7 @@ export function serverOf(
     pulse?.cancel()
     mail.linkLost()
     out.linkLost()
+    for (const { window } of offers.values()) window.disconnected()
     lost?.close('normal', why)
   }
 
@@ -299,7 +323,12 @@ export function serverOf(
       case JOIN:
         incoming.join(id)
         break
+      case ROOM:
+        offers.get(id)?.reported(second, third, fourth)
+        flushSoon()
+        break
       case CREDIT:
+        if (id === EVERYBODY) for (const { window } of offers.values()) window.forgetEarlier()
         out.credit(id, second, third)
         flushSoon()
     }

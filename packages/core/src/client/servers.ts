@@ -146,7 +146,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
   }
   /** @param down the server that the hello has named as down */
   const welcomed = (answer: Answer, dialled: string, down: string): Server => {
-    const { uid, name, address, epoch, messageBytes, isNew, session, callerHash } = answer
+    const { uid, name, address, epoch, features = 0, messageBytes, isNew, session, callerHash } = answer
     const peer = { uid, name, address: address || dialled }
     const before = at(peer.address)
     let server = servers.get(uid) ?? begin(peer)
@@ -166,7 +166,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
       throw new RefusedError(dialled, down === uid ? 'quarantined' : 'busy', `${name} is marked as down`)
     if (before !== server) before?.end('node-restarted')
     server.closed(SUPERSEDED)
-    return Object.assign(server, { peer, dialled, epoch, messageBytes, session, callerHash })
+    return Object.assign(server, { peer, dialled, epoch, features, messageBytes, session, callerHash })
   }
   const refused = ({ uid, code, message }: Answer, address: string): never => {
     if (code === 'duplicate') uids.set(address, uid)

@@ -1,6 +1,7 @@
 import type { AnyRef } from '../actor/ref.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
 import { FrameTooLargeError, MalformedFrameError } from '../errors.ts'
+import type { Feature } from '../remoting/wire/dialect.ts'
 import type { EVERYBODY as Everybody, Kind } from '../remoting/wire/envelopes.ts'
 import { CONTENT_AT, mixed } from '../remoting/wire/seal.ts'
 
@@ -23,6 +24,9 @@ export const OFFER: typeof Kind.offer = 10
 export const CHUNK: typeof Kind.chunk = 11
 export const JOIN: typeof Kind.join = 12
 export const CREDIT: typeof Kind.credit = 13
+export const ROOM: typeof Kind.room = 20
+
+export const ROOM_REPORTS: typeof Feature.roomReports = 128
 
 /** In a credit: see {@link Everybody}. */
 export const EVERYBODY: typeof Everybody = -1

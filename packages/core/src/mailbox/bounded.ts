@@ -67,7 +67,7 @@ class OwnLane extends Fifo {
 }
 
 class BoundedMailbox extends Fifo implements Mailbox {
-  readonly #capacity: number
+  readonly capacity: number
   readonly #overflow: Overflow
   readonly #onDropped: (head: MessageHead, payload: unknown) => void
   /** Null until the actor sends itself a message: most never do. */
@@ -80,7 +80,7 @@ class BoundedMailbox extends Fifo implements Mailbox {
     onDropped: (head: MessageHead, payload: unknown) => void,
   ) {
     super()
-    this.#capacity = capacity
+    this.capacity = capacity
     this.#overflow = overflow
     this.#onDropped = onDropped
   }
@@ -90,7 +90,7 @@ class BoundedMailbox extends Fifo implements Mailbox {
   }
 
   get full(): boolean {
-    return this.count >= this.#capacity
+    return this.count >= this.capacity
   }
 
   override push(head: MessageHead, payload: unknown): Pushed {
@@ -99,7 +99,7 @@ class BoundedMailbox extends Fifo implements Mailbox {
       this.#own.add(head, payload, this.#passed + this.count)
       return 'queued'
     }
-    if (this.count >= this.#capacity) return this.#overflowed(head, payload)
+    if (this.count >= this.capacity) return this.#overflowed(head, payload)
     super.push(head, payload)
     return 'queued'
   }

@@ -34,6 +34,8 @@ export interface Mailbox {
    * it after each `take`.
    */
   readonly full: boolean
+  /** The size at which it is `full`, an integer of at least 1. Offers from other nodes are paced by it. Absent: unbounded. */
+  readonly capacity?: number
   /** The message taken last. A push does not change it. */
   readonly head: unknown
   readonly payload: unknown

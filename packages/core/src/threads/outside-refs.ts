@@ -32,6 +32,8 @@ export class OutsideRefs {
       host: this.#host,
       path: to.path,
       uid: to.uid,
+      capacity: Infinity,
+      taken: 0,
       get ref() {
         return ref
       },

@@ -1,11 +1,11 @@
 import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
-import { OfferLine, type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
+import { type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import { PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
-import { afterQueued } from '../actor/cell/lifecycle.ts'
 import { LocalRef } from '../actor/cell/local-ref.ts'
 import { requeue } from '../actor/cell/stash.ts'
+import type { Outlet } from '../actor/cell/waiting.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { queuedFor } from '../actor/queued-for.ts'
 import type { ThreadLoad } from '../actor/threading.ts'
@@ -16,14 +16,17 @@ import { isShared, reject, type Task } from './task.ts'
 import type { Thread } from './thread.ts'
 
 /** The ref of an actor in front of threads. It copies each payload before that waits in a mailbox. */
-abstract class CopyingRef extends LocalRef<never> {
+abstract class CopyingRef extends LocalRef<never> implements Outlet {
   protected readonly maxQueued: number
-  /** Null until an offer has to wait. */
-  #offers: OfferLine | null = null
 
   constructor(cell: Cell, maxQueued: number) {
     super(cell)
     this.maxQueued = maxQueued
+    cell.ownWaiting.outlet = this
+  }
+
+  get capacity(): number {
+    return this.maxQueued
   }
 
   get cell(): Cell {
@@ -31,7 +34,7 @@ abstract class CopyingRef extends LocalRef<never> {
   }
 
   /** Whether another message would exceed `maxQueued`. */
-  protected abstract get isFull(): boolean
+  abstract get isFull(): boolean
 
   override tell(name: string, payload?: unknown): boolean {
     const copy = this.#copyOrReject(name, payload, null)
@@ -56,28 +59,19 @@ abstract class CopyingRef extends LocalRef<never> {
 
   override offer(name: string, payload?: unknown, options?: OfferOptions): Promise<void> {
     if (isRefused(name, options) || this.cell.stopped) return super.offer(name, payload, options)
-    const { timers, askTimeoutMs } = this.cell.host
-    const newOffer = (): PendingOffer => new PendingOffer(this, name, options?.timeoutMs ?? askTimeoutMs)
     let copy: unknown
     try {
       copy = this.copy(name, payload)
     } catch (error) {
-      const offer = newOffer()
+      const offer = new PendingOffer(this, name, 0)
       offer.reject('not-serializable', error)
       return offer.queued
     }
-    if (!this.isFull && this.#offers?.empty !== false) return super.offer(name, copy, options)
-    const offer = newOffer()
-    timers.add(offer, offer.timeoutMs)
-    if (options?.signal !== undefined) offer.listen(options.signal)
-    // The messages in the mailbox may never reach a thread.
-    if (this.#offerLine().empty) afterQueued(this.cell, () => this.admitOffers())
-    this.#offerLine().add(offer, () => !this.isFull && this.cell.offer(name, copy) === null)
-    return offer.queued
+    return super.offer(name, copy, options)
   }
 
   admitOffers(): void {
-    this.#offers?.admit()
+    this.cell.outletChanged()
   }
 
   /** @throws if the payload cannot be cloned */
@@ -103,14 +97,6 @@ abstract class CopyingRef extends LocalRef<never> {
       return REJECTED
     }
   }
-
-  #offerLine(): OfferLine {
-    if (this.#offers !== null) return this.#offers
-    const offers = new OfferLine()
-    this.#offers = offers
-    this.addWatcher({ terminated: () => offers.rejectAll('stopping') })
-    return offers
-  }
 }
 
 const REJECTED = Symbol('rejected')
@@ -127,7 +113,11 @@ export class RouterRef extends CopyingRef {
   queue: PoolQueue | null = null
   #hasPlainTargets = false
 
-  protected get isFull(): boolean {
+  override get capacity(): number {
+    return this.queue === null && this.cell.hasHandlers ? Infinity : this.maxQueued
+  }
+
+  get isFull(): boolean {
     // Before the setup it is not known whether there will be a queue.
     const room = this.queue?.room ?? (this.cell.hasHandlers ? Infinity : this.maxQueued)
     return queuedFor(this)! >= room
@@ -164,7 +154,7 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     return this.thread?.hasOpenWork ?? false
   }
 
-  protected get isFull(): boolean {
+  get isFull(): boolean {
     return this.cell.queued + this.load >= this.maxQueued
   }
 

@@ -1,20 +1,23 @@
 import { TroupeError } from '../../errors.ts'
-import { Deadline } from '../../runtime/timer-queue.ts'
+import { Deadline, type TimerQueue } from '../../runtime/timer-queue.ts'
 import { onAbort } from './abort-signals.ts'
 import type { UnawaitedAsks } from './answer.ts'
 import { MAY_PASS, UNDELIVERED } from './ask.ts'
 
 /** Options of one offer. */
 export interface OfferOptions {
-  /** How long to wait for room, in ms. Default: the system's `askTimeoutMs`, 5,000. */
+  /**
+   * How long to wait while the receiver takes no message, in ms. Default: the system's `askTimeoutMs`, 5,000. Use `signal` to
+   * limit the whole wait.
+   */
   readonly timeoutMs?: number
-  /** Aborting it rejects the offer at once, unless the message is queued already. */
+  /** Aborting it ends the wait at once. The offer rejects, unless the message is queued already. */
   readonly signal?: AbortSignal
 }
 
 /** Why an offered message was not queued. */
 export type OfferFailureReason =
-  /** No room in time. */
+  /** The receiver took no message within the timeout. */
   | 'timeout'
   /** The caller's signal. */
   | 'aborted'
@@ -78,6 +81,11 @@ export class PendingOffer extends Deadline {
   #unlisten: (() => void) | null = null
   /** Queues the message if there is room for it. Kept while it waits: it holds the payload. */
   put: (() => boolean) | null = null
+  /** Called before a rejection. If it returns false, the message is queued already, and the offer resolves. */
+  withdraw: ((reason: OfferFailureReason) => boolean) | null = null
+  /** Whether the sender, on another node, has been told that the message is queued. */
+  isPromised = false
+  #timers: TimerQueue | null = null
   line: OfferLine | null = null
   before: PendingOffer | null = null
   behind: PendingOffer | null = null
@@ -92,6 +100,11 @@ export class PendingOffer extends Deadline {
       this.#reject = reject
     })
     this.queued = queued as Promise<void>
+  }
+
+  startTimeout(timers: TimerQueue): void {
+    this.#timers = timers
+    timers.add(this, this.timeoutMs)
   }
 
   /** Ends the wait when the caller's signal says so. */
@@ -109,6 +122,7 @@ export class PendingOffer extends Deadline {
   }
 
   reject(reason: OfferFailureReason, cause?: unknown): void {
+    if (this.withdraw?.(reason) === false) return void this.accept()
     if (!this.#end()) return
     const details: Readonly<Record<OfferFailureReason, string>> = {
       ...UNDELIVERED,
@@ -121,7 +135,9 @@ export class PendingOffer extends Deadline {
   }
 
   expire(): void {
-    this.reject('timeout')
+    const dueMs = Math.ceil((this.line?.progressMs ?? Number.NEGATIVE_INFINITY) + this.timeoutMs)
+    if (dueMs > this.due) this.#timers!.addAt(this, dueMs)
+    else this.reject('timeout')
   }
 
   #end(): boolean {
@@ -131,6 +147,7 @@ export class PendingOffer extends Deadline {
     this.#unlisten?.()
     this.line?.remove(this)
     this.put = null
+    this.withdraw = null
     return true
   }
 }
@@ -139,6 +156,15 @@ export class PendingOffer extends Deadline {
 export class OfferLine {
   #first: PendingOffer | null = null
   #last: PendingOffer | null = null
+  /** When the receiver last made progress. The timeouts of waiting offers count from then. */
+  progressMs: number = Number.NEGATIVE_INFINITY
+  /** The number of offers with `isPromised`. */
+  promised = 0
+  readonly #timers: Pick<TimerQueue, 'nowMs'>
+
+  constructor(timers: Pick<TimerQueue, 'nowMs'>) {
+    this.#timers = timers
+  }
 
   get empty(): boolean {
     return this.#first === null
@@ -147,6 +173,7 @@ export class OfferLine {
   /** @param put queues the message of `offer` if there is room for it, and says whether it has */
   add(offer: PendingOffer, put: () => boolean): void {
     if (offer.settled) return
+    if (offer.isPromised) this.promised++
     offer.put = put
     offer.line = this
     offer.before = this.#last
@@ -157,7 +184,13 @@ export class OfferLine {
 
   /** There may be room: the first has it, and as many more as it holds. */
   admit(): void {
+    const first = this.#first
     for (let offer = this.#first; offer !== null && offer.put!(); offer = this.#first) offer.accept()
+    if (this.#first !== first) this.progressed()
+  }
+
+  progressed(): void {
+    if (!this.empty) this.progressMs = this.#timers.nowMs()
   }
 
   /** There will be no room any more. */
@@ -166,6 +199,7 @@ export class OfferLine {
   }
 
   remove(offer: PendingOffer): void {
+    if (offer.isPromised) this.promised--
     const { before, behind } = offer
     if (before === null) this.#first = behind
     else before.behind = behind

@@ -107,6 +107,10 @@ export interface LocalTarget {
   readonly ref: ActorRef<never>
   readonly path: string
   readonly uid: number
+  /** The capacity of the mailbox. Infinity if it states none, and 0 once the actor is stopping. */
+  readonly capacity: number
+  /** A counter that changes whenever the actor takes a message that had to wait. */
+  readonly taken: number
   /** @returns false if the mailbox rejected the message */
   enqueue(head: Head, payload: unknown): boolean
   /** Queues a message if the mailbox has room and no offer is waiting. @returns null, or the reason for the rejection */

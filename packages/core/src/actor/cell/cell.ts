@@ -7,7 +7,7 @@ import { type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../super
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { isTold } from '../ask/caller.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
-import { OfferLine, type PendingOffer } from '../ask/offer.ts'
+import { OfferLine, PendingOffer } from '../ask/offer.ts'
 import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import type { AnyActor } from '../context.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
@@ -26,7 +26,7 @@ import { isHandlers, promiseOf } from './promise-of.ts'
 import { emptyStash } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import { awaitTurn, type PendingTurn, turnFailed } from './turns.ts'
-import { type Handler, HIGH_WATER, takeOldest, Waiting, waitingIn } from './waiting.ts'
+import { type Handler, HIGH_WATER, isFull, takeOldest, Waiting, waitingIn } from './waiting.ts'
 
 // The bits of `mode` say where an actor's messages are queued.
 
@@ -235,20 +235,45 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** Queues a timer's tick, a notification or a piped result. Such a message never becomes a dead letter. */
   enqueueOwn(origin: Origin, payload: unknown): void {
-    if (this.state < STOPPING) this.enqueue(origin, payload)
+    if (this.state >= STOPPING) return
+    if (!this.waiting?.offers?.promised || origin.last !== true) return void this.enqueue(origin, payload)
+    // For their senders, offers of other nodes are queued already. So a watch notice or a drain follows them.
+    const behind = new PendingOffer(this.ref, origin.message, Number.POSITIVE_INFINITY)
+    behind.isPromised = true
+    behind.queued.catch(() => {})
+    this.waitForRoom(behind, payload, origin)
+  }
+
+  get capacity(): number {
+    if (this.state >= STOPPING) return 0
+    return Math.min(this.waiting?.mailbox?.capacity ?? Infinity, this.waiting?.outlet?.capacity ?? Infinity)
+  }
+
+  get taken(): number {
+    return this.waiting?.taken ?? 0
   }
 
   offer(head: Head, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
     if (this.state >= STOPPING) return this.state === STOPPING ? 'stopping' : 'stopped'
     const { waiting } = this
-    if (waiting !== null && (waiting.offers?.empty === false || waiting.mailbox?.full)) return 'full'
+    if (waiting !== null && (waiting.offers?.empty === false || isFull(waiting))) return 'full'
     return this.enqueue(head, payload) ? null : 'full'
   }
 
   waitForRoom(offer: PendingOffer, payload: unknown, head: Head = offer.message): void {
     const waiting = this.ownWaiting
-    waiting.offers ??= new OfferLine()
-    waiting.offers.add(offer, () => !waiting.mailbox?.full && this.enqueue(head, payload))
+    waiting.offers ??= new OfferLine(this.host.timers)
+    waiting.offers.add(offer, () => !isFull(waiting) && this.enqueue(head, payload))
+    // Queued messages may never reach the outlet, so each visit has to look for room.
+    if (waiting.outlet !== null) this.useQueues()
+  }
+
+  /** The outlet may have room. */
+  outletChanged(): void {
+    const waiting = this.ownWaiting
+    if (waiting.offers === null || isFull(waiting)) return
+    waiting.taken++
+    this.admitOffers(waiting, waiting.offers)
   }
 
   undelivered(reason: DeadLetterReason, head: Head, payload: unknown): void {
@@ -290,6 +315,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
     if (this.inRing > 0) return
     lifecycle.ringEmptied(this)
+    if (waiting.outlet !== null) this.outletChanged()
     this.schedule()
   }
 
@@ -315,6 +341,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const { dispatcher } = this
     const most = dispatcher.beginVisit()
     const queued = waitingIn(waiting)
+    if (queued > 0) waiting.taken++
     // There is usually only one queue. Code that creates another one sets DISTURBED.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
     this.mode &= ~DISTURBED
@@ -323,11 +350,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
       if (queue === null) break
       const { head, payload } = queue
-      // Waiting offers get the free slot before the handler can send a message.
-      if (waiting.offers !== null) this.admitOffers(waiting, waiting.offers)
+      // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
+      if (waiting.offers !== null && waiting.outlet === null) this.admitOffers(waiting, waiting.offers)
       this.handle(head as Head, payload)
       if (this.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
     }
+    if (waiting.outlet !== null) this.outletChanged()
     this.schedule()
   }
 
@@ -368,7 +396,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     waiting.unsorted = false
     // An idle actor must not keep the last payload.
     waiting.mailbox?.forget()
-    if (this.host.queuesOnly || this.actor.isUrgent === true) return
+    if (this.host.queuesOnly || this.actor.isUrgent === true || waiting.offers !== null) return
     if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) this.mode &= ~(QUEUED | DISTURBED)
   }
 

@@ -91,7 +91,7 @@ export class LocalRef<P> extends ActorRef<P> {
       pending.reject(obstacle, options?.signal?.reason)
       return pending.queued
     }
-    host.timers.add(pending, pending.timeoutMs)
+    pending.startTimeout(host.timers)
     if (options?.signal !== undefined) pending.listen(options.signal)
     this.#cell.waitForRoom(pending, payload)
     return pending.queued
@@ -165,6 +165,8 @@ function applyMarks(pending: PendingAsk, options: AskOptions): void {
 
 /** The target of a ref whose actor or incarnation has ended. */
 export class GoneTarget implements LocalTarget {
+  readonly capacity = 0
+  readonly taken = 0
   readonly host: CellHost
   readonly uid: number
   readonly path: string

@@ -43,6 +43,15 @@ export class StandIn implements LocalTarget {
     return this.#waiting > 0 ? null : cellOf(this.#actor?.current() ?? null)
   }
 
+  get capacity(): number {
+    // A passivating actor has a successor.
+    return this.stopped ? 0 : this.cell?.capacity || Number.POSITIVE_INFINITY
+  }
+
+  get taken(): number {
+    return this.cell?.taken ?? 0
+  }
+
   enqueue(head: Head, payload: unknown): boolean {
     const { cell } = this
     if (cell !== null) return cell.enqueue(head, payload)

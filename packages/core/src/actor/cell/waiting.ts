@@ -11,6 +11,13 @@ export const HIGH_WATER = 1000
 
 export type Handler = (payload: unknown) => unknown
 
+/** A bounded queue to which an actor passes its messages, such as that of a thread. Offers wait for room in it too. */
+export interface Outlet {
+  readonly capacity: number
+  /** Whether it has no room beyond that for the actor's queued messages. */
+  readonly isFull: boolean
+}
+
 /**
  * State of an actor's messages beside the dispatcher's ring: queues, pending handlers, more cached handlers. Made when first
  * needed.
@@ -45,9 +52,17 @@ export class Waiting {
   plainMailbox: Mailbox | null = null
   /** Offers that wait for room in the mailbox. */
   offers: OfferLine | null = null
+  outlet: Outlet | null = null
+  /** Counts the visits that have found a message, and the progress of the outlet. */
+  taken = 0
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */
   readonly otherHandlers: (string | Handler)[] = []
+}
+
+/** Whether an offer has to wait. */
+export function isFull({ mailbox, outlet }: Waiting): boolean {
+  return mailbox?.full === true || outlet?.isFull === true
 }
 
 /** Messages in all queues. */

@@ -4,6 +4,7 @@ import { MalformedFrameError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../outbound/lanes.ts'
 import { chosenKey, type Envelope, EVERYBODY, Kind } from '../wire/envelopes.ts'
+import { type Inflow, RoomReports } from './room.ts'
 
 /**
  * A marker is queued behind an eighth of a window, and behind the rest after a second. With larger steps, a sender that
@@ -28,7 +29,7 @@ const OBJECT_BYTES = 64
 const MESSAGE_BYTES = 200
 
 /** Flow control of the messages from one peer to one actor. */
-export class Account {
+export class Account implements Inflow {
   readonly to: number
   /** Messages without credit so far. */
   owed = 0
@@ -45,9 +46,14 @@ export class Account {
   freeBytes = 0
   /** The actor that got the last message. Null if none did. */
   target: LocalTarget | null = null
+  waitingOffers = 0
 
   constructor(to: number) {
     this.to = to
+  }
+
+  get isBackedUp(): boolean {
+    return this.waitingOffers > 0 || this.owed >= WINDOW_MESSAGES / 2 || this.owedBytes >= WINDOW_BYTES / 2
   }
 }
 
@@ -85,6 +91,10 @@ export class CreditLedger {
   #clients: ClientLoad | null = null
   /** This run of the peer is down. */
   #isClosed = false
+  /** Whether there is a link, and its peer reads reports of room. */
+  #reportsRoom = false
+  /** Null until this link needs a report. */
+  #reports: RoomReports | null = null
 
   /** @param onCredit called when credit should be sent soon */
   constructor(host: Pick<CellHost, 'dispatcher' | 'timers'>, onCredit: () => void) {
@@ -99,7 +109,7 @@ export class CreditLedger {
 
   /** Whether the peer may be waiting for credit. Otherwise it goes with the next frame. */
   get isUrgent(): boolean {
-    if (this.#isStandingUrgent) return true
+    if (this.#isStandingUrgent || this.#reports?.isDue) return true
     return this.#free >= MARK_MESSAGES || this.#freeBytes >= MARK_BYTES || this.#due.size >= WORTH_ACCOUNTS
   }
 
@@ -142,6 +152,30 @@ export class CreditLedger {
     return account
   }
 
+  /** The received message is an offer. It counts as waiting until `offerEnded`. */
+  offerArrived(account: Account, target: LocalTarget | null): void {
+    account.target = target ?? account.target
+    account.waitingOffers++
+    this.#room?.report(account, 1)
+  }
+
+  /** An offer is in the mailbox, or is a dead letter. */
+  offerEnded(account: Account): void {
+    account.waitingOffers--
+    this.#room?.report(account)
+  }
+
+  get #room(): RoomReports | null {
+    if (this.#reportsRoom) this.#reports ??= new RoomReports(this.#host.timers, this.#onCredit)
+    return this.#reports
+  }
+
+  #endReports(): void {
+    this.#reports?.close()
+    this.#reports = null
+    this.#reportsRoom = false
+  }
+
   /** Counts a message that waits for room in the mailbox. @returns ends that */
   waits({ to }: Account, payloadBytes: number, objects: number): () => void {
     const bytes = payloadBytes + OBJECT_BYTES * objects + MESSAGE_BYTES
@@ -177,8 +211,10 @@ export class CreditLedger {
 
   /** Takes the credits for the next frame. */
   take(): Envelope[] {
-    if (this.#due.size === 0 && this.#standing.length === 0) return []
-    const credits = this.#standing
+    // Reports go first: a credit may end the sender's lane, and the one for everybody ends the first reports of a link.
+    const reports = this.#reports?.isDue ? this.#reports.take() : []
+    if (this.#due.size === 0 && this.#standing.length === 0) return reports
+    const credits = reports.concat(this.#standing)
     this.#standing = []
     for (const account of this.#due) {
       credits.push([Kind.credit, account.to, account.free, account.freeBytes])
@@ -190,6 +226,7 @@ export class CreditLedger {
 
   /** The connection is lost. The next one begins with the present state. */
   disconnected(): void {
+    this.#endReports()
     for (const account of this.#due) this.#settle(account)
     this.#nothingDue()
     this.#standing = []
@@ -199,8 +236,11 @@ export class CreditLedger {
    * A connection is open. Its first credits name the unhandled messages of earlier ones; all others are handled.
    *
    * @param isFirst whether the nodes had none before: then there is hardly anything to say
+   * @param reportsRoom whether the peer reads reports of room
    */
-  connected(isFirst: boolean): void {
+  connected(isFirst: boolean, reportsRoom: boolean): void {
+    this.#reportsRoom = reportsRoom
+    for (const account of this.#accounts.values()) if (account.isBackedUp) this.#room?.report(account)
     // Nobody dials a client, so there was no other link.
     if (isFirst && this.#clients !== null) return
     const standing: Envelope[] = []
@@ -215,6 +255,7 @@ export class CreditLedger {
   /** This run of the peer is down. */
   close(): void {
     this.#isClosed = true
+    this.#endReports()
     this.#rest?.cancel()
     this.#rest = null
     // Messages of a client still wait, and count until they are handled.
@@ -250,6 +291,7 @@ export class CreditLedger {
 
   #mark(account: Account): void {
     const { target, unmarked, unmarkedBytes, unmarkedExtra, unmarkedLoad } = account
+    if (account.isBackedUp) this.#room?.follow(account)
     this.#unmarkedAccounts--
     account.unmarked = 0
     account.unmarkedBytes = 0

@@ -121,6 +121,8 @@ export class Receiver {
         return void this.#association.goodbye()
       case Kind.idle:
         return void this.#association.idleSaid(envelope[1])
+      case Kind.room:
+        return void sender.room(envelope[1], envelope[2], envelope[3], envelope[4])
       case Kind.credit:
         return void sender.credit(envelope[1], envelope[2], envelope[3])
       default:
@@ -191,9 +193,10 @@ export class Receiver {
             target ?? { path: this.#scope.nameOf(to) },
             trusted.bytes.subarray(trusted.start, trusted.end),
           )
+    if (isOffered && account !== null) this.#credit.offerArrived(account, target)
     if (target === null) {
       node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, originOf(head))
-      if (account !== null) this.#credit.queued(account, sizeBytes, objects, null, false)
+      this.#dropped(account, isOffered, sizeBytes, objects)
     } else if (account !== null) this.#enqueue(target, head, payload, isOffered, account, sizeBytes, objects)
     // Services of the runtime get the uid of the sending node with each message.
     else if (!target.enqueue(head, new FromPeer(this.#scope.peerUid, payload)))
@@ -227,9 +230,8 @@ export class Receiver {
     const target = isMessage ? this.#targetOf(to) : null
     const relay = target === null ? null : node.access.relayOf(target)
     const isPoll = origin !== null && relay?.poll === name
-    const drop = (objects: number): void => {
-      if (account !== null) this.#credit.queued(account, sizeBytes, objects, null, false)
-    }
+    if (isOffered && account !== null) this.#credit.offerArrived(account, target)
+    const drop = (objects: number): void => this.#dropped(account, isOffered, sizeBytes, objects)
     const reject = (error: Error, payload: unknown): void => {
       if (origin === null) session.notify(error)
       else origin.fail(markReplied(error), 'refused')
@@ -262,6 +264,12 @@ export class Receiver {
     })
   }
 
+  #dropped(account: Account | null, isOffered: boolean, sizeBytes: number, objects: number): void {
+    if (account === null) return
+    if (isOffered) this.#credit.offerEnded(account)
+    this.#credit.queued(account, sizeBytes, objects, null, false)
+  }
+
   #enqueue(
     target: LocalTarget,
     head: Head,
@@ -271,8 +279,10 @@ export class Receiver {
     sizeBytes: number,
     objects: number,
   ): void {
-    const hasRoom = !this.#credit.isFullFor(account.to)
+    // A node has told its caller that the offer is queued. The credit of each actor still limits such messages.
+    const hasRoom = (isOffered && !this.#scope.isStranger) || !this.#credit.isFullFor(account.to)
     if (hasRoom && isOffered) return void this.#offer(target, head, payload, account, sizeBytes, objects)
+    if (isOffered) this.#credit.offerEnded(account)
     const isKept = hasRoom && target.enqueue(head, payload)
     if (!isKept) this.#remoting.node.undelivered('mailbox-full', target.path, nameOf(head), payload, originOf(head))
     this.#credit.queued(account, sizeBytes, objects, target, isKept)
@@ -289,7 +299,10 @@ export class Receiver {
   ): void {
     const { node } = this.#remoting
     const name = nameOf(head)
-    const ended = (isKept: boolean): void => this.#credit.queued(account, sizeBytes, objects, target, isKept)
+    const ended = (isKept: boolean): void => {
+      this.#credit.offerEnded(account)
+      this.#credit.queued(account, sizeBytes, objects, target, isKept)
+    }
     const refused = (reason: OfferFailureReason): void => {
       node.undelivered(reason as DeadLetterReason, target.path, name, payload, null)
       ended(false)
@@ -298,6 +311,7 @@ export class Receiver {
     if (obstacle === null) return void ended(true)
     if (obstacle !== 'full') return void refused(obstacle)
     const offer = new PendingOffer(target.ref, name, Number.POSITIVE_INFINITY)
+    offer.isPromised = true
     const stopsWaiting = this.#credit.waits(account, sizeBytes, objects)
     offer.queued.finally(stopsWaiting).then(
       () => ended(true),

@@ -134,7 +134,7 @@ test('an offer to a full mailbox of another node waits there for room, and is ne
 
 test('messages that wait for room are dead letters on the other node when their actor stops', async (t) => {
   const { world, a, b, ref, remote } = await pair(1_000, bounded({ capacity: 2 }))
-  const offers = Array.from({ length: 10 }, (_, n) => remote.offer('work', n))
+  const offers = Array.from({ length: 7 }, (_, n) => remote.offer('work', n))
   await world.during(Promise.all(offers))
   await world.time.advance(5)
   await world.during(a.system.stop(ref))
@@ -143,7 +143,7 @@ test('messages that wait for room are dead letters on the other node when their 
   const letters = eventsOf(a, 'dead-letter').map(({ reason, payload }) => [payload, reason])
   t.deepEqual(
     letters.sort(),
-    [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => [n, n < 3 ? 'stopped' : 'stopping']),
+    [1, 2, 3, 4, 5, 6].map((n) => [n, n < 3 ? 'stopped' : 'stopping']),
   )
   t.is(eventsOf(b, 'dead-letter').length, 0)
   await world.stop()

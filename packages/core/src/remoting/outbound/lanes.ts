@@ -1,7 +1,8 @@
-import { OfferLine } from '../../actor/ask/offer.ts'
+import type { OfferLine } from '../../actor/ask/offer.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import { Ring } from '../../runtime/ring.ts'
 import { chosenKey, EVERYBODY, type To } from '../wire/envelopes.ts'
+import { OfferWindow } from '../wire/offer-window.ts'
 import type { Notice } from './messages.ts'
 
 /** Shared by all peers without waiting messages. A set takes 200 bytes, and most clients need none. */
@@ -168,7 +169,9 @@ export class Lane {
   #parked: Ring<Parked> | null = null
   #parkedMessages = 0
   #parkedBytes = 0
-  #offers: OfferLine | null = null
+  /** Offers that wait until the actor keeps up. Null before the first. */
+  offers: OfferLine | null = null
+  #window: OfferWindow | null = null
 
   constructor(to: To) {
     this.to = to
@@ -215,14 +218,13 @@ export class Lane {
     return this.#parked === null ? 0 : this.#parked.size
   }
 
-  /** Offers that wait until the actor keeps up. */
-  get offers(): OfferLine {
-    this.#offers ??= new OfferLine()
-    return this.#offers
+  get window(): OfferWindow {
+    this.#window ??= new OfferWindow()
+    return this.#window
   }
 
   get hasOffers(): boolean {
-    return this.#offers !== null && !this.#offers.empty
+    return this.offers !== null && !this.offers.empty
   }
 
   /** Whether offers have to wait, because earlier messages need all the credit. */
@@ -282,12 +284,14 @@ export class Lane {
 
   /** The connection is lost, and sent messages may be, too. */
   disconnected(): void {
+    this.#window?.disconnected()
     this.#earlier = this.sent
     this.#earlierBytes = this.sentBytes
   }
 
   /** All other messages of earlier connections are handled or lost. */
   forgetEarlier(): void {
+    this.#window?.forgetEarlier()
     this.sent -= this.#earlier
     this.sentBytes -= this.#earlierBytes
     this.#earlier = 0

@@ -54,6 +54,10 @@ export class OutgoingMessage implements Parked {
     return false
   }
 
+  get isOffer(): boolean {
+    return this.#envelope[0] === Kind.offer
+  }
+
   get envelope(): MessageEnvelope {
     return this.#envelope
   }

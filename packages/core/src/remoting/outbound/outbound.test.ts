@@ -30,7 +30,8 @@ import { ChunkSender, Reassembly } from './chunks.ts'
 import { Lane, Lanes, WINDOW_MESSAGES } from './lanes.ts'
 import { Backlog, OutgoingAnswer, OutgoingMessage } from './messages.ts'
 import { OpenFrame, OpenFrames } from './next-frame.ts'
-import { Offers, SendQueue } from './send-queue.ts'
+import { Offers } from './offers.ts'
+import { SendQueue } from './send-queue.ts'
 import { MAX_BACKLOG, SystemLog } from './system-log.ts'
 
 const cbor = new Cbor()
@@ -422,7 +423,12 @@ const message = (to: number) => new OutgoingMessage([Kind.tell, to, 'm', none], 
 function stage() {
   const queue = new SendQueue(new Traffic())
   queue.setPortions(LARGE_PORTIONS)
-  const offers = new Offers(queue)
+  const offers = new Offers(
+    queue,
+    { nowMs: () => 0 },
+    () => false,
+    () => {},
+  )
   const offer = (to: number): PendingOffer => {
     const pending = new PendingOffer(nowhere, 'm', 1_000)
     offers.add(message(to), pending)

@@ -1,4 +1,3 @@
-import { OfferLine, type PendingOffer } from '../../actor/ask/offer.ts'
 import { Ring } from '../../runtime/ring.ts'
 import type { Question } from '../inbound/answers.ts'
 import type { Traffic } from '../peers/peer.ts'
@@ -95,16 +94,14 @@ export class SendQueue {
     this.#items.push(answer)
   }
 
-  /**
-   * @param offered whether it has waited for room: then it does not wait for other offers
-   * @returns false if there is no room
-   */
-  push(message: OutgoingMessage, offered = false): boolean {
+  /** @returns false if there is no room */
+  push(message: OutgoingMessage): boolean {
     if (!this.backlog.hasRoomFor(message)) return false
     const lane = this.lanes.of(message.to)
-    if (lane.isFull || (!offered && lane.hasOffers)) return false
+    if (lane.isFull) return false
     if (this.lanes.hasNoRoomFor(lane)) {
-      this.lanes.changed(lane)
+      // An offer keeps its lane, and waits there.
+      if (!message.isOffer) this.lanes.changed(lane)
       return false
     }
     if (this.backlog.isCrowded) message.compact()
@@ -215,6 +212,7 @@ export class SendQueue {
   #queue(message: OutgoingMessage, lane: Lane): void {
     message.lane = lane
     lane.queued++
+    if (message.isOffer) lane.window.queued++
     lane.queuedBytes += message.payloadBytes
     this.backlog.add(message)
     this.#items.push(message)
@@ -279,10 +277,11 @@ export class SendQueue {
   }
 
   /** Counts a message as sent. From here on the peer may have it. */
-  #begin({ pending, payloadBytes }: OutgoingMessage, lane: Lane): void {
+  #begin({ pending, payloadBytes, isOffer }: OutgoingMessage, lane: Lane): void {
     this.#traffic.sent++
     if (pending !== null) pending.markSent()
     if (lane.isCounted) lane.countSent(payloadBytes)
+    if (isOffer) lane.window.sent++
   }
 
   /** Removes a message from all counts. */
@@ -291,6 +290,7 @@ export class SendQueue {
     if (!(item instanceof OutgoingMessage)) return
     const lane = item.lane!
     lane.queuedBytes -= item.payloadBytes
+    if (item.isOffer) lane.window.queued--
     // A lane with sent messages is kept for their credit.
     if (--lane.queued === 0 && lane.sent === 0) this.lanes.changed(lane)
   }
@@ -342,61 +342,5 @@ export class WeighedQueue<T extends { readonly payloadBytes: number }> {
     const taken = this.#items.takeOut(isWanted)
     for (const { payloadBytes } of taken) this.#sizeBytes -= payloadBytes + ENVELOPE_BYTES
     return taken
-  }
-}
-
-/**
- * Offers that wait for room in the send queue of one peer. Those to a slow actor wait in its lane, and delay no others.
- */
-export class Offers {
-  readonly #queue: SendQueue
-  readonly #line = new OfferLine()
-  /** Lanes with waiting offers, and some that had them. Null before the first offer. */
-  #lanes: Set<Lane> | null = null
-
-  constructor(queue: SendQueue) {
-    this.#queue = queue
-  }
-
-  /** Waiting offers get all new room. */
-  get comeFirst(): boolean {
-    return !this.#line.empty
-  }
-
-  get isEmpty(): boolean {
-    return this.#line.empty && (this.#lanes === null || this.#lanes.size === 0)
-  }
-
-  add(message: OutgoingMessage, offer: PendingOffer): void {
-    const lane = this.#queue.lanes.of(message.to)
-    if (lane.holdsOffers || lane.hasOffers) {
-      lane.offers.add(offer, () => !lane.holdsOffers && this.#queue.push(message, true))
-      this.#lanes ??= new Set()
-      this.#lanes.add(lane)
-    } else this.#line.add(offer, () => this.#queue.push(message, true))
-    this.admit()
-  }
-
-  /** Queues offers if there is room, first those that wait for nothing else. */
-  admit(): void {
-    this.#line.admit()
-    if (this.#lanes === null || this.#lanes.size === 0) return
-    for (const lane of this.#lanes) {
-      if (!lane.holdsOffers) lane.offers.admit()
-      if (!lane.hasOffers) this.#forget(lane)
-    }
-  }
-
-  rejectAll(reason: 'node-down' | 'unreachable'): void {
-    this.#line.rejectAll(reason)
-    for (const lane of this.#lanes ?? []) {
-      lane.offers.rejectAll(reason)
-      this.#forget(lane)
-    }
-  }
-
-  #forget(lane: Lane): void {
-    this.#lanes!.delete(lane)
-    this.#queue.lanes.changed(lane)
   }
 }

@@ -9,14 +9,15 @@ import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import type { Remoting } from '../remoting.ts'
-import { DIALECT, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
+import { DIALECT, Feature, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { askOf, type Envelope, encodePayload, Kind, type SystemEnvelope, type To, tellOf } from '../wire/envelopes.ts'
 import { marked, WITH_CALLER, type WithCaller } from '../wire/with-caller.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { Coalescer } from './coalescing.ts'
 import { OutgoingMessage } from './messages.ts'
 import { NextFrame } from './next-frame.ts'
-import { type Lost, Offers, SendQueue } from './send-queue.ts'
+import { Offers } from './offers.ts'
+import { type Lost, SendQueue } from './send-queue.ts'
 import { MAX_BACKLOG, SystemLog } from './system-log.ts'
 
 /** A system message is acknowledged after this time, in ms, unless another frame is sent before. */
@@ -36,7 +37,10 @@ export class Sender {
   readonly #credit: CreditLedger
   readonly #queue: SendQueue
   readonly #nextFrame: NextFrame
-  readonly #offers: Offers
+  /** Null before the first offer. */
+  #offers: Offers | null = null
+  /** False during an outage, and for a peer that sends no reports of room. */
+  #expectsReports = true
   /** Null before the first ask. */
   #asks: OpenAsks | null = null
   #link: OpenLink | null = null
@@ -59,7 +63,6 @@ export class Sender {
     this.coalescer = new Coalescer(remoting.node.runtime, () => this.#flush())
     this.#queue = new SendQueue(remoting.traffic)
     this.#nextFrame = new NextFrame(remoting, this.#queue, scope)
-    this.#offers = new Offers(this.#queue)
   }
 
   /** Memory of waiting messages and answers, in bytes. */
@@ -82,7 +85,7 @@ export class Sender {
   get hasUnsent(): boolean {
     const queue = this.#queue
     const waiting = queue.backlog.messages + queue.systemMessages
-    return waiting > 0 || !queue.isIdle || !this.#nextFrame.isEmpty || !this.#offers.isEmpty
+    return waiting > 0 || !queue.isIdle || !this.#nextFrame.isEmpty || this.#offers?.isEmpty === false
   }
 
   /** Whether nothing waits to be sent, acknowledged or answered. */
@@ -123,7 +126,7 @@ export class Sender {
    */
   tellAlone(to: number, name: string, shared: SharedPayload): boolean {
     const { cbor, node } = this.#remoting
-    if (node.hooks !== null || node.tracing !== null || this.log.resends !== 0 || this.#offers.comeFirst) return false
+    if (node.hooks !== null || node.tracing !== null || this.log.resends !== 0 || this.#offers?.comeFirst) return false
     const encoded = shared.encoded(cbor, name, this.#scope.note)
     if (!this.#nextFrame.admits(to, encoded.end - encoded.start)) return false
     this.#send([tellOf(to, name, encoded, undefined)])
@@ -186,6 +189,12 @@ export class Sender {
     if (this.#association.isDown) return void offer.reject('node-down')
     if (this.#association.isUnreachable) return void offer.reject('unreachable')
     const envelope = [Kind.offer, to, name, encoded] as const
+    this.#offers ??= new Offers(
+      this.#queue,
+      this.#remoting.node.timers,
+      () => this.#expectsReports,
+      () => this.#scheduleFlush(),
+    )
     this.#offers.add(new OutgoingMessage(envelope, encoded.end - encoded.start, payload, target, null), offer)
     this.#flushOrLater()
     this.#association.queuedMore()
@@ -210,7 +219,7 @@ export class Sender {
     pending: PendingAsk | null,
     correlation: number,
   ): boolean {
-    if (this.log.resends !== 0 || this.#offers.comeFirst) return false
+    if (this.log.resends !== 0 || this.#offers?.comeFirst) return false
     return this.#wrote(this.#nextFrame.tell(to, target, name, payload, pending, correlation))
   }
 
@@ -223,7 +232,9 @@ export class Sender {
   /** @returns false if the message is a dead letter */
   #push(message: OutgoingMessage): boolean {
     const { isDown } = this.#association
-    const isQueued = !isDown && !this.#offers.comeFirst && (this.#queue.push(message) || this.#pushUnpaced(message))
+    const isNext = this.#offers === null || (!this.#offers.comeFirst && this.#offers.precede(message.to))
+    if (!isNext) this.#scheduleFlush()
+    const isQueued = !isDown && isNext && (this.#queue.push(message) || this.#pushUnpaced(message))
     if (isQueued) this.#flushOrLater()
     else this.#association.undelivered(isDown ? 'node-down' : 'outbound-full', message)
     if (!isDown) this.#association.queuedMore()
@@ -262,6 +273,8 @@ export class Sender {
 
   /** Queues a notice behind all earlier messages to the watching actor `by`. */
   pushNotice(envelope: SystemEnvelope, by: number): void {
+    if (by === 0) this.#offers?.precedeAll()
+    else this.#offers?.precede(by)
     this.#queue.pushNotice(envelope, by)
     this.#pushedSystem()
   }
@@ -287,7 +300,13 @@ export class Sender {
   /** Handles a credit of the peer. @throws {MalformedFrameError} for more than was used */
   credit(to: number, messages: number, payloadBytes: number): void {
     this.#queue.lanes.credit(to, messages, payloadBytes)
-    this.#offers.admit()
+    this.#offers?.credited(to)
+    this.#scheduleFlush()
+  }
+
+  /** Handles a report of room. @throws {MalformedFrameError} */
+  room(to: number, arrived: number, waiting: number, capacity: number): void {
+    this.#offers?.reported(to, arrived, waiting, capacity)
     this.#scheduleFlush()
   }
 
@@ -302,7 +321,9 @@ export class Sender {
   open(link: OpenLink, terms: LinkTerms, portions: Portions): void {
     this.#link = link
     this.#setPortions(link, link.meter?.portions ?? portions)
-    this.#credit.connected(terms.epoch === 1)
+    this.#expectsReports = (terms.features & Feature.roomReports) !== 0
+    this.#credit.connected(terms.epoch === 1, this.#expectsReports)
+    this.#offers?.admit()
     this.#scheduleFlush()
   }
 
@@ -344,6 +365,11 @@ export class Sender {
     return this.#queue.disconnected()
   }
 
+  /** The link has broken. Offers to an actor of unknown capacity are queued like tells, until the next link opens. */
+  outage(): void {
+    this.#expectsReports = false
+  }
+
   /** Fails sent asks when their link is lost. Callers need not wait for the deadline, and can try another target. */
   abandonAsks(): void {
     this.#asks?.abandonSent('link-lost')
@@ -352,11 +378,13 @@ export class Sender {
   /** An attempt to connect has failed: asks and offers fail, and tells wait. */
   unreachable(): void {
     for (const message of this.#queue.takeAsks()) this.#association.undelivered('unreachable', message)
-    this.#offers.rejectAll('unreachable')
+    this.outage()
+    this.#offers?.unreachable()
   }
 
   /** Sends a goodbye, behind all that can be sent. */
   leave(): void {
+    this.#offers?.precedeAll()
     this.#isLeaving = true
     this.#link?.unblock()
     this.#flush()
@@ -368,7 +396,7 @@ export class Sender {
   /** This run of the peer is over, and nothing more is sent. */
   end(reason: 'node-down' | 'unreachable'): void {
     this.#credit.close()
-    this.#offers.rejectAll(reason)
+    this.#offers?.rejectAll(reason)
     for (const message of this.#queue.takeAll()) this.#association.undelivered(reason, message)
   }
 
@@ -427,7 +455,7 @@ export class Sender {
       this.#followMeter()
       this.#queue.takeChunk(batch)
     }
-    if (!wasIdle) this.#offers.admit()
+    if (!wasIdle) this.#offers?.sent()
     if (this.#isLeaving && this.#queue.isIdle) {
       batch.push([Kind.bye])
       this.#isLeaving = false

@@ -190,6 +190,7 @@ export class Association {
     const isParting = this.#down || this.#parted !== null
     this.#detach(why)
     if (isParting) return
+    this.sender.outage()
     this.#remoting.emit({ type: 'peer-lost', peer: this.peer, why })
     // A listener may have ended the association.
     if (this.#down) return

@@ -20,6 +20,8 @@ export const Feature = {
   metering: 32,
   /** Between nodes: each passes on the packets of the other's tunnels, and accepts tunnels. */
   tunnels: 64,
+  /** The receiver of offers reports the room in their mailbox. */
+  roomReports: 128,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -59,7 +61,13 @@ export const NODE_FEATURES: number = Feature.metering | Feature.tunnels
 /** The dialect of this version. Nodes of preview 1 and later speak the same, with fewer features. */
 export const DIALECT: Dialect = {
   versions: PROTOCOL_VERSIONS,
-  features: Feature.sequencing | Feature.flowControl | Feature.sureWires | Feature.repliedErrors | NODE_FEATURES,
+  features:
+    Feature.sequencing |
+    Feature.flowControl |
+    Feature.sureWires |
+    Feature.repliedErrors |
+    Feature.roomReports |
+    NODE_FEATURES,
   messageBytes: MAX_MESSAGE_BYTES,
   frameBytes: MAX_MESSAGE_BYTES + BESIDE_BYTES,
 }

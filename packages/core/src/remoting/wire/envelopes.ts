@@ -38,6 +38,8 @@ export const Kind = {
   /** A packet of a tunnel, on its way to the third node, and from there. */
   relay: 18,
   relayed: 19,
+  /** The state of the sender's offers to one actor. */
+  room: 20,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -89,6 +91,8 @@ export type Envelope =
    * are not handled. {@link EVERYBODY} comes behind those.
    */
   | readonly [kind: typeof Kind.credit, to: number, messages: number, payloadBytes: number]
+  /** `arrived` counts the offers since the last report of this link, and `waiting` all that are in front of the mailbox now. */
+  | readonly [kind: typeof Kind.room, to: number, arrived: number, waiting: number, capacity: number]
 
 /** `uid` names the other end of the tunnel. @see Tunnels */
 export type Packet = readonly [

@@ -8,7 +8,7 @@ import { CONTENT_AT, checkSeal } from './seal.ts'
 
 /**
  * Maximum of envelopes in one frame. The shortest has two bytes, and takes many times that in memory. An honest frame
- * has at most twice the credit for 65,536 actors, and a batch.
+ * has at most three reports each for 65,536 actors, and a batch.
  */
 const MAX_ENVELOPES = 262_144
 
@@ -77,7 +77,7 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4]
 /** Kinds with an optional number at the end. */
 const NUMBERED: ReadonlySet<number> = new Set([Kind.failure, Kind.watch, Kind.unwatch, Kind.terminated])
 
@@ -115,6 +115,8 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
     case Kind.idle:
     case Kind.receipt:
       return [kind, readNumber()]
+    case Kind.room:
+      return [Kind.room, readNumber(), readNumber(), readNumber(), readNumber()]
     case Kind.probe:
       return [Kind.probe]
     case Kind.ahead:

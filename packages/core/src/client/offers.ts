@@ -1,0 +1,79 @@
+import type { OfferFailureReason } from '../actor/ask/offer.ts'
+import { GONE, OfferWindow, UNBOUNDED } from '../remoting/wire/offer-window.ts'
+import type { Outgoing } from './outbox.ts'
+import { admit, join, type Offer, OfferLine, refuse } from './queue.ts'
+
+/** Offers to one actor wait while so many of their bytes are in the outbox, which all actors share. */
+const MAX_QUEUED_BYTES = 1024 * 1024
+
+/** The offers of a page to one actor of a server. They follow the rules of `remoting/outbound/offers.ts`. */
+export interface Offers {
+  readonly window: OfferWindow
+  add(item: Outgoing, offer: Offer): void
+  /** Queues the waiting offers beyond the window, before a later message. @returns false if some have no room */
+  precede(): boolean
+  admit(): void
+  reported(arrived: number, waiting: number, capacity: number): void
+  refuse(reason: OfferFailureReason): void
+}
+
+/**
+ * @param push puts a message into the outbox, if that has room
+ * @param expectsReports whether the first offer will soon bring a report of the capacity
+ */
+export function offersOf(now: () => number, push: (item: Outgoing) => boolean, expectsReports: () => boolean): Offers {
+  const line = new OfferLine(now)
+  const window = new OfferWindow()
+  const unsent = new Map<Offer, Outgoing>()
+  let capacity: number | undefined
+  let queuedBytes = 0
+
+  const hasRoom = (): boolean => {
+    if (!capacity) return !expectsReports() || window.hasRoom(1)
+    return queuedBytes < MAX_QUEUED_BYTES && (capacity >= UNBOUNDED || window.hasRoom(capacity))
+  }
+  const queue = (offer: Offer): boolean => {
+    const item = unsent.get(offer)
+    if (!item) return true
+    if (!push(item)) return false
+    queuedBytes += item.payload.length
+    window.queued++
+    window.early++
+    return unsent.delete(offer)
+  }
+  const precede = (): boolean => {
+    for (const offer of unsent.keys()) if (!queue(offer)) return false
+    return true
+  }
+  return {
+    window,
+    precede,
+    add(item, offer) {
+      item.leaves = () => {
+        queuedBytes -= item.payload.length
+        window.queued--
+        window.sent++
+      }
+      unsent.set(offer, item)
+      offer.withdraw = (reason) => {
+        if (reason === 'timeout' && !capacity) precede()
+        if (unsent.delete(offer)) return true
+        window.early--
+        return false
+      }
+      join(line, offer, () => hasRoom() && queue(offer))
+    },
+    admit: () => admit(line),
+    reported(arrived, waiting, reported) {
+      window.reported(arrived, waiting)
+      capacity = reported
+      line.progressMs = now()
+      if (capacity === GONE) refuse(line, 'stopped')
+    },
+    refuse(reason) {
+      admit(line)
+      // Offers that wait only for their window may outlast an outage.
+      if (reason !== 'unreachable' || hasRoom()) refuse(line, reason)
+    },
+  }
+}

@@ -1,0 +1,273 @@
+import { actor, bounded, protocol } from '@troupe/core'
+import { observe, output } from '@troupe/core/rx'
+import { DIALECT } from '@troupe/core/testing'
+import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { eventsOf, MIB, recorder, World } from '../../testing/network/world.ts'
+import { Feature } from '../wire/dialect.ts'
+
+const Desk = protocol('desk')
+const range = (length) => Array.from({ length }, (_, n) => n)
+
+/** A producer's system and a consumer's, with a way to give the first a ref of the second. */
+async function connected(t, way, dialect = DIALECT) {
+  const world = new World()
+  t.teardown(() => world.stop())
+  const a = await world.node('a', { expose: [Desk], disconnectGraceMs: 60_000 }, dialect)
+  const b = await (way.includes('page') ? world.page('b') : world.node('b', { disconnectGraceMs: 60_000 }))
+  let held = null
+  a.system.register(
+    Desk,
+    a.system.spawn(
+      actor(Desk, () => ({
+        get: () => held,
+        set: (ref) => {
+          held = ref
+        },
+      })),
+    ),
+  )
+  await world.connect(b, a)
+  const desk = await world.during(b.system.find(Desk))
+  const [from, to] = { 'within a node': [a, a], 'within a page': [b, b], 'node to page': [a, b] }[way] ?? [b, a]
+  const lend = async (ref) => {
+    held = ref
+    if (from === to) return ref
+    if (to === a) return world.during(desk.ask('get'))
+    await world.during(desk.ask('set', ref))
+    return held
+  }
+  const consumer = async (workMs, capacity) => {
+    const done = []
+    const definition = actor('consumer', (ctx) => ({
+      put(value) {
+        done.push(value.length ?? value)
+        if (workMs > 0) return ctx.sleep(workMs)
+      },
+      count: () => done.length,
+    }))
+    const local = to.system.spawn(definition, capacity && { mailbox: bounded({ capacity }) })
+    return { done, local, ref: await lend(local) }
+  }
+  const cut = async () => {
+    world.network.cut('memory://a', 'memory://b')
+    await world.time.advance(5)
+  }
+  return { world, from, to, lend, consumer, cut, restore: () => world.network.restore('memory://a', 'memory://b') }
+}
+
+function produce({ ref, done }, values) {
+  const state = { accepted: 0, lead: 0, failure: null }
+  const loop = async () => {
+    for (const value of values) {
+      await ref.offer('put', value)
+      state.lead = Math.max(state.lead, ++state.accepted - done.length)
+    }
+  }
+  loop().catch((error) => {
+    state.failure = error.reason
+  })
+  return state
+}
+
+const REMOTE = ['node to node', 'page to node', 'node to page']
+
+for (const way of ['within a node', 'within a page', ...REMOTE]) {
+  test(`${way}: concurrent offers do not time out while their consumer takes messages`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const { ref, done } = await consumer(4_000, 1)
+    const offers = Promise.all(range(8).map((n) => ref.offer('put', n)))
+    await world.time.advance(32_000)
+    await offers
+    t.deepEqual(done, range(8))
+  })
+
+  test(`${way}: an offer to a stuck consumer times out, and never arrives`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const sink = await consumer(6_000, 1)
+    const producer = produce(sink, range(10))
+    await world.time.advance(30_000)
+    t.is(producer.failure, 'timeout')
+    t.deepEqual(sink.done, range(producer.accepted))
+  })
+}
+
+for (const way of REMOTE) {
+  test(`${way}: a producer stays within three times the capacity, through reconnections and beside asks`, async (t) => {
+    const { world, consumer, cut, restore } = await connected(t, way)
+    const sink = await consumer(1_000, 4)
+    const producer = produce(sink, range(30))
+    for (const _ of range(4)) {
+      await world.time.advance(2_100)
+      for (const _ of range(5)) await world.during(sink.ref.ask('count').catch(() => {}))
+      await cut()
+      await world.time.advance(500)
+      restore()
+    }
+    await world.time.advance(25_000)
+    t.deepEqual(sink.done, range(30))
+    t.deepEqual(producer, { accepted: 30, lead: 12, failure: null })
+  })
+
+  test(`${way}: a tell, an ask and the stop of the system follow unawaited offers`, async (t) => {
+    const { world, from, consumer } = await connected(t, way)
+    const [first, second] = [await consumer(0), await consumer(0)]
+    for (const n of range(20)) void first.ref.offer('put', n)
+    first.ref.tell('put', 20)
+    t.is(await world.during(first.ref.ask('count')), 21)
+    const offers = Promise.all(range(20).map((n) => second.ref.offer('put', n)))
+    await world.during(Promise.all([offers, from.system.stop()]))
+    await world.time.advance(10)
+    t.deepEqual([first.done, second.done], [range(21), range(20)])
+  })
+
+  test(`${way}: a drain handles all accepted offers, and a producer learns of the stop`, async (t) => {
+    const { world, to, consumer } = await connected(t, way)
+    const sink = await consumer(10, 2)
+    await world.during(Promise.all(range(10).map((n) => sink.ref.offer('put', n))))
+    await world.time.advance(1)
+    await world.during(to.system.stop(sink.local, { drain: true }))
+    t.deepEqual(sink.done, range(10))
+    const producer = produce(sink, range(100))
+    await world.time.advance(10)
+    t.is(producer.failure, 'stopped')
+  })
+
+  slowTest(`${way}: offers follow a slow unbounded mailbox, and do not delay another actor`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const [slow, quick] = [await consumer(1_000), await consumer(0)]
+    const producer = produce(slow, new Array(300).fill(new Uint8Array(50_000)))
+    await world.time.advance(30_000)
+    t.is(producer.failure, null)
+    t.true(producer.accepted > 100 && producer.lead < 110, JSON.stringify(producer))
+    await world.during(quick.ref.ask('put', new Uint8Array(60_000)), 5)
+  })
+
+  const observed = async (t, options) => {
+    const stage = await connected(t, way)
+    const local = stage.to.system.spawn(
+      actor('table', (ctx) => {
+        const rows = output(ctx, 'rows')
+        return {
+          rows: rows.handler,
+          dump: (count) => {
+            for (const n of range(count)) rows.next(n)
+          },
+          complete: () => rows.complete(),
+          stop: () => ctx.stop(),
+        }
+      }),
+    )
+    const seen = { values: 0, end: null }
+    observe(stage.from.system, await stage.lend(local), 'rows', options).subscribe({
+      next: () => seen.values++,
+      complete: () => {
+        seen.end = 'complete'
+      },
+      error: (error) => {
+        seen.end = error
+      },
+    })
+    await stage.world.time.advance(10)
+    return { ...stage, local, seen }
+  }
+
+  for (const end of ['complete', 'stop']) {
+    slowTest(`${way}: an observer learns how many values a full send queue has lost before "${end}"`, async (t) => {
+      const { world, local, seen } = await observed(t)
+      local.tell('dump', 9_000)
+      local.tell(end)
+      await world.time.advance(2_000)
+      t.like(seen.end, { code: 'VALUES_LOST', count: 9_000 - seen.values })
+    })
+
+    test(`${way}: an observer that has lost nothing in an outage completes at "${end}"`, async (t) => {
+      const { world, local, seen, cut, restore } = await observed(t)
+      await cut()
+      local.tell('dump', 3)
+      local.tell(end)
+      await world.time.advance(100)
+      restore()
+      await world.time.advance(3_000)
+      t.deepEqual(seen, { values: 3, end: 'complete' })
+    })
+  }
+
+  if (way !== 'node to node') continue
+  slowTest('onLost accepts a gap by returning, and ends the subscription by throwing', async (t) => {
+    for (const throws of [false, true]) {
+      let lost = 0
+      const onLost = (error) => {
+        lost += error.count
+        if (throws) throw error
+      }
+      const { world, local, seen } = await observed(t, { onLost })
+      local.tell('dump', 9_000)
+      await world.time.advance(100)
+      local.tell('dump', 1)
+      local.tell('complete')
+      await world.time.advance(100)
+      t.deepEqual(
+        [seen.values + lost, seen.end.code ?? seen.end],
+        throws ? [9_000, 'VALUES_LOST'] : [9_001, 'complete'],
+      )
+    }
+  })
+}
+
+for (const way of REMOTE)
+  test(`${way}: offers need only credit if one side has no reports of room`, async (t) => {
+    const { world, consumer } = await connected(t, way, {
+      ...DIALECT,
+      features: DIALECT.features & ~Feature.roomReports,
+    })
+    const sink = await consumer(10, 1)
+    const producer = produce(sink, range(20))
+    await world.time.advance(1)
+    t.is(producer.accepted, 20)
+    await world.time.advance(200)
+    t.deepEqual(sink.done, range(20))
+  })
+
+test('a remote offer does not time out while its consumer takes the messages of other producers', async (t) => {
+  const { world, consumer } = await connected(t, 'node to node')
+  const sink = await consumer(1_000, 1)
+  for (const n of range(12)) void sink.local.offer('put', n)
+  produce(sink, range(18).slice(12))
+  await world.time.advance(18_000)
+  t.deepEqual(sink.done, range(18))
+})
+
+test('the notice of a producer’s stop follows its accepted offers', async (t) => {
+  const world = new World()
+  const [a, b] = await world.pair()
+  const producer = recorder(b).ref
+  const watched = await world.lend(producer, b, a)
+  const seen = []
+  const definition = actor('consumer', (ctx) => {
+    ctx.watch(watched, 'gone')
+    return {
+      put: async (n) => {
+        await ctx.sleep(10)
+        seen.push(n)
+      },
+      gone: () => seen.push('gone'),
+    }
+  })
+  const ref = await world.lend(a.system.spawn(definition, { mailbox: bounded({ capacity: 2 }) }), a, b)
+  for (const n of range(7)) await world.during(ref.offer('put', n))
+  await world.during(b.system.stop(producer))
+  await world.time.advance(100)
+  t.deepEqual(seen, [...range(7), 'gone'])
+  await world.stop()
+})
+
+slowTest('large offers to many slow actors are never dead letters', async (t) => {
+  const { world, to, consumer } = await connected(t, 'node to node')
+  const sinks = []
+  for (const _ of range(24)) sinks.push(await consumer(1_000, 8))
+  for (const sink of sinks) produce(sink, new Array(5).fill(new Uint8Array(MIB)))
+  await world.time.advance(8_000)
+  t.is(eventsOf(to, 'dead-letter').length, 0)
+  t.true(sinks.every(({ done }) => done.length === 5))
+})

@@ -1,0 +1,175 @@
+import { type OfferFailureReason, OfferLine, type PendingOffer } from '../../actor/ask/offer.ts'
+import { MalformedFrameError } from '../../errors.ts'
+import type { TimerQueue } from '../../runtime/timer-queue.ts'
+import { EVERYBODY, type To } from '../wire/envelopes.ts'
+import { GONE, UNBOUNDED } from '../wire/offer-window.ts'
+import type { Lane } from './lanes.ts'
+import type { OutgoingMessage } from './messages.ts'
+import type { SendQueue } from './send-queue.ts'
+
+/** Maximum of remembered capacities for one peer. Learning one again takes a round trip. */
+const MAX_CAPACITIES = 1_024
+
+/** The messages of a lane's waiting offers that are not in the send queue, in order. */
+type Unsent = Map<PendingOffer, OutgoingMessage>
+
+/**
+ * The offers that wait for the actors of one peer, each in the lane of its actor. An offer needs room in the actor's
+ * `OfferWindow`, in its credit, and in the send queue. Only a lack of the last delays messages to other actors.
+ */
+export class Offers {
+  readonly #queue: SendQueue
+  readonly #timers: Pick<TimerQueue, 'nowMs'>
+  /** Lanes with waiting offers, and some that had them. */
+  readonly #lanes = new Map<Lane, Unsent>()
+  /** Reported capacities of mailboxes. They outlive the lanes. */
+  readonly #capacities = new Map<To, number>()
+  /** The lane whose first offer waits for room in the send queue. */
+  #starved: Lane | null = null
+  readonly #expectsReports: () => boolean
+  readonly #onQueued: () => void
+
+  /**
+   * @param expectsReports whether the first offer to an actor will soon bring a report of its capacity
+   * @param onQueued called when a timeout has queued messages
+   */
+  constructor(
+    queue: SendQueue,
+    timers: Pick<TimerQueue, 'nowMs'>,
+    expectsReports: () => boolean,
+    onQueued: () => void,
+  ) {
+    this.#queue = queue
+    this.#timers = timers
+    this.#expectsReports = expectsReports
+    this.#onQueued = onQueued
+  }
+
+  /** Waiting offers get all new room in the send queue. */
+  get comeFirst(): boolean {
+    return this.#starved?.hasOffers === true
+  }
+
+  get isEmpty(): boolean {
+    return this.#lanes.size === 0
+  }
+
+  add(message: OutgoingMessage, offer: PendingOffer): void {
+    const lane = this.#queue.lanes.of(message.to)
+    if (!lane.hasOffers && this.#hasRoom(lane) && this.#push(lane, message)) return void offer.accept()
+    const unsent: Unsent = this.#lanes.get(lane) ?? new Map()
+    this.#lanes.set(lane, unsent)
+    message.compact()
+    unsent.set(offer, message)
+    offer.withdraw = (reason) => {
+      // The mailbox may have had room all the time.
+      if (reason === 'timeout' && !this.#capacities.has(lane.to)) {
+        this.#queueEarly(lane, unsent)
+        this.#onQueued()
+      }
+      if (unsent.delete(offer)) return true
+      lane.window.early--
+      return false
+    }
+    lane.offers ??= new OfferLine(this.#timers)
+    lane.offers.add(offer, () => {
+      if (!this.#hasRoom(lane)) return false
+      if (unsent.has(offer)) return this.#push(lane, message) && unsent.delete(offer)
+      lane.window.early--
+      return true
+    })
+  }
+
+  /**
+   * Queues the waiting offers to an actor beyond its window, because a later message must not overtake them. Their callers
+   * continue to wait for the window.
+   *
+   * @returns false if there is no credit or no room for some of them
+   */
+  precede(to: To): boolean {
+    const lane = this.isEmpty ? null : this.#queue.lanes.known(to)
+    return lane === null || !lane.hasOffers || this.#queueEarly(lane, this.#lanes.get(lane)!)
+  }
+
+  precedeAll(): void {
+    for (const [lane, unsent] of this.#lanes) this.#queueEarly(lane, unsent)
+  }
+
+  /** Queues all offers that have room. */
+  admit(): void {
+    const starved = this.#starved
+    this.#starved = null
+    if (starved !== null) this.#admit(starved)
+    for (const lane of this.#lanes.keys()) this.#admit(lane)
+  }
+
+  /** The link has taken messages or a chunk. That is progress for the offers that wait for the link, and not for their actor. */
+  sent(): void {
+    for (const lane of this.#lanes.keys()) {
+      const waitsForQueue = this.comeFirst && this.#hasRoom(lane) && !lane.holdsOffers
+      if (lane.isBusy || waitsForQueue) lane.offers!.progressed()
+    }
+    this.admit()
+  }
+
+  /** The peer has given credit for an actor, or for `EVERYBODY`. */
+  credited(to: number): void {
+    if (to === EVERYBODY) return void this.admit()
+    const lane = this.#queue.lanes.known(to)
+    if (lane === null) return
+    lane.offers?.progressed()
+    this.#admit(lane)
+  }
+
+  /** Handles a report of room. @throws {MalformedFrameError} */
+  reported(to: number, arrived: number, waiting: number, capacity: number): void {
+    if (![arrived, waiting, capacity].every((count) => Number.isInteger(count) && count >= 0))
+      throw new MalformedFrameError(`received an invalid report of room for actor ${to}`)
+    const lane = this.#queue.lanes.known(to)
+    if (lane === null) return
+    lane.window.reported(arrived, waiting)
+    if (capacity === GONE) lane.offers?.rejectAll('stopped')
+    else this.#capacities.set(to, capacity)
+    if (this.#capacities.size > MAX_CAPACITIES) this.#capacities.delete(this.#capacities.keys().next().value!)
+    this.credited(to)
+  }
+
+  /** An attempt to connect has failed. Offers that wait only for their window may outlast the outage. */
+  unreachable(): void {
+    this.admit()
+    const isQueueFull = this.comeFirst
+    for (const lane of this.#lanes.keys()) if (isQueueFull || lane.holdsOffers) lane.offers!.rejectAll('unreachable')
+    this.admit()
+  }
+
+  rejectAll(reason: OfferFailureReason): void {
+    for (const lane of this.#lanes.keys()) lane.offers!.rejectAll(reason)
+    this.admit()
+  }
+
+  #hasRoom(lane: Lane): boolean {
+    const capacity = this.#capacities.get(lane.to) ?? (lane.isCounted && this.#expectsReports() ? 1 : UNBOUNDED)
+    return capacity >= UNBOUNDED || lane.window.hasRoom(capacity)
+  }
+
+  #push(lane: Lane, message: OutgoingMessage): boolean {
+    if (lane.holdsOffers || lane.isFull || (this.comeFirst && this.#starved !== lane)) return false
+    const isQueued = this.#queue.push(message)
+    this.#starved = isQueued ? null : lane
+    return isQueued
+  }
+
+  #queueEarly(lane: Lane, unsent: Unsent): boolean {
+    for (const [offer, message] of unsent) {
+      if (!this.#push(lane, message)) return false
+      unsent.delete(offer)
+      lane.window.early++
+    }
+    return true
+  }
+
+  #admit(lane: Lane): void {
+    lane.offers?.admit()
+    if (!lane.hasOffers && this.#lanes.delete(lane)) this.#queue.lanes.changed(lane)
+  }
+}
