@@ -16,6 +16,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['a stop during an await runs each clean-up at most once, and keeps its time limit (law 9)', 'endings'],
   ['large messages arrive unchanged, and no later message overtakes them (law 1, law 10)', 'large-messages'],
   ['the queues of a slow receiver are bounded on both sides, and never stop (law 19)', 'slow-receiver'],
+  ['a producer stays near the capacity, and no stream completes with values missing (law 19)', 'backpressure'],
   ['each watch brings one notice, after everything the target sent (law 10)', 'remote-watch'],
   [
     'nodes that dial each other at the same time keep one link, and read no frame of an older one (law 1)',
@@ -75,6 +76,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
  */
 const slowOnly = new Set([
   'slow-receiver',
+  'backpressure',
   'overload',
   'large-messages',
   'singleton',

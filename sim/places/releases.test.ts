@@ -1,0 +1,76 @@
+// [real time]
+// Offers and streams between this version and a released one. TROUPE_RELEASES lists other commits to test, separated by commas.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import test from 'ava'
+import WebSocket from 'ws'
+import { RELEASE, releasedProgram } from '../../scripts/testing/released-program.ts'
+import * as current from './api.ts'
+
+const PATIENT = { log: false, askTimeoutMs: 60_000, heartbeatMs: 60_000 }
+const NUMBERS = Array.from({ length: 100 }, (_, n) => n)
+
+/** Publishes each number that it gets, and stops after the last. */
+function spawnRelay({ actor, bounded, output }, system) {
+  const relay = actor({ id: 'relay' }, (ctx) => {
+    const numbers = output(ctx, 'numbers')
+    const put = (n) => {
+      numbers.next(n)
+      if (n === NUMBERS.at(-1)) ctx.stop()
+    }
+    return { numbers: numbers.handler, put, ping() {} }
+  })
+  return system.spawn(relay, { mailbox: bounded({ capacity: 4 }) })
+}
+
+async function throughRelay({ observe }, system, relay) {
+  const seen = []
+  const ended = new Promise((complete, error) =>
+    observe(system, relay, 'numbers').subscribe({ next: (n) => seen.push(n), complete, error }),
+  )
+  await relay.ask('ping')
+  for (const n of NUMBERS) await relay.offer('put', n)
+  await ended
+  return seen
+}
+
+async function exchange(t, ofServer, ofDialler, isPage) {
+  const Desk = ofServer.protocol('desk')
+  const server = await ofServer.createSystem({
+    ...PATIENT,
+    name: 'server',
+    transport: ofServer.webSocketTransport({ port: 0 }),
+    expose: [Desk],
+  })
+  const dialler = await (isPage
+    ? ofDialler.createPage({
+        ...PATIENT,
+        name: 'page',
+        transport: ofDialler.browserTransport({ webSocket: WebSocket }),
+      })
+    : ofDialler.createSystem({ ...PATIENT, name: 'node', transport: ofDialler.webSocketTransport() }))
+  t.teardown(() => Promise.all([dialler.stop(), server.stop()]))
+  const handlers = { open: () => spawnRelay(ofServer, server), feed: (relay) => throughRelay(ofServer, server, relay) }
+  server.register(Desk, server.spawn(ofServer.actor(Desk, () => handlers)))
+  await dialler.connect(server.address)
+  const desk = await dialler.find(ofDialler.protocol('desk'), { timeoutMs: 60_000 })
+  t.deepEqual(await throughRelay(ofDialler, dialler, await desk.ask('open')), NUMBERS)
+  t.deepEqual(await desk.ask('feed', spawnRelay(ofDialler, dialler)), NUMBERS)
+}
+
+for (const commit of (process.env.TROUPE_RELEASES ?? RELEASE).split(','))
+  test.serial(
+    `nodes and pages of ${commit} exchange offers and streams with this version, in both directions`,
+    async (t) => {
+      const folder = mkdtempSync(join(tmpdir(), 'troupe-release-'))
+      t.teardown(() => rmSync(folder, { recursive: true }))
+      const bundle = await releasedProgram(fileURLToPath(new URL('api.ts', import.meta.url)), folder, commit)
+      const released = await import(pathToFileURL(bundle).href)
+      for (const isPage of [false, true]) {
+        await exchange(t, released, current, isPage)
+        await exchange(t, current, released, isPage)
+      }
+    },
+  )
