@@ -11,10 +11,10 @@ import {
   unsentAnswer,
 } from '../errors.ts'
 import { MAX_NAME_BYTES, MAX_NAMES } from '../remoting/wire/envelopes.ts'
-import { GONE, UNBOUNDED } from '../remoting/wire/offer-window.ts'
+import { GONE, POLL_MS, UNBOUNDED } from '../remoting/wire/offer-window.ts'
 import { STOPPING } from '../supervision/states.ts'
 import type { Page } from './page.ts'
-import { offering, type QueuedMessage } from './queue.ts'
+import { type OfferLine, offering, type QueuedMessage } from './queue.ts'
 import { CREDIT, type Envelope, EVERYBODY, FAILURE, OFFER, REPLY, ROOM } from './wire.ts'
 
 /** With so many messages or bytes outstanding, credit is sent in a frame of its own. Otherwise it goes with the next frame. */
@@ -71,6 +71,18 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
   let due: Map<number, number> | null = null
   const report = (to: number, arrived = 0): void => {
     if (due?.set(to, (due.get(to) ?? 0) + arrived)) onWorth()
+  }
+  /** Reports the progress that an actor makes with the offers of others, while offers of this server wait for it. */
+  const followed = new Set<number>()
+  const follow = (to: number, line: OfferLine): void => {
+    if (followed.has(to) || !accounts.get(to)?.waiting) return
+    const { progressMs } = line
+    followed.add(to)
+    page.after(POLL_MS, () => {
+      followed.delete(to)
+      if (line.progressMs !== progressMs) report(to)
+      follow(to, line)
+    })
   }
   const reports = (): Envelope[] => {
     const taken = Array.from(due ?? [], ([to, arrived]) => {
@@ -142,6 +154,7 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
         offer.isPromised = true
         account.waiting++
         actor.offer(queued, offer)
+        follow(to, actor.line)
       } else if (!actor.put(queued)) lost('mailbox-full')
     },
     credits() {

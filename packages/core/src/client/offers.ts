@@ -13,6 +13,8 @@ export interface Offers {
   /** Queues the waiting offers beyond the window, before a later message. @returns false if some have no room */
   precede(): boolean
   admit(): void
+  /** The link has room again. On a slow one, that is the only progress of offers that are on their way. */
+  drained(): void
   reported(arrived: number, waiting: number, capacity: number): void
   refuse(reason: OfferFailureReason): void
 }
@@ -64,6 +66,9 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
       join(line, offer, () => hasRoom() && queue(offer))
     },
     admit: () => admit(line),
+    drained() {
+      if (window.sent > 0) line.progressMs = now()
+    },
     reported(arrived, waiting, reported) {
       window.reported(arrived, waiting)
       capacity = reported

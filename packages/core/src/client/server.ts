@@ -162,6 +162,7 @@ export function serverOf(
       for (const envelope of envelopes) if (link) take(envelope)
     },
     drained() {
+      for (const each of offers.values()) each.drained()
       isFull = false
       flush()
     },

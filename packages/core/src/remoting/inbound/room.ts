@@ -1,10 +1,7 @@
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { Deadline, TimerQueue } from '../../runtime/timer-queue.ts'
 import { type Envelope, Kind } from '../wire/envelopes.ts'
-import { GONE, UNBOUNDED } from '../wire/offer-window.ts'
-
-/** An actor that a peer waits for is checked for progress this often, in ms. */
-const POLL_MS = 100
+import { GONE, POLL_MS, UNBOUNDED } from '../wire/offer-window.ts'
 
 /** The messages of one peer for one actor. */
 export interface Inflow {

@@ -1,6 +1,7 @@
-import { actor, bounded, protocol } from '@troupe/core'
+import { actor, bounded, protocol, SeededRandom } from '@troupe/core'
 import { observe, output } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'
+import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { eventsOf, MIB, recorder, World } from '../../testing/network/world.ts'
@@ -10,8 +11,8 @@ const Desk = protocol('desk')
 const range = (length) => Array.from({ length }, (_, n) => n)
 
 /** A producer's system and a consumer's, with a way to give the first a ref of the second. */
-async function connected(t, way, dialect = DIALECT) {
-  const world = new World()
+async function connected(t, way, dialect = DIALECT, network = undefined) {
+  const world = new World(1, network && { transport: (address) => network.transport(address.at(-1)) })
   t.teardown(() => world.stop())
   const a = await world.node('a', { expose: [Desk], disconnectGraceMs: 60_000 }, dialect)
   const b = await (way.includes('page') ? world.page('b') : world.node('b', { disconnectGraceMs: 60_000 }))
@@ -143,6 +144,16 @@ for (const way of REMOTE) {
     await world.during(quick.ref.ask('put', new Uint8Array(60_000)), 5)
   })
 
+  slowTest(`${way}: offers do not time out while a slow link carries earlier ones`, async (t) => {
+    const model = { minLatencyMs: 5, meanLatencyMs: 5, capacityBytes: 65_536, bytesPerSecond: 100_000 }
+    const network = simulatedNetwork({ random: new SeededRandom(1), model })
+    const { world, consumer } = await connected(t, way, DIALECT, network)
+    const sink = await consumer(0, 1)
+    const producer = produce(sink, new Array(6).fill(new Uint8Array(800_000)))
+    await world.time.advance(70_000)
+    t.deepEqual([producer.failure, sink.done.length], [null, 6])
+  })
+
   const observed = async (t, options) => {
     const stage = await connected(t, way)
     const local = stage.to.system.spawn(
@@ -229,14 +240,15 @@ for (const way of REMOTE)
     t.deepEqual(sink.done, range(20))
   })
 
-test('a remote offer does not time out while its consumer takes the messages of other producers', async (t) => {
-  const { world, consumer } = await connected(t, 'node to node')
-  const sink = await consumer(1_000, 1)
-  for (const n of range(12)) void sink.local.offer('put', n)
-  produce(sink, range(18).slice(12))
-  await world.time.advance(18_000)
-  t.deepEqual(sink.done, range(18))
-})
+for (const way of REMOTE)
+  test(`${way}: an offer does not time out while its consumer serves other producers`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const sink = await consumer(1_000, 1)
+    for (const n of range(12)) void sink.local.offer('put', n)
+    produce(sink, range(18).slice(12))
+    await world.time.advance(18_000)
+    t.deepEqual(sink.done, range(18))
+  })
 
 test('the notice of a producer’s stop follows its accepted offers', async (t) => {
   const world = new World()

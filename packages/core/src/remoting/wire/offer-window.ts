@@ -2,6 +2,8 @@
 export const GONE = 0
 /** In a report of room, the capacity of an unbounded mailbox. From this capacity on, only credit limits a sender. */
 export const UNBOUNDED = 4_096
+/** An actor that a peer waits for is checked for progress this often, in ms. */
+export const POLL_MS = 100
 
 /**
  * The sender's count of its offers to one actor that are not in the mailbox yet. Twice the capacity may be, so that the mailbox
