@@ -56,9 +56,9 @@ export function isMarked(value: unknown): boolean {
 }
 
 /** The buffers and ports to move with a value. @throws {TypeError} for a detached buffer, which Node 20 would send */
-export function movedWith(value: unknown): Moved {
-  const moved = (isObject(value) && marked.get(value)) || NONE
-  if (moved.some(isDetached))
+export function movedWith(value: unknown): Moved | undefined {
+  const moved = isObject(value) ? marked.get(value) : undefined
+  if (moved?.some(isDetached))
     throw new TypeError('an ArrayBuffer is detached, because it was moved already; omit transfer() to send it twice')
   return moved
 }
@@ -81,9 +81,14 @@ function isDetached(buffer: Moved[number]): boolean {
 export function snapshot(value: unknown): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return structuredClone(value)
   if (!isObject(value) || snapshots.has(value) || value instanceof ActorRef) return value
+  const plain = isMarked(value) ? null : plainCopy(value, new Map(), MAX_PLAIN_DEPTH)
+  if (plain !== null) {
+    snapshots.set(plain, NONE)
+    return plain
+  }
   const refs: AnyRef[] = []
   const parcel = pack(value, (ref) => ({ index: refs.push(ref) - 1 }))
-  const moved = movedWith(value)
+  const moved = movedWith(value) ?? NONE
   const [cloned, movedOn] = structuredClone([parcel, moved] as const, { transfer: [...moved] })
   const copy = unpack(cloned, ({ index }) => refs[index]!) as object
   // The `key` function of a router may call the payload's methods.
@@ -93,17 +98,46 @@ export function snapshot(value: unknown): unknown {
   return copy
 }
 
+const MAX_PLAIN_DEPTH = 64
+
+/**
+ * Copies plain objects and arrays several times faster than `structuredClone`: see `loneObjectCpuUs` of `npm run bench -- threads`.
+ *
+ * @param copies by original
+ * @returns null if the value holds anything else
+ */
+function plainCopy(value: object, copies: Map<object, object>, depthLeft: number): object | null {
+  if (depthLeft === 0 || !isPlain(value)) return null
+  const isArray = Array.isArray(value)
+  // An array may have holes or named properties.
+  if (isArray && Object.values(value).length !== value.length) return null
+  const copy = (isArray ? [...value] : { ...value }) as Record<string | number, unknown>
+  copies.set(value, copy)
+  for (const key of isArray ? value.keys() : Object.keys(copy)) {
+    const part = copy[key]
+    if (typeof part === 'function' || typeof part === 'symbol') return null
+    if (!isObject(part)) continue
+    copy[key] = copies.get(part) ?? plainCopy(part, copies, depthLeft - 1)
+    if (copy[key] === null) return null
+  }
+  return copy
+}
+
+type Primitive = string | number | bigint | boolean | null | undefined
+
 /** A value in which addresses stand for refs. A structured clone keeps the identity of objects, so the list identifies them. */
-export type Parcel<Address> = readonly [value: unknown, ...addresses: Address[]]
+export type Parcel<Address> = Primitive | readonly [value: unknown, ...addresses: Address[]]
 
 export function pack<Address extends object>(value: unknown, addressOf: (ref: AnyRef) => Address): Parcel<Address> {
-  const refs = isObject(value) ? (snapshots.get(value) ?? refsIn(value)) : NONE
+  if (!isObject(value)) return value as Primitive
+  const refs = snapshots.get(value) ?? refsIn(value)
   if (refs.length === 0) return [value]
   const addresses = new Map(refs.map((ref) => [ref, addressOf(ref)]))
   return [replaced(value, new Map(addresses)), ...addresses.values()]
 }
 
 export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (address: Address) => AnyRef): unknown {
+  if (!isObject(parcel)) return parcel
   if (parcel.length === 1) return parcel[0]
   const [value, ...addresses] = parcel
   return replaced(value, new Map(addresses.map((address) => [address, refTo(address)])))

@@ -79,6 +79,7 @@ export class PoolQueue implements SharedQueue {
     if (this.#cannotStart && isAsk(task)) return void reject(this.#cell, task, 'stopped', this.#startError!)
     if (this.room <= 0 && this.#sweptAt !== endedEarly) {
       this.#sweptAt = endedEarly
+      this.#checkLater()
       this.#remove((one) => !isWanted(one))
     }
     if (this.room <= 0) return void reject(this.#cell, task, 'mailbox-full')
@@ -122,10 +123,11 @@ export class PoolQueue implements SharedQueue {
   /** Sends waiting tasks to the threads that have room. */
   dispatch(): void {
     if (this.#isDispatching || this.#isClosed) return
-    if (this.#size > 0) this.#checkLater()
     this.#isDispatching = true
     while (this.#dispatchNext());
     this.#isDispatching = false
+    // A thread that holds a request calls this method again, and keeps the process alive.
+    if (this.#size > 0 && !this.#routees.some(({ load }) => load > 0)) this.#checkLater()
     this.#pool.admitOffers()
   }
 
@@ -143,6 +145,7 @@ export class PoolQueue implements SharedQueue {
     if (thread === null && isWanted(next)) return false
     if (this.#returned.pop() === undefined) this.#waiting.shift()
     thread?.send(next)
+    this.#checkLater()
     return true
   }
 

@@ -28,7 +28,7 @@ interface Held {
   /** Its position among the messages to the thread. */
   readonly position: number
   readonly sentMs: number
-  /** Nobody waits for it after this time. Infinity for a tell. */
+  /** Its deadline, or the time of its cancellation. Infinity for a tell. */
   dueMs: number
   isCancelled: boolean
 }
@@ -57,6 +57,7 @@ export class Thread implements LinkListener {
   readonly #freeIds: number[] = []
   #posted = 0
   #received = 0
+  #isReceiving = false
   #nextCheck: Cancellable | null = null
   /** The last time at which the thread was seen to work, or had a reason not to answer. */
   #excusedMs = 0
@@ -191,7 +192,10 @@ export class Thread implements LinkListener {
     if (this.#phase === 'ended') return
     this.#received++
     this.#handle(message)
-    this.#proxy.changed()
+    if (this.#isReceiving) return
+    // The askers of several replies then continue together.
+    if (this.load > 0) this.#receiveWaiting()
+    else this.#proxy.changed()
   }
 
   unreadable(error: Error): void {
@@ -297,7 +301,10 @@ export class Thread implements LinkListener {
   /** Takes no more messages than can be waiting now, because the thread may keep posting. */
   #receiveWaiting(): void {
     let left = 3 * (this.load + 1) + MAX_NOTICES
+    this.#isReceiving = true
     while (left > 0 && this.#phase !== 'ended' && this.#link.poll()) left--
+    this.#isReceiving = false
+    this.#proxy.changed()
   }
 
   // Held requests
@@ -332,7 +339,8 @@ export class Thread implements LinkListener {
   #cancel(held: Held): void {
     if (held.isCancelled || this.#held.get(held.id) !== held) return
     held.isCancelled = true
-    held.dueMs = Math.min(held.dueMs, this.#link.nowMs())
+    // The thread gets its full time from now, also if the whole process was paused.
+    held.dueMs = this.#link.nowMs()
     this.#progress.cancel(held.id)
     if (this.#progress.hasStarted(held.id)) this.#post(['cancel', held.id])
   }

@@ -1,6 +1,9 @@
 // [real time]
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { threadId } from 'node:worker_threads'
 import test from 'ava'
@@ -12,6 +15,8 @@ import { watchEnds } from '../testing/world.ts'
 import { manualRuntime } from '../testing.ts'
 import { threaded, transfer } from '../threads.ts'
 import { Progress } from './progress.ts'
+
+// The tests are serial, because each new thread compiles the sources, and an ask has to wait for that.
 
 async function start(t, options = {}) {
   const lines = []
@@ -39,7 +44,7 @@ async function held(ref, options = {}, name = 'hold') {
 }
 
 for (const place of ['in a thread', 'on virtual time'])
-  test(`a threaded actor answers, fails and stops like any actor ${place}`, async (t) => {
+  test.serial(`a threaded actor answers, fails and stops like any actor ${place}`, async (t) => {
     const isReal = place === 'in a thread'
     const { system, lines } = await start(t, isReal ? {} : { runtime: manualRuntime() })
     const ref = system.spawn(worker, { name: 'w' })
@@ -84,7 +89,7 @@ for (const place of ['in a thread', 'on virtual time'])
 for (const place of ['in a thread', 'on virtual time']) {
   const startIn = (t) => start(t, place === 'in a thread' ? {} : { runtime: manualRuntime() })
 
-  test(`requests share nothing, and a bad value fails only its own ask ${place}`, async (t) => {
+  test.serial(`requests share nothing, and a bad value fails only its own ask ${place}`, async (t) => {
     const { system, failures } = await startIn(t)
     const ref = system.spawn(worker)
     const counter = { n: 0 }
@@ -108,7 +113,7 @@ for (const place of ['in a thread', 'on virtual time']) {
     t.deepEqual(failures(), [])
   })
 
-  test(`a threaded actor takes args, and uses refs and ports ${place}`, async (t) => {
+  test.serial(`a threaded actor takes args, and uses refs and ports ${place}`, async (t) => {
     const { system } = await startIn(t)
     const seen = []
     const to = system.spawn(actor('listener', () => ({ progress: (n) => seen.push(n) })))
@@ -121,7 +126,7 @@ for (const place of ['in a thread', 'on virtual time']) {
     t.deepEqual(await once(port1, 'message'), ['hello'])
   })
 
-  test(`asks fail with the cause while the actor cannot start ${place}`, async (t) => {
+  test.serial(`asks fail with the cause while the actor cannot start ${place}`, async (t) => {
     const { system } = await startIn(t)
     const failing = system.spawn(worker, { args: { fails: true } })
     const uncloneable = system.spawn(worker, { args: () => {} })
@@ -132,7 +137,7 @@ for (const place of ['in a thread', 'on virtual time']) {
     }
   })
 
-  test(`offers wait for room below maxQueued ${place}`, async (t) => {
+  test.serial(`offers wait for room below maxQueued ${place}`, async (t) => {
     const { system } = await startIn(t)
     const ref = system.spawn(small)
     await Promise.all(Array.from({ length: 20 }, (_, n) => ref.offer('note', n)))
@@ -141,7 +146,7 @@ for (const place of ['in a thread', 'on virtual time']) {
   })
 }
 
-test('a blocked handler sees an abort, and a thread that is stuck in a callback is replaced', async (t) => {
+test.serial('a blocked handler sees an abort, and a thread that is stuck in a callback is replaced', async (t) => {
   const { system, failures } = await start(t)
   const [ref, stuck] = [system.spawn(worker), system.spawn(impatient)]
   const abort = new AbortController()
@@ -174,22 +179,25 @@ test.serial('a misspelled or overridden resource limit causes one warning', asyn
 })
 
 for (const supervise of [undefined, alwaysResume])
-  test(`a crash fails only the running request, and a new thread handles the others in order, with ${supervise?.name ?? 'restarts'}`, async (t) => {
-    const { system, failures } = await start(t)
-    const ref = system.spawn(worker, supervise && { supervise })
-    const before = ref.ask('echo', 'before')
-    const crash = t.throwsAsync(ref.ask('exit'))
-    ref.tell('note', 1)
-    const moved = ending(ref.ask('increment', transfer(new Uint8Array(8))))
-    const after = [ref.ask('note', 2), ref.ask('seen')]
+  test.serial(
+    `a crash fails only the running request, and a new thread handles the others in order, with ${supervise?.name ?? 'restarts'}`,
+    async (t) => {
+      const { system, failures } = await start(t)
+      const ref = system.spawn(worker, supervise && { supervise })
+      const before = ref.ask('echo', 'before')
+      const crash = t.throwsAsync(ref.ask('exit'))
+      ref.tell('note', 1)
+      const moved = ending(ref.ask('increment', transfer(new Uint8Array(8))))
+      const after = [ref.ask('note', 2), ref.ask('seen')]
 
-    t.like(await crash, { outcome: 'unknown', cause: { causeCode: 'THREAD_EXITED' } })
-    t.deepEqual(await Promise.all([before, moved, ...after]), ['before', 'not-sent stopped', 2, [1, 2]])
-    t.is(await ending(ref.ask('function')), 'unknown not-serializable')
-    t.deepEqual(failures(), ['THREAD_EXITED'])
-  })
+      t.like(await crash, { outcome: 'unknown', cause: { causeCode: 'THREAD_EXITED' } })
+      t.deepEqual(await Promise.all([before, moved, ...after]), ['before', 'not-sent stopped', 2, [1, 2]])
+      t.is(await ending(ref.ask('function')), 'unknown not-serializable')
+      t.deepEqual(failures(), ['THREAD_EXITED'])
+    },
+  )
 
-test('a thread that its supervision does not restart fails the waiting requests as not-sent', async (t) => {
+test.serial('a thread that its supervision does not restart fails the waiting requests as not-sent', async (t) => {
   const { system } = await start(t)
   const ref = system.spawn(worker, { supervise: stopOnFailure })
   const ends = watchEnds(system)
@@ -202,15 +210,20 @@ test('a thread that its supervision does not restart fails the waiting requests 
   t.deepEqual(ends.log, [`${ref.path} failed`])
 })
 
-test('a queued message survives an actor that stops in its thread, and a crash after an interleaved message', async (t) => {
-  const { system } = await start(t)
-  const ref = system.spawn(fragile)
-  t.deepEqual(await Promise.all([ref.ask('throw'), ref.ask('echo', 1)].map(ending)), ['failed handler', 1])
-  const [crashed, queued] = await Promise.all([ref.ask('exitLater'), ref.ask('echo', 2), ref.ask('where')].map(ending))
-  t.deepEqual([crashed, queued], ['unknown stopped', 2])
-})
+test.serial(
+  'a queued message survives an actor that stops in its thread, and a crash after an interleaved message',
+  async (t) => {
+    const { system } = await start(t)
+    const ref = system.spawn(fragile)
+    t.deepEqual(await Promise.all([ref.ask('throw'), ref.ask('echo', 1)].map(ending)), ['failed handler', 1])
+    const [crashed, queued] = await Promise.all(
+      [ref.ask('exitLater'), ref.ask('echo', 2), ref.ask('where')].map(ending),
+    )
+    t.deepEqual([crashed, queued], ['unknown stopped', 2])
+  },
+)
 
-test('a thread that logs in an endless loop does not hold up the timers that end it', async (t) => {
+test.serial('a thread that logs in an endless loop does not hold up the timers that end it', async (t) => {
   const { system, failures } = await start(t)
   const ref = system.spawn(impatient)
   await ref.ask('where')
@@ -218,7 +231,7 @@ test('a thread that logs in an endless loop does not hold up the timers that end
   t.deepEqual([await ref.ask('echo', 1), failures()], [1, ['HANDLER_OVERDUE']])
 })
 
-test('a thread that is woken without room for its log line waits again', async (t) => {
+test.serial('a thread that is woken without room for its log line waits again', async (t) => {
   const { system } = await start(t)
   const buffer = Progress.bufferFor(1)
   const shared = new Int32Array(buffer)
@@ -234,7 +247,7 @@ test('a thread that is woken without room for its log line waits again', async (
   await reserved
 })
 
-test('a thread holds at most maxQueued messages, and is restarted when it runs out of memory', async (t) => {
+test.serial('a thread holds at most maxQueued messages, and is restarted when it runs out of memory', async (t) => {
   const { system } = await start(t)
   const ref = system.spawn(small)
   t.deepEqual(await Promise.all([1, 2, 3, 4].map((n) => ending(ref.ask('echo', n)))), [
@@ -247,25 +260,28 @@ test('a thread holds at most maxQueued messages, and is restarted when it runs o
   t.is(await ref.ask('echo', 5), 5)
 })
 
-test('a deadline or a signal ends a stuck thread, but not one that has deferred a reply or still has its caller', async (t) => {
-  const { system, failures } = await start(t)
-  const ref = system.spawn(impatient)
-  const first = await ref.ask('where')
-  t.is(await ending(ref.ask('never', undefined, { timeoutMs: 50 })), 'unknown timeout')
-  t.is(await ref.ask('block', 1_000), 'timed-out')
-  t.is(await ref.ask('where'), first)
+test.serial(
+  'a deadline or a signal ends a stuck thread, but not one that has deferred a reply or still has its caller',
+  async (t) => {
+    const { system, failures } = await start(t)
+    const ref = system.spawn(impatient)
+    const first = await ref.ask('where')
+    t.is(await ending(ref.ask('never', undefined, { timeoutMs: 50 })), 'unknown timeout')
+    t.is(await ref.ask('block', 1_000), 'timed-out')
+    t.is(await ref.ask('where'), first)
 
-  const abort = new AbortController()
-  const { answer } = await held(ref, { signal: abort.signal })
-  abort.abort()
-  t.is(await answer, 'unknown aborted')
-  const second = await ref.ask('where')
-  t.is(await ending(ref.ask('spin', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
-  t.is(new Set([first, second, await ref.ask('where')]).size, 3)
-  t.deepEqual(failures(), ['HANDLER_OVERDUE', 'HANDLER_OVERDUE'])
-})
+    const abort = new AbortController()
+    const { answer } = await held(ref, { signal: abort.signal })
+    abort.abort()
+    t.is(await answer, 'unknown aborted')
+    const second = await ref.ask('where')
+    t.is(await ending(ref.ask('spin', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
+    t.is(new Set([first, second, await ref.ask('where')]).size, 3)
+    t.deepEqual(failures(), ['HANDLER_OVERDUE', 'HANDLER_OVERDUE'])
+  },
+)
 
-test('an ask that expires or is aborted behind a blocked handler never runs', async (t) => {
+test.serial('an ask that expires or is aborted behind a blocked handler never runs', async (t) => {
   const { system } = await start(t)
   const ref = system.spawn(worker)
   const { release } = await held(ref)
@@ -276,25 +292,28 @@ test('an ask that expires or is aborted behind a blocked handler never runs', as
   t.deepEqual(await ref.ask('seen'), [])
 })
 
-test('a stop lets the running handler finish, a drain also the others, and the stop timeout terminates the thread', async (t) => {
-  const { system } = await start(t)
-  const outcomesOf = async (drain, stopTimeoutMs) => {
-    const ref = system.spawn(worker, { stopTimeoutMs })
-    const { answer, release } = await held(ref)
-    const queued = ending(ref.ask('echo', 'queued'))
-    await system.yield()
-    const stopped = system.stop(ref, { drain })
-    await system.yield()
-    if (stopTimeoutMs > 100) release()
-    await stopped
-    return Promise.all([answer, queued])
-  }
-  t.deepEqual(await outcomesOf(false, 60_000), [undefined, 'not-sent stopped'])
-  t.deepEqual(await outcomesOf(true, 60_000), [undefined, 'queued'])
-  t.deepEqual(await outcomesOf(true, 100), ['unknown stopped', 'not-sent stopped'])
-})
+test.serial(
+  'a stop lets the running handler finish, a drain also the others, and the stop timeout terminates the thread',
+  async (t) => {
+    const { system } = await start(t)
+    const outcomesOf = async (drain, stopTimeoutMs) => {
+      const ref = system.spawn(worker, { stopTimeoutMs })
+      const { answer, release } = await held(ref)
+      const queued = ending(ref.ask('echo', 'queued'))
+      await system.yield()
+      const stopped = system.stop(ref, { drain })
+      await system.yield()
+      if (stopTimeoutMs > 100) release()
+      await stopped
+      return Promise.all([answer, queued])
+    }
+    t.deepEqual(await outcomesOf(false, 60_000), [undefined, 'not-sent stopped'])
+    t.deepEqual(await outcomesOf(true, 60_000), [undefined, 'queued'])
+    t.deepEqual(await outcomesOf(true, 100), ['unknown stopped', 'not-sent stopped'])
+  },
+)
 
-test('a module that does not define the actor fails its askers with the reason', async (t) => {
+test.serial('a module that does not define the actor fails its askers with the reason', async (t) => {
   const { system } = await start(t)
   const stray = threaded(
     'data:text/javascript,',
@@ -308,7 +327,30 @@ test('a module that does not define the actor fails its askers with the reason',
   t.throws(() => transfer({}, [new Uint8Array(1)]), { code: 'INVALID_OPTION' })
 })
 
-test('a process stays alive until its thread has handled a tell, and then exits without a stop', async (t) => {
+test.serial(
+  'under a test runner, a thread loads TypeScript with enums, __filename and imports without extensions',
+  async (t) => {
+    const { system } = await start(t)
+    // Inside the repository, where a compiler is installed.
+    const folder = mkdtempSync(fileURLToPath(new URL('../../../../node_modules/.threads-', import.meta.url)))
+    process.env.JEST_WORKER_ID = '1'
+    t.teardown(() => {
+      delete process.env.JEST_WORKER_ID
+      rmSync(folder, { recursive: true })
+    })
+    const file = join(realpathSync(folder), 'typed.ts')
+    writeFileSync(join(folder, 'level.ts'), 'export enum Level { High = 7 }')
+    // It fails with its findings, which saves compiling Troupe.
+    writeFileSync(file, "import { Level } from './level'; throw new Error([Level.High, __filename].join())")
+    const typed = threaded(
+      file,
+      actor('typed', () => ({})),
+    )
+    t.true((await t.throwsAsync(system.spawn(typed).ask('any'))).message.endsWith(`7,${file}`))
+  },
+)
+
+test.serial('a process stays alive until its thread has handled a tell, and then exits without a stop', async (t) => {
   const urlOf = (file) => JSON.stringify(new URL(file, import.meta.url).href)
   const program = `
     const { createSystem } = await import(${urlOf('../index.ts')})

@@ -1,5 +1,3 @@
-import { createRequire } from 'node:module'
-import { pathToFileURL } from 'node:url'
 import {
   MessageChannel,
   type MessagePort,
@@ -12,6 +10,7 @@ import type { AnyActor } from '../actor/context.ts'
 import { toError } from '../errors.ts'
 import type { Receiver, StartLink } from './link.ts'
 import { Server } from './server.ts'
+import { loaderFor, moduleUrl } from './typescript.ts'
 
 /** The data that a proxy passes to its new thread. */
 export interface ThreadData {
@@ -31,11 +30,10 @@ interface WorkerData {
 /** Null unless this thread runs a threaded actor. */
 export const ownThread: NonNullable<WorkerData['troupe']> | null = (workerData as WorkerData | null)?.troupe ?? null
 
-/** The program of a thread. It is not a file, so that it needs no path in a bundle of Troupe. */
+/** The program of a thread. */
 const PROGRAM = `
 import { workerData } from 'node:worker_threads'
-const { troupe, tsx } = workerData
-if (tsx !== null) (await import(tsx)).register()
+const { troupe } = workerData
 await import(troupe.module)
 if (troupe.serve === undefined)
   throw new Error(\`\${troupe.module} does not call threaded(import.meta.url, ...) for "\${troupe.id}" at its top level\`)
@@ -47,8 +45,8 @@ export function workerLink(module: string, id: string, resourceLimits: ResourceL
   return (progress, listener) => {
     const { port1: port, port2 } = new MessageChannel()
     const troupe: ThreadData = { module, id, port: port2, progress }
-    const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(PROGRAM)}`), {
-      workerData: { troupe, tsx: tsxFor(module) },
+    const worker = new Worker(moduleUrl(loaderFor(module) + PROGRAM), {
+      workerData: { troupe },
       transferList: [port2],
       resourceLimits,
     })
@@ -105,24 +103,4 @@ function poll<Message>(port: MessagePort, receiver: Receiver<Message>): boolean 
 function nowMs(): number {
   const [seconds, nanoseconds] = process.hrtime()
   return seconds * 1e3 + nanoseconds / 1e6
-}
-
-/**
- * Before Node 22.14, tsx registers itself only in the main thread.
- *
- * @returns the URL of its API; null if the module does not need it, or if it is not installed
- */
-function tsxFor(module: string): string | null {
-  if (!/\.[cm]?tsx?$/.test(new URL(module).pathname)) return null
-  const loader = process.execArgv
-    .map((argument) => /file:.*\/tsx\/dist\/loader\.mjs$/.exec(argument)?.[0])
-    .find(Boolean)
-  if (loader === undefined && Reflect.get(process.features, 'typescript')) return null
-  try {
-    const manifest = createRequire(loader ?? module).resolve('tsx/package.json')
-    return new URL('dist/esm/api/index.mjs', pathToFileURL(manifest)).href
-  } catch {
-    // Another loader may be in use. Otherwise the import fails with the reason.
-    return null
-  }
 }

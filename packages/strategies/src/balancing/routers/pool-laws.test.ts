@@ -115,7 +115,7 @@ async function brokenLaws(seed, isThreaded, isRough) {
 for (const isThreaded of [false, true])
   for (const isRough of [false, true])
     test(`pools of ${isThreaded ? 'threads' : 'actors'} keep their laws through resizes and aborts${isRough ? ', failures and stops' : ''}`, async (t) => {
-      for (let seed = 1; seed <= times(5, 30); seed++)
+      for (let seed = 1; seed <= times(5, 100); seed++)
         t.deepEqual(await brokenLaws(seed, isThreaded, isRough), [], `seed ${seed}`)
     })
 
