@@ -18,6 +18,7 @@ import { lists } from './lists/lists.ts'
 import { membership } from './membership/membership.ts'
 import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
+import { hops, path } from './path/path.ts'
 import { postgresBench } from './postgres/postgres.ts'
 import { raft } from './raft/raft.ts'
 import { remote } from './remote/remote.ts'
@@ -40,6 +41,8 @@ const benches: readonly Bench[] = [
   hello,
   actors,
   remote,
+  path,
+  hops,
   raft,
   keyspace,
   keyspaceChanges,

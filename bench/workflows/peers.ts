@@ -27,7 +27,7 @@ const PACKAGES: Readonly<Record<PeerName, Readonly<Record<string, string>>>> = {
   graphile: { 'graphile-worker': '0.17.3' },
 }
 /** Git ignores this folder. */
-const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))
+export const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))
 const START_MS = 60_000
 
 /** Installs a peer if necessary, and starts its server. @returns the reason if it cannot run here */
@@ -43,7 +43,7 @@ export async function startPeer(name: PeerName, dataFolder: string): Promise<Pee
 }
 
 /** @returns null if the packages are installed */
-function install(versions: Readonly<Record<string, string>>): string | null {
+export function install(versions: Readonly<Record<string, string>>): string | null {
   const wanted = Object.entries(versions).flatMap(([name, version]) => {
     const file = join(FOLDER, 'node_modules', name, 'package.json')
     return existsSync(file) && JSON.parse(readFileSync(file, 'utf8')).version === version ? [] : `${name}@${version}`

@@ -1,0 +1,58 @@
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { freePort } from '../../scripts/testing/free-port.ts'
+import type { Bundle } from '../bundle.ts'
+import { answerOf, start } from '../replication/processes.ts'
+import { FOLDER } from '../workflows/peers.ts'
+import type { Command, Load, Program } from './process-main.ts'
+
+export interface Sample {
+  /** The CPU time of all processes, per request. */
+  readonly cpuUs: number
+  readonly perSecond: number
+}
+
+/** The processes of one contestant. The last one sends the requests. The CPU time of the role `load` does not count. */
+export class Deployment {
+  readonly #processes = new Map<string, ChildProcess>()
+
+  async start({ dir }: Bundle, program: Program, roles: readonly string[]): Promise<void> {
+    const ports: Record<string, number> = {}
+    for (const role of roles) ports[role] = await freePort()
+    for (const role of roles)
+      this.#processes.set(role, await start(join(dir, 'process-main.js'), program, role, JSON.stringify(ports), FOLDER))
+  }
+
+  async fill(load: Load): Promise<void> {
+    await ask(this.#caller, { fill: load })
+  }
+
+  async measure(load: Load, forMs: number): Promise<Sample> {
+    const beforeUs = await this.#cpuUs()
+    const { count, perSecond } = await ask<{ count: number; perSecond: number }>(this.#caller, { run: load, forMs })
+    return { cpuUs: ((await this.#cpuUs()) - beforeUs) / count, perSecond }
+  }
+
+  /** Lets the processes exit by themselves, so that a profiler can write its results. */
+  async stop(): Promise<void> {
+    const running = [...this.#processes.values()].filter(({ connected }) => connected)
+    for (const child of running) child.disconnect()
+    await Promise.all(running.map((child) => once(child, 'exit')))
+  }
+
+  get #caller(): ChildProcess {
+    return [...this.#processes.values()].at(-1)!
+  }
+
+  async #cpuUs(): Promise<number> {
+    let sum = 0
+    for (const [role, child] of this.#processes) if (role !== 'load') sum += await ask<number>(child, 'cpu')
+    return sum
+  }
+}
+
+function ask<T>(child: ChildProcess, command: Command): Promise<T> {
+  child.send(command)
+  return answerOf(child)
+}

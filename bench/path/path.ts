@@ -1,0 +1,112 @@
+import { type Bench, chosen, listOf, type Report, type RunOptions, ratiosOf, rotated, type Samples, samplesReport } from '../bench.ts'
+import { bundle, COMMIT } from '../bundle.ts'
+import { install } from '../workflows/peers.ts'
+import { ROLES } from './contestant.ts'
+import { Deployment, type Sample } from './deployment.ts'
+import type { Load, Program } from './process-main.ts'
+
+const PEERS = ['moleculer', 'grpc'] as const
+/** Later versions need Node 22. */
+const MOLECULER = { moleculer: '0.14.36' }
+const ROUND_MS = 500
+/** Five processes take seconds to compile their hot code. */
+const WARM_UP_ROUNDS = 4
+
+const LOADS: Readonly<Record<string, Load>> = {
+  write64: { request: 'write', hasDates: false, inFlight: 64 },
+  read64: { request: 'read', hasDates: false, inFlight: 64 },
+  write1: { request: 'write', hasDates: false, inFlight: 1 },
+  read1: { request: 'read', hasDates: false, inFlight: 1 },
+  write64dates: { request: 'write', hasDates: true, inFlight: 64 },
+  read64dates: { request: 'read', hasDates: true, inFlight: 64 },
+  write1dates: { request: 'write', hasDates: true, inFlight: 1 },
+  read1dates: { request: 'read', hasDates: true, inFlight: 1 },
+}
+
+const HOPS: Readonly<Record<string, { readonly roles: readonly string[]; readonly load: Load }>> = {
+  date: { roles: ['echo', 'caller'], load: LOADS.read64dates! },
+  lone: { roles: ['echo', 'caller'], load: LOADS.read1! },
+  http: { roles: ['echo', 'gateway', 'load'], load: LOADS.read64! },
+  entity: { roles: ['entity'], load: LOADS.write1! },
+}
+
+interface Column {
+  readonly name: string
+  readonly deployment: Deployment
+  /** Replaces the load of the row. */
+  readonly load?: Load
+}
+
+export const path: Bench = {
+  name: 'path',
+  about: 'orders through a cache, a balancer, two nodes, a primary and a backup, beside Moleculer and gRPC-js',
+  rounds: 7,
+  extra: { only: listOf(Object.keys(LOADS)), peers: listOf([...PEERS, 'none']), before: COMMIT },
+  async run(options: RunOptions): Promise<Report> {
+    const peers = chosen(PEERS, options.extra.peers)
+    const problem = peers.includes('moleculer') ? install(MOLECULER) : null
+    if (problem !== null) throw new Error(`Moleculer ${problem}; leave it out with --peers=grpc`)
+    const samples = {}
+    await deployed('troupe', peers, ROLES, options, async (columns) => {
+      let filled: Load | undefined
+      for (const row of chosen(Object.keys(LOADS), options.extra.only)) {
+        const load = LOADS[row]!
+        if (load.hasDates !== filled?.hasDates) for (const { deployment } of columns) await deployment.fill(load)
+        // The first row also warms up the code that all rows share.
+        if (filled === undefined && !options.quick) await compare(row, load, columns, options)
+        filled = load
+        Object.assign(samples, await compare(row, load, columns, options))
+      }
+    })
+    return samplesReport(samples)
+  },
+}
+
+export const hops: Bench = {
+  name: 'hops',
+  about: 'the CPU time of a remote ask with dates, a lone ask, an HTTP request to a remote actor, and a change of a large entity',
+  rounds: 11,
+  extra: { only: listOf(Object.keys(HOPS)), before: COMMIT },
+  async run(options: RunOptions): Promise<Report> {
+    const samples = {}
+    for (const row of chosen(Object.keys(HOPS), options.extra.only)) {
+      const { roles, load } = HOPS[row]!
+      await deployed('hops', [], roles, options, async (columns) => {
+        const control = { ...columns[0]!, name: 'without dates', load: { ...load, hasDates: false } }
+        Object.assign(samples, await compare(row, load, load.hasDates ? [...columns, control] : columns, options))
+      })
+    }
+    return samplesReport(samples)
+  },
+}
+
+/** Runs `use` while Troupe, its peers and the commit of `--before` are up. */
+async function deployed(own: Program, peers: readonly Program[], roles: readonly string[], { extra }: RunOptions, use: (columns: readonly Column[]) => Promise<void>): Promise<void> {
+  const code = await bundle('path/process-main.ts')
+  const plans = [{ name: 'troupe', program: own, code }, ...peers.map((name) => ({ name, program: name, code }))]
+  if (extra.before !== undefined) plans.push({ name: 'before', program: own, code: await bundle('path/process-main.ts', extra.before) })
+  const columns = plans.map((plan) => ({ ...plan, deployment: new Deployment() }))
+  try {
+    for (const { deployment, code, program } of columns) await deployment.start(code, program, roles)
+    await use(columns)
+  } finally {
+    await Promise.all(columns.map(({ deployment }) => deployment.stop()))
+    for (const { code } of plans) code.remove()
+  }
+}
+
+/** Measures the columns in turns, and divides the first by each of the others. */
+async function compare(row: string, load: Load, columns: readonly Column[], { rounds, quick }: RunOptions): Promise<Samples> {
+  const samples = new Map(columns.map((column): [Column, Sample[]] => [column, []]))
+  for (let round = 0; round < rounds + (quick ? 0 : WARM_UP_ROUNDS); round++)
+    for (const column of rotated(columns, round))
+      samples.get(column)!.push(await column.deployment.measure(column.load ?? load, quick ? 50 : ROUND_MS))
+  const of = (column: Column, figure: keyof Sample): number[] => samples.get(column)!.slice(-rounds).map((sample) => sample[figure])
+  const own = columns[0]!
+  const figures = { [`${row}: CPU µs`]: of(own, 'cpuUs'), [`${row}: per second`]: of(own, 'perSecond') }
+  for (const other of columns.slice(1)) {
+    figures[`${row}: CPU time, of ${other.name}`] = ratiosOf(of(own, 'cpuUs'), of(other, 'cpuUs'))
+    figures[`${row}: rate, of ${other.name}`] = ratiosOf(of(own, 'perSecond'), of(other, 'perSecond'))
+  }
+  return figures
+}
