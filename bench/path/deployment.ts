@@ -7,7 +7,11 @@ import { answerOf, start } from '../replication/processes.ts'
 import { FOLDER } from '../workflows/peers.ts'
 import type { Command, Load, Program } from './process-main.ts'
 
+/** Until then, the optimizing compiler takes a quarter of the CPU time. */
+const WARM_UP = { requests: 20_000, cpuUs: 10e6 }
+
 export interface Sample {
+  readonly count: number
   /** The CPU time of all processes, per request. */
   readonly cpuUs: number
   readonly perSecond: number
@@ -28,10 +32,20 @@ export class Deployment {
     await ask(this.#caller, { fill: load })
   }
 
+  /** Runs a load up to either limit of {@link WARM_UP}. */
+  async warmUp(load: Load): Promise<void> {
+    let { requests, cpuUs } = WARM_UP
+    while (requests > 0 && cpuUs > 0) {
+      const sample = await this.measure(load, 250)
+      requests -= sample.count
+      cpuUs -= sample.count * sample.cpuUs
+    }
+  }
+
   async measure(load: Load, forMs: number): Promise<Sample> {
     const beforeUs = await this.#cpuUs()
     const { count, perSecond } = await ask<{ count: number; perSecond: number }>(this.#caller, { run: load, forMs })
-    return { cpuUs: ((await this.#cpuUs()) - beforeUs) / count, perSecond }
+    return { count, cpuUs: ((await this.#cpuUs()) - beforeUs) / count, perSecond }
   }
 
   /** Lets the processes exit by themselves, so that a profiler can write its results. */

@@ -9,8 +9,6 @@ const PEERS = ['moleculer', 'grpc'] as const
 /** Later versions need Node 22. */
 const MOLECULER = { moleculer: '0.14.36' }
 const ROUND_MS = 500
-/** Five processes take seconds to compile their hot code. */
-const WARM_UP_ROUNDS = 4
 
 const LOADS: Readonly<Record<string, Load>> = {
   write64: { request: 'write', hasDates: false, inFlight: 64 },
@@ -40,7 +38,7 @@ interface Column {
 export const path: Bench = {
   name: 'path',
   about: 'orders through a cache, a balancer, two nodes, a primary and a backup, beside Moleculer and gRPC-js',
-  rounds: 7,
+  rounds: 5,
   extra: { only: listOf(Object.keys(LOADS)), peers: listOf([...PEERS, 'none']), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
     const peers = chosen(PEERS, options.extra.peers)
@@ -53,7 +51,7 @@ export const path: Bench = {
         const load = LOADS[row]!
         if (load.hasDates !== filled?.hasDates) for (const { deployment } of columns) await deployment.fill(load)
         // The first row also warms up the code that all rows share.
-        if (filled === undefined && !options.quick) await compare(row, load, columns, options)
+        if (filled === undefined && !options.quick) for (const { deployment } of columns) await deployment.warmUp(load)
         filled = load
         Object.assign(samples, await compare(row, load, columns, options))
       }
@@ -98,10 +96,11 @@ async function deployed(own: Program, peers: readonly Program[], roles: readonly
 /** Measures the columns in turns, and divides the first by each of the others. */
 async function compare(row: string, load: Load, columns: readonly Column[], { rounds, quick }: RunOptions): Promise<Samples> {
   const samples = new Map(columns.map((column): [Column, Sample[]] => [column, []]))
-  for (let round = 0; round < rounds + (quick ? 0 : WARM_UP_ROUNDS); round++)
+  if (!quick) for (const column of columns) await column.deployment.warmUp(column.load ?? load)
+  for (let round = 0; round < rounds; round++)
     for (const column of rotated(columns, round))
       samples.get(column)!.push(await column.deployment.measure(column.load ?? load, quick ? 50 : ROUND_MS))
-  const of = (column: Column, figure: keyof Sample): number[] => samples.get(column)!.slice(-rounds).map((sample) => sample[figure])
+  const of = (column: Column, figure: keyof Sample): number[] => samples.get(column)!.map((sample) => sample[figure])
   const own = columns[0]!
   const figures = { [`${row}: CPU µs`]: of(own, 'cpuUs'), [`${row}: per second`]: of(own, 'perSecond') }
   for (const other of columns.slice(1)) {
