@@ -47,13 +47,36 @@ export class RenewedMap<K, V> {
     return true
   }
 
+  clear(): void {
+    this.#map.clear()
+  }
+
+  keys(): Generator<K, void, undefined> {
+    return this.#iterate((map) => map.keys())
+  }
+
+  values(): Generator<V, void, undefined> {
+    return this.#iterate((map) => map.values())
+  }
+
+  entries(): Generator<[K, V], void, undefined> {
+    return this.#iterate((map) => map.entries())
+  }
+
   /** In the order of insertion. As with a `Map`, an iteration sees the changes that are made during it. */
-  *values(): Generator<V, void, undefined> {
+  *#iterate<T>(itemsOf: (map: Map<K, V>) => Iterable<T>): Generator<T, void, undefined> {
     this.#iterations++
     try {
-      yield* this.#map.values()
+      yield* itemsOf(this.#map)
     } finally {
       this.#iterations--
     }
+  }
+}
+
+/** The same for a set. */
+export class RenewedSet<T> extends RenewedMap<T, T> {
+  add(item: T): void {
+    this.set(item, item)
   }
 }

@@ -1,3 +1,4 @@
+import { RenewedSet } from '../../runtime/renewed.ts'
 import { toError } from '../../errors.ts'
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
@@ -125,7 +126,7 @@ export function handle(cell: Cell, queued: Head, payload: unknown): void {
 function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Origin | null): void {
   const waiting = cell.ownWaiting
   const turn = new InterleavedTurn(cell, head, origin, cell.dispatcher.lastLookMs)
-  waiting.interleavedTurns ??= new Set()
+  waiting.interleavedTurns ??= new RenewedSet()
   waiting.interleavedTurns.add(turn)
   cell.host.pendingHandlers.add(turn)
   promise.then(

@@ -5,6 +5,8 @@ import type { CellEvent, PendingHandler } from './cell-host.ts'
 const LOOKS = 4
 /** Maximum time between looks, in ms: overdue handlers are to be found, however long others may take. */
 const MAX_PERIOD_MS = 5_000
+/** Handlers that have ended keep their answers in memory. They are dropped when the list has doubled, and has grown by this many. */
+const SWEEP_SLACK = 64
 
 /**
  * Finds handlers whose promise stays pending: reports them, and ends those that are overdue. One timer serves all, and runs
@@ -18,6 +20,7 @@ export class StuckHandlers {
   #watched: PendingHandler[] = []
   /** Since when those are pending that have been reported. */
   readonly #reported = new Map<PendingHandler, number>()
+  #sweepAt = SWEEP_SLACK
   #looking = false
   #closed = false
 
@@ -29,6 +32,7 @@ export class StuckHandlers {
 
   add(handler: PendingHandler): void {
     if (this.#closed) return
+    if (this.#watched.length >= this.#sweepAt) this.#sweep()
     handler.watched = true
     this.#watched.push(handler)
     if (this.#looking) return
@@ -43,6 +47,15 @@ export class StuckHandlers {
     this.#reported.clear()
   }
 
+  #sweep(): void {
+    this.#watched = this.#watched.filter((handler) => {
+      handler.watched = handler.pending !== null
+      if (!handler.watched) this.#reported.delete(handler)
+      return handler.watched
+    })
+    this.#sweepAt = 2 * this.#watched.length + SWEEP_SLACK
+  }
+
   #lookLater(): void {
     // In the background: a promise that nothing will settle keeps no process alive, and neither do we.
     this.#runtime.scheduler.after(Math.min(this.#limitMs / LOOKS, MAX_PERIOD_MS), () => this.#look(), true)
@@ -50,16 +63,10 @@ export class StuckHandlers {
 
   #look(): void {
     const nowMs = this.#runtime.clock.now()
-    const before = this.#watched
-    this.#watched = []
-    for (const handler of before) {
+    this.#sweep()
+    for (const handler of [...this.#watched]) {
       const message = handler.pending
-      if (message === null) {
-        handler.watched = false
-        this.#reported.delete(handler)
-        continue
-      }
-      this.#watched.push(handler)
+      if (message === null) continue
       handler.endIfOverdue?.(nowMs)
       const pendingMs = nowMs - handler.sinceMs
       if (pendingMs < this.#limitMs || this.#reported.get(handler) === handler.sinceMs) continue

@@ -1,3 +1,4 @@
+import type { RenewedSet } from '../../runtime/renewed.ts'
 import type { Fifo } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
 import type { NestedAsk } from '../ask/nested-ask.ts'
@@ -31,7 +32,7 @@ export class Waiting {
   suspended = false
   /** The synchronous part of an interleaved handler runs. */
   interleaving = false
-  interleavedTurns: Set<InterleavedTurn> | null = null
+  interleavedTurns: RenewedSet<InterleavedTurn> | null = null
   /** The queues may hold messages that belong into `interleaved`. */
   unsorted = false
   /** A visit of the queues is in the ring. */

@@ -1,3 +1,4 @@
+import { RenewedMap } from '@troupe/core/internal'
 import { AskError, type Cancellable, type Context, type Ref, relayed } from '@troupe/core'
 import { backoffMs } from '@troupe/core/internal'
 import type { CacheTimer } from '../cache-protocol.ts'
@@ -54,7 +55,7 @@ export class Saves {
   readonly #source: Source
   readonly #timeoutMs: number
   readonly #timers: StopTimers
-  readonly #lines = new Map<string, Line>()
+  readonly #lines = new RenewedMap<string, Line>()
   readonly #overdue = new OverdueSaves()
   /** Keys that are due, in order. */
   #ready = new Set<string>()
@@ -101,7 +102,7 @@ export class Saves {
 
   /** Saves all pending writes without their delay. @returns when all earlier writes are saved */
   async flush(): Promise<void> {
-    const saved = [...this.#lines].map(([key, line]) => {
+    const saved = [...this.#lines.entries()].map(([key, line]) => {
       const last = new Promise<void>((resolve, reject) => lastOf(line).writers.push({ resolve, reject }))
       this.#due(key)
       return last
@@ -111,7 +112,7 @@ export class Saves {
 
   /** Repeats the failed saves of some keys without their delay. @returns the keys of those saves */
   retryFailed(isWanted: (key: string) => boolean): string[] {
-    const keys = [...this.#lines].filter(([key, { failures }]) => failures > 0 && isWanted(key)).map(([key]) => key)
+    const keys = [...this.#lines.entries()].filter(([key, { failures }]) => failures > 0 && isWanted(key)).map(([key]) => key)
     for (const key of keys) this.#due(key)
     return keys
   }
@@ -302,7 +303,7 @@ export class Saves {
       await new Promise<void>((resolve) => {
         this.#endStop = resolve
         this.#timers.after(leftMs * (1 - HANDOVER_PART), resolve)
-        for (const [key, line] of this.#lines) {
+        for (const [key, line] of this.#lines.entries()) {
           line.failures = 0
           if (line.saving === null) this.#due(key)
           else this.#setTimer(line, this.#timeoutOf(line), () => line.giveUp(false))
@@ -324,7 +325,7 @@ export class Saves {
   async #handOver(): Promise<void> {
     this.#phase = 'stopped'
     const unsaved: [string, Cached][] = []
-    for (const [key, line] of this.#lines) {
+    for (const [key, line] of this.#lines.entries()) {
       line.timer?.cancel()
       if (this.#isAcknowledged(lastOf(line))) unsaved.push([key, lastOf(line).cached])
     }
