@@ -177,26 +177,16 @@ function grown(at: number, needed: number): number {
 
 function write(value: unknown, from: number, depth: number): number {
   const at = from > limit ? grown(from, 0) : from
-  switch (typeof value) {
-    case 'string':
-      return writeText(value, at)
-    case 'number':
-      return writeNumber(value, at)
-    case 'object':
-      if (value !== null) return writeObject(value, at, depth)
-      bytes[at] = 0xf6
-      return at + 1
-    case 'boolean':
-      bytes[at] = value ? 0xf5 : 0xf4
-      return at + 1
-    case 'undefined':
-      bytes[at] = 0xf7
-      return at + 1
-    case 'bigint':
-      return writeBigInteger(value, at)
-    default:
-      return NOT_ENCODED
-  }
+  // No `switch`, for which V8 would compute the name of the type.
+  if (typeof value === 'string') return writeText(value, at)
+  if (typeof value === 'number') return writeNumber(value, at)
+  if (typeof value === 'object' && value !== null) return writeObject(value, at, depth)
+  if (typeof value === 'bigint') return writeBigInteger(value, at)
+  if (typeof value === 'boolean') bytes[at] = value ? 0xf5 : 0xf4
+  else if (value === null) bytes[at] = 0xf6
+  else if (value === undefined) bytes[at] = 0xf7
+  else return NOT_ENCODED
+  return at + 1
 }
 
 function writeObject(value: object, from: number, depth: number): number {
