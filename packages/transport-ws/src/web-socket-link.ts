@@ -125,7 +125,8 @@ export class WebSocketLink implements Link {
     if (this.#isBlocked || socket.bufferedAmount + frame.length > highWaterBytes) {
       socket.send(frame, BINARY, () => this.#flushed())
       if (socket.bufferedAmount > highWaterBytes) this.#isBlocked = true
-    } else socket.send(frame, BINARY)
+    } else if (frame.length <= MAX_COPIED_BYTES) this.#wire.writeMessage(frame)
+    else socket.send(frame, BINARY)
     return !this.#isBlocked
   }
 
@@ -216,6 +217,9 @@ interface Ending {
   readonly reason: string
 }
 
+/** A message up to this size fits into Node's pool of buffers. */
+const MAX_COPIED_BYTES = 4_000
+
 const BINARY = { binary: true }
 
 /** Whether ws has rejected the bytes of the peer, as opposed to a failure of the socket. */
@@ -265,6 +269,25 @@ export class Wire {
     const isHere = remoteAddress === '127.0.0.1' && this.#port !== null
     if (!isHere && (remoteAddress === undefined || socket.localAddress !== remoteAddress)) return null
     return this.#port === null ? `${socket.localPort} to ${remotePort}` : `${remotePort} to ${this.#port}`
+  }
+
+  /**
+   * Writes a binary message of less than 64 KiB as one buffer (RFC 6455, 5.2). ws would write its head apart, which costs a lone
+   * ask more than this copy (`npm run bench -- hops --only=lone`). Without compression ws queues nothing, so the order holds.
+   */
+  writeMessage(payload: Uint8Array): void {
+    const { length } = payload
+    const isMasked = this.#port === null
+    const maskAt = length < 126 ? 2 : 4
+    const payloadAt = isMasked ? maskAt + 4 : maskAt
+    const message = Buffer.allocUnsafe(payloadAt + length)
+    message[0] = 0x82
+    message[1] = (isMasked ? 0x80 : 0) | Math.min(length, 126)
+    if (length >= 126) message.writeUInt16BE(length, 2)
+    // The mask of a dialled socket is zero: see `unmasked`.
+    if (isMasked) message.writeUInt32BE(0, maskAt)
+    message.set(payload, payloadAt)
+    this.socket.write(message)
   }
 
   /** Sends everything that is written in this turn at once. Each system call costs more than all else. */
