@@ -1,12 +1,22 @@
 import { promisify } from 'node:util'
-import { Client, credentials, type handleUnaryCall, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js'
+import {
+  Client,
+  credentials,
+  type handleUnaryCall,
+  Server,
+  ServerCredentials,
+  type ServiceDefinition,
+} from '@grpc/grpc-js'
 import { fromJSON } from '@grpc/proto-loader'
 import { cached, type Store, storeOf } from './by-hand.ts'
 import { HOST, type Order, type Start, TIMEOUT_MS } from './contestant.ts'
 
 /** A message as protobufjs describes it. A type in brackets is repeated. */
 function message(types: Readonly<Record<string, string | [string]>>) {
-  const fields = Object.entries(types).map(([name, type], i) => [name, { id: i + 1, ...(Array.isArray(type) ? { rule: 'repeated', type: type[0] } : { type }) }])
+  const fields = Object.entries(types).map(([name, type], i) => [
+    name,
+    { id: i + 1, ...(Array.isArray(type) ? { rule: 'repeated', type: type[0] } : { type }) },
+  ])
   return { fields: Object.fromEntries(fields) }
 }
 
@@ -22,7 +32,15 @@ const API = {
   Address: message({ street: 'string', city: 'string', zip: 'string', country: 'string' }),
   Customer: message({ name: 'string', email: 'string', address: 'Address' }),
   Line: message({ sku: 'string', title: 'string', quantity: 'uint32', cents: 'uint32', isGift: 'bool' }),
-  Order: message({ id: 'string', status: 'string', customer: 'Customer', lines: ['Line'], taxRate: 'double', createdAt: 'string', updatedAt: 'string' }),
+  Order: message({
+    id: 'string',
+    status: 'string',
+    customer: 'Customer',
+    lines: ['Line'],
+    taxRate: 'double',
+    createdAt: 'string',
+    updatedAt: 'string',
+  }),
 }
 const service = fromJSON({ nested: API }, { defaults: true }).Orders as ServiceDefinition
 /** Channelz and retries cost CPU time, and the bench needs neither. */
@@ -58,7 +76,9 @@ function clientOf(port: number): Store {
     new Promise((resolve, reject) => {
       const { path, requestSerialize, responseDeserialize } = service[name]!
       const options = { deadline: Date.now() + TIMEOUT_MS }
-      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, options, (error, answer) => (error ? reject(error) : resolve(answer)))
+      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, options, (error, answer) =>
+        error ? reject(error) : resolve(answer),
+      )
     })
   return { read: (id) => call('read', { id }), write: (order) => call('write', order) }
 }

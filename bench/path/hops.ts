@@ -1,7 +1,7 @@
 /** The programs of the bench `hops`: an echo actor behind an HTTP server, and an entity with a large state. */
 import { once } from 'node:events'
-import { Agent, createServer, get } from 'node:http'
-import { json } from 'node:stream/consumers'
+import { createServer } from 'node:http'
+import { connect, type Socket } from 'node:net'
 import { actor, createSystem, protocol } from '@troupe/core'
 import { entities, entity } from '@troupe/data'
 import { HOST, type Requests, type Start, TIMEOUT_MS } from './contestant.ts'
@@ -27,19 +27,28 @@ export const start: Start = async (role, ports) => {
   return {}
 }
 
+/** One request at a time on each connection. Node's own client is slower than its server, which would never be busy. */
 function httpClient(port: number): Requests {
-  const agent = new Agent({ keepAlive: true })
+  const idle: Socket[] = []
   return {
-    async read({ id }) {
-      const [response] = await once(get({ host: HOST, port, path: `/${id}`, agent }), 'response')
-      return json(response)
-    },
+    read: ({ id }) =>
+      new Promise((resolve) => {
+        const socket = idle.pop() ?? connect({ host: HOST, port, noDelay: true })
+        // The response is small, and arrives in one piece.
+        socket.once('data', (response) => {
+          idle.push(socket)
+          resolve(JSON.parse(response.toString().split('\r\n\r\n')[1]!))
+        })
+        socket.write(`GET /${id} HTTP/1.1\r\nHost: ${HOST}\r\n\r\n`)
+      }),
   }
 }
 
 async function largeEntity(): Promise<Requests> {
   const definition = entity(protocol<{ add: (index: number) => number }>('stock'), (ctx) => {
-    const state = ctx.state({ items: Array.from({ length: ITEMS }, (_, i) => ({ sku: `tea-${i}`, quantity: 100, cents: 450 })) })
+    const state = ctx.state({
+      items: Array.from({ length: ITEMS }, (_, i) => ({ sku: `tea-${i}`, quantity: 100, cents: 450 })),
+    })
     return { add: (index: number) => ++state.items[index]!.quantity }
   })
   const system = await createSystem({ name: 'entity', askTimeoutMs: TIMEOUT_MS, log: false })

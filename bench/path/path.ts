@@ -1,4 +1,14 @@
-import { type Bench, chosen, listOf, type Report, type RunOptions, ratiosOf, rotated, type Samples, samplesReport } from '../bench.ts'
+import {
+  type Bench,
+  chosen,
+  listOf,
+  type Report,
+  type RunOptions,
+  ratiosOf,
+  rotated,
+  type Samples,
+  samplesReport,
+} from '../bench.ts'
 import { bundle, COMMIT } from '../bundle.ts'
 import { install } from '../workflows/peers.ts'
 import { ROLES } from './contestant.ts'
@@ -62,7 +72,8 @@ export const path: Bench = {
 
 export const hops: Bench = {
   name: 'hops',
-  about: 'the CPU time of a remote ask with dates, a lone ask, an HTTP request to a remote actor, and a change of a large entity',
+  about:
+    'the CPU time of a remote ask with dates, a lone ask, an HTTP request to a remote actor, and a change of a large entity',
   rounds: 11,
   extra: { only: listOf(Object.keys(HOPS)), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
@@ -79,10 +90,17 @@ export const hops: Bench = {
 }
 
 /** Runs `use` while Troupe, its peers and the commit of `--before` are up. */
-async function deployed(own: Program, peers: readonly Program[], roles: readonly string[], { extra }: RunOptions, use: (columns: readonly Column[]) => Promise<void>): Promise<void> {
+async function deployed(
+  own: Program,
+  peers: readonly Program[],
+  roles: readonly string[],
+  { extra }: RunOptions,
+  use: (columns: readonly Column[]) => Promise<void>,
+): Promise<void> {
   const code = await bundle('path/process-main.ts')
   const plans = [{ name: 'troupe', program: own, code }, ...peers.map((name) => ({ name, program: name, code }))]
-  if (extra.before !== undefined) plans.push({ name: 'before', program: own, code: await bundle('path/process-main.ts', extra.before) })
+  if (extra.before !== undefined)
+    plans.push({ name: 'before', program: own, code: await bundle('path/process-main.ts', extra.before) })
   const columns = plans.map((plan) => ({ ...plan, deployment: new Deployment() }))
   try {
     for (const { deployment, code, program } of columns) await deployment.start(code, program, roles)
@@ -94,7 +112,12 @@ async function deployed(own: Program, peers: readonly Program[], roles: readonly
 }
 
 /** Measures the columns in turns, and divides the first by each of the others. */
-async function compare(row: string, load: Load, columns: readonly Column[], { rounds, quick }: RunOptions): Promise<Samples> {
+async function compare(
+  row: string,
+  load: Load,
+  columns: readonly Column[],
+  { rounds, quick }: RunOptions,
+): Promise<Samples> {
   const samples = new Map(columns.map((column): [Column, Sample[]] => [column, []]))
   if (!quick) for (const column of columns) await column.deployment.warmUp(column.load ?? load)
   for (let round = 0; round < rounds; round++)

@@ -34,7 +34,8 @@ async function obey(command: Command): Promise<number | object> {
     return user + system
   }
   if ('run' in command) return closedLoop(() => send(command.run), command.run.inFlight, command.forMs)
-  for (let n = 0; n < ORDERS; n += 50) await Promise.all(Array.from({ length: 50 }, () => send({ ...command.fill, request: 'write' })))
+  for (let n = 0; n < ORDERS; n += 50)
+    await Promise.all(Array.from({ length: 50 }, () => send({ ...command.fill, request: 'write' })))
   return ORDERS
 }
 

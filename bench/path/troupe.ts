@@ -17,7 +17,8 @@ export const start: Start = async (role, ports) => {
   if (role === 'backup' || role === 'primary') {
     const system = await systemOf(role, ports, role === 'primary' ? ['backup'] : [])
     const own = system.spawn(replica(new PrimaryBackup(), table, { timeoutMs: TIMEOUT_MS }))
-    if (role === 'primary') await appoint([own, await system.find(tableOf('backup'))], 1, { minimum: 2, timeoutMs: TIMEOUT_MS })
+    if (role === 'primary')
+      await appoint([own, await system.find(tableOf('backup'))], 1, { minimum: 2, timeoutMs: TIMEOUT_MS })
     system.register(tableOf(role), own)
     return {}
   }
@@ -51,7 +52,10 @@ async function caller(ports: Ports): Promise<Requests> {
       save: (_, order) => nodes.ask('write', order!),
     }),
   )
-  return { read: ({ id }) => orders.ask('get', id), write: (order) => orders.ask('set', { key: order.id, value: order }) }
+  return {
+    read: ({ id }) => orders.ask('get', id),
+    write: (order) => orders.ask('set', { key: order.id, value: order }),
+  }
 }
 
 function table() {

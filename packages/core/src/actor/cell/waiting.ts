@@ -1,6 +1,6 @@
-import type { RenewedSet } from '../../runtime/renewed.ts'
 import type { Fifo } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
+import type { RenewedSet } from '../../runtime/renewed.ts'
 import type { NestedAsk } from '../ask/nested-ask.ts'
 import type { OfferLine } from '../ask/offer.ts'
 import type { InterleavedTurn } from './interleaving.ts'

@@ -1,6 +1,5 @@
-import { RenewedMap } from '@troupe/core/internal'
 import { AskError, type Cancellable, type Context, type Ref, relayed } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, RenewedMap } from '@troupe/core/internal'
 import type { CacheTimer } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
 import type { Invalidation } from '../distributed/messages.ts'
@@ -112,7 +111,9 @@ export class Saves {
 
   /** Repeats the failed saves of some keys without their delay. @returns the keys of those saves */
   retryFailed(isWanted: (key: string) => boolean): string[] {
-    const keys = [...this.#lines.entries()].filter(([key, { failures }]) => failures > 0 && isWanted(key)).map(([key]) => key)
+    const keys = [...this.#lines.entries()]
+      .filter(([key, { failures }]) => failures > 0 && isWanted(key))
+      .map(([key]) => key)
     for (const key of keys) this.#due(key)
     return keys
   }
