@@ -319,6 +319,20 @@ slowTest('the bench of replicas measures a lost backup and a distant one [real t
   t.true(distantMedianMs >= 75)
 })
 
+slowTest('the bench of the path reads the orders that it has written', async (t) => {
+  const { status, out, err } = await called(
+    'path',
+    '--quick',
+    '--rounds=1',
+    '--peers=none',
+    '--only=read64dates',
+    '--json',
+  )
+
+  t.is(status, 0, err)
+  t.true(JSON.parse(out)['read64dates: CPU µs'] > 0)
+})
+
 slowTest('the bench of replication compares a Raft group with etcd, or says that there is none', async (t) => {
   const { status, out, err } = await called('replication', '--quick', '--rounds=1', '--json')
 
