@@ -79,4 +79,8 @@ export class RenewedSet<T> extends RenewedMap<T, T> {
   add(item: T): void {
     this.set(item, item)
   }
+
+  [Symbol.iterator](): Iterator<T> {
+    return this.values()
+  }
 }

@@ -666,7 +666,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (waiting !== null) {
       waiting.busy = false
       waiting.turn = null
-      for (const { origin } of waiting.interleavedTurns?.values() ?? []) origin?.abandoned('stopped')
+      for (const { origin } of waiting.interleavedTurns ?? []) origin?.abandoned('stopped')
       waiting.interleavedTurns = null
     }
     this.takeOrigin()?.abandoned('stopped')

@@ -74,7 +74,7 @@ export class Resources {
 
   /** The timers and watches that may still send the actor a message. */
   get senders(): readonly object[] {
-    return [...this.#timers.values(), ...this.keyedTimers.values(), ...this.#watches.values()]
+    return [...this.#timers, ...this.keyedTimers.values(), ...this.#watches.values()]
   }
 
   startTimer(name: string, payload: unknown, delayMs: number, periodMs: number): Cancellable {
@@ -157,11 +157,11 @@ export class Resources {
   /** Ends all of it. @param actorEnds the incarnation is the actor's last one */
   end(actorEnds: boolean): void {
     this.abort()
-    for (const timer of this.#timers.values()) timer.cancel()
+    for (const timer of this.#timers) timer.cancel()
     for (const timer of this.keyedTimers.values()) timer.cancel()
     for (const watch of this.#watches.values()) watch.end()
     for (const link of this.#links.values()) link.end(actorEnds)
-    for (const reply of this.#owed.values()) reply.abandon()
+    for (const reply of this.#owed) reply.abandon()
     for (const unsubscribe of this.subscriptions) unsubscribe()
     // One still under way has been given up.
     this.#cleanUps?.giveUp()
