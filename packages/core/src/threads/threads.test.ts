@@ -3,20 +3,36 @@ import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { threadId } from 'node:worker_threads'
 import test from 'ava'
 import { nodeOptions } from '../../../../scripts/run-typescript.mjs'
+import { cachedBuild } from '../../../../scripts/testing/cached-build.ts'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor, alwaysResume, createSystem, stopOnFailure } from '../index.ts'
-import { fragile, impatient, small, twins, worker } from '../testing/threads/worker.ts'
 import { watchEnds } from '../testing/world.ts'
 import { manualRuntime } from '../testing.ts'
 import { threaded, transfer } from '../threads.ts'
 import { Progress } from './progress.ts'
 
-// The tests are serial, because each new thread compiles the sources, and an ask has to wait for that.
+const bundled = realpathSync(mkdtempSync(fileURLToPath(new URL('../../node_modules/.threads-', import.meta.url))))
+const source = new URL('../testing/threads/worker.ts', import.meta.url)
+const outfile = join(bundled, 'worker.mjs')
+const entryPoints = [fileURLToPath(source)]
+await cachedBuild(bundled, {
+  entryPoints,
+  outfile,
+  bundle: true,
+  packages: 'external',
+  format: 'esm',
+  target: 'node20',
+})
+source.searchParams.set('bundle', pathToFileURL(outfile).href)
+const { fragile, impatient, small, twins, worker } = await import(source.href)
+test.after.always(() => rmSync(bundled, { recursive: true }))
+
+// The tests are serial, so that a spinning thread starves no other.
 
 async function start(t, options = {}) {
   const lines = []

@@ -4,6 +4,9 @@ import { actor, protocol, type Ref, stopOnFailure } from '../../index.ts'
 import { MAX_NOTICES, Progress } from '../../threads/progress.ts'
 import { threaded, transfer } from '../../threads.ts'
 
+/** The test names a bundle of this file. A thread needs over a second to load the sources. */
+const MODULE = new URL(import.meta.url).searchParams.get('bundle') ?? import.meta.url
+
 type Messages = Record<string, (payload?: never) => unknown>
 
 function define(id: string, overdueHandlerMs: number, options: object = {}) {
@@ -79,14 +82,11 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
   )
 }
 
-export const worker = threaded(import.meta.url, define('worker', 30_000))
-export const impatient = threaded(import.meta.url, define('impatient', 200))
-export const small = threaded(import.meta.url, define('small', 30_000), {
+export const worker = threaded(MODULE, define('worker', 30_000))
+export const impatient = threaded(MODULE, define('impatient', 200))
+export const small = threaded(MODULE, define('small', 30_000), {
   maxQueued: 3,
   resourceLimits: { maxOldGenerationSizeMb: 96 },
 })
-export const fragile = threaded(
-  import.meta.url,
-  define('fragile', 30_000, { supervise: stopOnFailure, interleave: ['where'] }),
-)
-export const twins = [1, 2].map(() => threaded(import.meta.url, define('twin', 30_000)))
+export const fragile = threaded(MODULE, define('fragile', 30_000, { supervise: stopOnFailure, interleave: ['where'] }))
+export const twins = [1, 2].map(() => threaded(MODULE, define('twin', 30_000)))
