@@ -184,9 +184,13 @@ class Request extends PortOrigin {
     this.end(['done', this.id])
   }
 
+  /** A tell ends only in `handled`. If it stops the actor, it keeps the process alive until the thread has exited. */
   override settle(value: unknown): void {
-    if (this.#dueMs === null) this.drop()
-    else super.settle(value)
+    if (this.#dueMs !== null) super.settle(value)
+  }
+
+  override fail(error: Error, reason: 'handler' | 'refused'): void {
+    if (this.#dueMs !== null) super.fail(error, reason)
   }
 
   override undelivered(reason: DeadLetterReason, cause?: Error): boolean {

@@ -359,7 +359,8 @@ export class Thread implements LinkListener {
     }
     const overdue = this.#overdue(nowMs)
     if (overdue !== null) return void this.end(overdue)
-    this.#nextCheck = this.load === 0 ? null : this.#cell.host.timers.after(CHECK_MS, () => this.#check())
+    const isAtRest = this.load === 0 && this.#phase !== 'stopped'
+    this.#nextCheck = isAtRest ? null : this.#cell.host.timers.after(CHECK_MS, () => this.#check())
   }
 
   #overdue(nowMs: number): HandlerOverdueError | null {
