@@ -660,7 +660,6 @@ const FIRST_SEEDS = {
   'stream-skips-rows': 3,
   'stream-outlives-forget': 8,
   'followers-stay': 8,
-  'step-before-the-save': 3,
   'clocks-are-not-compared': 59,
 }
 
