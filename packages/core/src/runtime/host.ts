@@ -11,11 +11,13 @@ const realSetTimeout = /* @__PURE__ */ Reflect.get(globalThis, 'setTimeout')
 interface HostProcess {
   readonly versions?: Readonly<Record<string, string | undefined>>
   nextTick(task: () => void): void
+  on?(event: 'exit', listener: () => void): void
+  off?(event: 'exit', listener: () => void): void
 }
 
 /** Node empties the queue of promise reactions before it returns to that of `nextTick`. Other hosts only imitate that function. */
 const nextTickOfNode = /* @__PURE__ */ (() => {
-  const { process } = globalThis as { readonly process?: HostProcess }
+  const process = hostProcess()
   const { node, bun, deno } = process?.versions ?? {}
   if (node === undefined || bun !== undefined || deno !== undefined) return undefined
   const { nextTick } = process!
@@ -57,7 +59,8 @@ class HostScheduler implements Scheduler {
   readonly afterReactions = nextTickOfNode
   /** Browsers have no `setImmediate`. */
   readonly #turns = typeof setImmediate === 'function' ? null : new MessageTurns(new MessageChannel())
-  readonly afterCallbacks = this.#turns === null ? (task: () => void): void => this.yield(task) : undefined
+  /** A fake `setImmediate` of Vitest or Jest, installed before this module was loaded, has a `clock`. It would hold frames forever. */
+  readonly afterCallbacks = this.#turns === null && !('clock' in setImmediate) ? atEndOfIteration : undefined
   #detached: (() => void)[] = []
   #startDetached = this.#prepareDetached()
 
@@ -98,6 +101,25 @@ class HostScheduler implements Scheduler {
   afterRealTime(delayMs: number, task: () => void): void {
     if (setTimeout !== realSetTimeout) realSetTimeout(task, delayMs)
   }
+}
+
+/** The tasks of all systems, which share one listener of the process. */
+const endOfIteration: (() => void)[] = []
+
+/** `process.exit` also ends an iteration. */
+function atEndOfIteration(task: () => void): void {
+  if (endOfIteration.push(task) > 1) return
+  setImmediate(endIteration)
+  hostProcess()?.on?.('exit', endIteration)
+}
+
+function endIteration(): void {
+  hostProcess()?.off?.('exit', endIteration)
+  for (const task of endOfIteration.splice(0)) task()
+}
+
+function hostProcess(): HostProcess | undefined {
+  return (globalThis as { readonly process?: HostProcess }).process
 }
 
 class HostRandom implements Random {
