@@ -279,7 +279,7 @@ export class ActorEndedError extends TroupeError {
   }
 }
 
-/** Values of an observed output were lost between two nodes. */
+/** Values of an observed output were lost between two nodes, or a full mailbox has rejected values of `into`. */
 export class ValuesLostError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.ValuesLostError')
   override readonly name = 'ValuesLostError'
@@ -291,7 +291,7 @@ export class ValuesLostError extends TroupeError {
   constructor(target: string, output: string, count: number | null) {
     const loss = count === null ? 'may have lost values' : `has lost ${count} of its values`
     super(
-      `the output "${output}" of ${target} ${loss}, because a connection broke or did not keep up; read the state again, or pass onLost to observe`,
+      `the stream "${output}" of ${target} ${loss}, because a connection broke or a queue was full; read the state again, or pass onLost to observe`,
     )
     this.count = count
     this.target = target
@@ -316,6 +316,8 @@ export interface IntoOptions<P> {
  * `ctx.onStop(() => subscription.unsubscribe())`. There is no backpressure: a fast source fills the mailbox. `next`
  * throws {@link NotSerializableError} as `tell` does, for a value that cannot be encoded for another node.
  *
+ * Lost values become dead letters. If a local mailbox has rejected any, `error` gets a {@link ValuesLostError} instead of `complete`.
+ *
  * @param name the message, whose payload is the value; a message without a payload accepts any value
  * @throws {UnknownOptionError | InvalidOptionError} for options that are wrong
  */
@@ -331,10 +333,26 @@ export function into(
 ): NextObserver<unknown> {
   checkOptions('into', options, { error: is.string, complete: is.string })
   const { error, complete } = options
+  let rejected = 0
+  const next = (value: unknown): void => {
+    if (ref.tell(name, value)) return
+    rejected++
+    // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
+    innerRef(ref).deliver(name, value, null)
+  }
+  const end = (message: string, payload?: Error): void => {
+    if (ref.tell(message, payload)) return
+    // The offer fails only if the actor stops.
+    ref.offer(message, payload, { timeoutMs: Number.POSITIVE_INFINITY }).catch(() => {})
+  }
+  const completed = (message: string): void => {
+    if (rejected > 0 && error !== undefined) end(error, new ValuesLostError(String(ref), name, rejected))
+    else end(message)
+  }
   return {
-    next: (value) => ref.tell(name, value),
-    ...(error !== undefined && { error: (thrown: unknown) => ref.tell(error, toError(thrown)) }),
-    ...(complete !== undefined && { complete: () => ref.tell(complete, undefined) }),
+    next,
+    ...(error !== undefined && { error: (thrown: unknown) => end(error, toError(thrown)) }),
+    ...(complete !== undefined && { complete: () => completed(complete) }),
   }
 }
 

@@ -19,7 +19,16 @@ import {
   timer,
   timestamp,
 } from 'rxjs'
-import { type ActorSystem, actor, type LogSink, oneForOne, protocol, type Ref, type SystemEvent } from '../index.ts'
+import {
+  type ActorSystem,
+  actor,
+  bounded,
+  type LogSink,
+  oneForOne,
+  protocol,
+  type Ref,
+  type SystemEvent,
+} from '../index.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import {
   events,
@@ -418,6 +427,26 @@ test('into sends the end and the error of the source as the messages given for t
   await runtime.settle()
 
   t.deepEqual(got, [1, 'done', 'dry', 'thrown: "a string"'])
+})
+
+test('into reports the values that a full mailbox rejects, and its end waits for room', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'into', runtime, log: false })
+  const got = []
+  const letters = []
+  events(system, 'dead-letter').subscribe((letter) => letters.push(letter))
+  const note = (value) => void got.push(value)
+  const definition = actor('sink', () => ({ value: note, failed: note, done: () => note('done') }))
+  const sink = system.spawn(definition, { mailbox: bounded({ capacity: 2 }) })
+
+  for (const source of [of(1, 2), of(3, 4, 5)]) {
+    source.subscribe(into(sink, 'value', { error: 'failed', complete: 'done' }))
+    await runtime.settle()
+  }
+
+  t.like(got.pop(), { code: 'VALUES_LOST', count: 1 })
+  t.deepEqual(got, [1, 2, 'done', 3, 4])
+  t.is(letters.length, 1)
 })
 
 test('into rejects an unknown option', async (t) => {
