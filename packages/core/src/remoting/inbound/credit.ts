@@ -22,6 +22,8 @@ const WORTH_ACCOUNTS = 64
 /** Maximum of unhandled messages of one peer for all actors, and of their bytes; then its messages are dead letters. */
 const MAX_BYTES = 64 * 1024 * 1024
 const MAX_MESSAGES = 262_144
+/** A node's offers have resolved at their sender, so they are dead letters only at this multiple of those limits. */
+const OFFER_HEADROOM = 4
 /** Approximate memory of an array or a map, in bytes. An empty one is a byte on the wire. */
 const OBJECT_BYTES = 64
 
@@ -117,8 +119,9 @@ export class CreditLedger {
    * Whether too many messages of the peer wait, or too many of all clients for this actor. Then new ones are dead
    * letters.
    */
-  isFullFor(to: number): boolean {
-    if (this.#owed > MAX_MESSAGES || this.#owedBytes + this.#extra > MAX_BYTES) return true
+  isFullFor(to: number, isOfferOfNode = false): boolean {
+    const factor = isOfferOfNode ? OFFER_HEADROOM : 1
+    if (this.#owed > factor * MAX_MESSAGES || this.#owedBytes + this.#extra > factor * MAX_BYTES) return true
     return this.#clients?.isFull(to, this.#owedBytes) === true
   }
 

@@ -279,8 +279,7 @@ export class Receiver {
     sizeBytes: number,
     objects: number,
   ): void {
-    // A node has told its caller that the offer is queued. The credit of each actor still limits such messages.
-    const hasRoom = (isOffered && !this.#scope.isStranger) || !this.#credit.isFullFor(account.to)
+    const hasRoom = !this.#credit.isFullFor(account.to, isOffered && !this.#scope.isStranger)
     if (hasRoom && isOffered) return void this.#offer(target, head, payload, account, sizeBytes, objects)
     if (isOffered) this.#credit.offerEnded(account)
     const isKept = hasRoom && target.enqueue(head, payload)
