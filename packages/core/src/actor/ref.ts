@@ -53,8 +53,8 @@ export interface Ref<P> extends AnyRef {
    * ref.offer(...)`. Its place in the order is that of the moment it is queued; offers are queued in the order they
    * were made, and no tell gets the room they wait for.
    *
-   * It does not time out while the receiver takes messages. The offers of one node to an actor on another are at most three
-   * times the mailbox's capacity ahead, and at most 4,096 messages or 4 MiB.
+   * By default it does not time out while the receiver takes messages. The offers of one node to an actor on another are then
+   * at most three times the mailbox's capacity ahead. If that actor stalls, they run up to 4,096 messages or 4 MiB ahead.
    *
    * An actor whose handler awaits an offer to itself waits in vain: it must go on for room to come about.
    *

@@ -43,8 +43,11 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
     window.early++
     return unsent.delete(offer)
   }
-  const precede = (): boolean => {
-    for (const offer of unsent.keys()) if (!queue(offer)) return false
+  const precede = (last?: Offer): boolean => {
+    for (const offer of unsent.keys()) {
+      if (!queue(offer)) return false
+      if (offer === last) break
+    }
     return true
   }
   return {
@@ -57,8 +60,15 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
         window.sent++
       }
       unsent.set(offer, item)
+      offer.onStall = (stallMs) => {
+        if (!expectsReports() || window.hasRoom(capacity || 1)) return false
+        window.widen(now(), stallMs)
+        line.progressMs = now()
+        admit(line)
+        return true
+      }
       offer.withdraw = (reason) => {
-        if (reason === 'timeout' && !capacity) precede()
+        if (reason === 'timeout' && unsent.has(offer)) precede(offer)
         if (unsent.delete(offer)) return true
         window.early--
         return false
@@ -70,7 +80,7 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
       if (window.sent > 0) line.progressMs = now()
     },
     reported(arrived, waiting, reported) {
-      window.reported(arrived, waiting)
+      window.reported(arrived, waiting, now())
       capacity = reported
       line.progressMs = now()
       if (capacity === GONE) refuse(line, 'stopped')

@@ -81,6 +81,8 @@ export interface Offer {
   line?: OfferLine
   /** Whether the sender, a server, has been told that the message is queued. */
   isPromised?: boolean
+  /** Called when the receiver has made no progress for `stallMs`. If it returns true, the offer continues to wait. */
+  onStall?(stallMs: number): boolean
   /** Called at the end of the wait. If it returns false, the message is queued already, and the offer resolves. */
   withdraw?(reason: OfferFailureReason | null): boolean
   /**

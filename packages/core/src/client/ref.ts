@@ -244,7 +244,18 @@ export function offer(
       const detail = cause instanceof Error ? cause.message : `${reason}; ${MORE}`
       rejectWith(() => new OfferError(String(ref), message, reason, detail, { cause }))
     })
-    stopWaiting = limited(page, options.signal, offer.end, () => options.timeoutMs ?? page.askTimeoutMs, offer)
+    const { signal, timeoutMs } = options
+    const deadlineMs = page.now() + (timeoutMs ?? Infinity)
+    const stallMs = Math.min(timeoutMs ?? Infinity, page.askTimeoutMs)
+    const extraMs = (): number => {
+      const untilStallMs = offer.line!.progressMs + stallMs - page.now()
+      const isStuck = untilStallMs <= 0 && !offer.onStall?.(stallMs)
+      if (offer.isOver || (isStuck && timeoutMs === undefined)) return 0
+      const leftMs = deadlineMs - page.now()
+      if (timeoutMs !== undefined && !offer.onStall) return leftMs
+      return Math.min(leftMs, untilStallMs > 0 ? untilStallMs : stallMs)
+    }
+    stopWaiting = limited(page, signal, offer.end, () => stallMs, extraMs)
     if (offer.isOver) return stopWaiting()
     try {
       join(offer)
@@ -265,7 +276,7 @@ function check(where: 'ask' | 'offer', message: string, options: AskOptions): vo
  * Calls `onEnd` after a timeout or an abort. The time begins when the message leaves, which may be long after the call.
  *
  * @param waitMs the timeout, read when the time begins
- * @param offer its time begins again whenever its receiver makes progress
+ * @param extraMs called when the time is up; a positive result extends it
  * @returns cancels both
  */
 function limited(
@@ -273,12 +284,12 @@ function limited(
   signal: AbortSignal | undefined,
   onEnd: (reason: 'timeout' | 'aborted', cause?: unknown) => void,
   waitMs: () => number,
-  offer?: Offer,
+  extraMs?: () => number,
 ): () => void {
   let timer: Cancellable | undefined
   let isOver = false
   const expire = (): void => {
-    const leftMs = offer?.line ? offer.line.progressMs + waitMs() - page.now() : 0
+    const leftMs = extraMs?.() ?? 0
     if (leftMs > 0) timer = page.after(leftMs, expire)
     else onEnd('timeout')
   }

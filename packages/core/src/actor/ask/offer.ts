@@ -7,8 +7,8 @@ import { MAY_PASS, UNDELIVERED } from './ask.ts'
 /** Options of one offer. */
 export interface OfferOptions {
   /**
-   * How long to wait while the receiver takes no message, in ms. Default: the system's `askTimeoutMs`, 5,000. Use `signal` to
-   * limit the whole wait.
+   * The longest wait for room, in ms. By default an offer waits until the receiver has taken no message for the system's
+   * `askTimeoutMs`, 5,000.
    */
   readonly timeoutMs?: number
   /** Aborting it ends the wait at once. The offer rejects, unless the message is queued already. */
@@ -17,7 +17,7 @@ export interface OfferOptions {
 
 /** Why an offered message was not queued. */
 export type OfferFailureReason =
-  /** The receiver took no message within the timeout. */
+  /** No room in time. */
   | 'timeout'
   /** The caller's signal. */
   | 'aborted'
@@ -85,6 +85,12 @@ export class PendingOffer extends Deadline {
   withdraw: ((reason: OfferFailureReason) => boolean) | null = null
   /** Whether the sender, on another node, has been told that the message is queued. */
   isPromised = false
+  /** Whether the caller has limited the whole wait. Otherwise `timeoutMs` counts from the receiver's last progress. */
+  hasDeadline = false
+  /** Called when the receiver has made no progress for `stallMs`. If it returns true, the offer continues to wait. */
+  onStall: ((stallMs: number) => boolean) | null = null
+  #stallMs = Number.POSITIVE_INFINITY
+  #deadlineMs = Number.POSITIVE_INFINITY
   #timers: TimerQueue | null = null
   line: OfferLine | null = null
   before: PendingOffer | null = null
@@ -102,9 +108,13 @@ export class PendingOffer extends Deadline {
     this.queued = queued as Promise<void>
   }
 
-  startTimeout(timers: TimerQueue): void {
+  /** @param stallMs the time without progress until `onStall`, unless the timeout is shorter */
+  startTimeout(timers: TimerQueue, hasDeadline: boolean, stallMs: number = this.timeoutMs): void {
     this.#timers = timers
-    timers.add(this, this.timeoutMs)
+    this.hasDeadline = hasDeadline
+    this.#stallMs = Math.min(stallMs, this.timeoutMs)
+    if (hasDeadline) this.#deadlineMs = Math.ceil(timers.nowMs() + this.timeoutMs)
+    timers.add(this, this.#stallMs)
   }
 
   /** Ends the wait when the caller's signal says so. */
@@ -135,9 +145,14 @@ export class PendingOffer extends Deadline {
   }
 
   expire(): void {
-    const dueMs = Math.ceil((this.line?.progressMs ?? Number.NEGATIVE_INFINITY) + this.timeoutMs)
-    if (dueMs > this.due) this.#timers!.addAt(this, dueMs)
-    else this.reject('timeout')
+    const timers = this.#timers!
+    const stallsAtMs = Math.ceil((this.line?.progressMs ?? Number.NEGATIVE_INFINITY) + this.#stallMs)
+    const isStalled = stallsAtMs <= this.due
+    const isStuck = isStalled && this.onStall?.(this.#stallMs) !== true
+    if (this.#settled) return
+    if (this.hasDeadline ? this.due >= this.#deadlineMs : isStuck) return void this.reject('timeout')
+    const nextMs = isStalled ? Math.ceil(timers.nowMs() + this.#stallMs) : stallsAtMs
+    timers.addAt(this, Math.min(nextMs, this.#deadlineMs))
   }
 
   #end(): boolean {
@@ -148,6 +163,7 @@ export class PendingOffer extends Deadline {
     this.line?.remove(this)
     this.put = null
     this.withdraw = null
+    this.onStall = null
     return true
   }
 }

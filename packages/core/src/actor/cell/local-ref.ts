@@ -91,7 +91,7 @@ export class LocalRef<P> extends ActorRef<P> {
       pending.reject(obstacle, options?.signal?.reason)
       return pending.queued
     }
-    pending.startTimeout(host.timers)
+    pending.startTimeout(host.timers, options?.timeoutMs !== undefined)
     if (options?.signal !== undefined) pending.listen(options.signal)
     this.#cell.waitForRoom(pending, payload)
     return pending.queued

@@ -45,6 +45,7 @@ async function connected(t, way, dialect = DIALECT, network = undefined) {
         done.push(value.length ?? value)
         if (workMs > 0) return ctx.sleep(workMs)
       },
+      pause: (ms) => ctx.sleep(ms),
       count: () => done.length,
     }))
     const local = to.system.spawn(definition, capacity && { mailbox: bounded({ capacity }) })
@@ -57,11 +58,11 @@ async function connected(t, way, dialect = DIALECT, network = undefined) {
   return { world, from, to, lend, consumer, cut, restore: () => world.network.restore('memory://a', 'memory://b') }
 }
 
-function produce({ ref, done }, values) {
+function produce({ ref, done }, values, options = undefined) {
   const state = { accepted: 0, lead: 0, failure: null }
   const loop = async () => {
     for (const value of values) {
-      await ref.offer('put', value)
+      await ref.offer('put', value, options)
       state.lead = Math.max(state.lead, ++state.accepted - done.length)
     }
   }
@@ -85,12 +86,63 @@ for (const way of ['within a node', 'within a page', ...REMOTE]) {
 
   test(`${way}: an offer to a stuck consumer times out, and never arrives`, async (t) => {
     const { world, consumer } = await connected(t, way)
-    const sink = await consumer(6_000, 1)
-    const producer = produce(sink, range(10))
-    await world.time.advance(30_000)
+    const sink = await consumer(0, 1)
+    sink.local.tell('pause', 90_000)
+    const producer = produce(sink, new Array(20).fill(new Uint8Array(900_000)))
+    await world.time.advance(100_000)
     t.is(producer.failure, 'timeout')
-    t.deepEqual(sink.done, range(producer.accepted))
+    t.is(sink.done.length, producer.accepted)
   })
+
+  test(`${way}: timeoutMs limits the whole wait of an offer`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const { ref, done } = await consumer(400, 1)
+    const offers = Promise.allSettled(range(12).map((n) => ref.offer('put', n, { timeoutMs: 1_000 })))
+    const accepted = (await world.during(offers, 1_100)).filter(({ status }) => status === 'fulfilled')
+    await world.time.advance(5_000)
+    t.is(accepted.length, REMOTE.includes(way) ? 12 : 4)
+    t.deepEqual(done, range(accepted.length))
+  })
+}
+
+for (const way of REMOTE) {
+  test(`${way}: offers follow a consumer whose handlers outlast the timeout`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const sink = await consumer(9_000, 1)
+    const producer = produce(sink, range(15))
+    await world.time.advance(135_000)
+    t.deepEqual(producer, { accepted: 15, lead: 5, failure: null })
+    t.deepEqual(sink.done, range(15))
+  })
+
+  test(`${way}: offers outlast a pause of their consumer, and then return to their bound`, async (t) => {
+    const { world, consumer } = await connected(t, way)
+    const sink = await consumer(100, 1)
+    sink.local.tell('pause', 22_000)
+    const producer = produce(sink, range(200))
+    await world.time.advance(32_050)
+    t.deepEqual([producer.failure, producer.accepted - sink.done.length], [null, 3])
+  })
+
+  for (const options of [undefined, { timeoutMs: 500 }, { timeoutMs: Infinity }])
+    test(`${way}: two actors that offer to each other finish, with timeoutMs ${options?.timeoutMs}`, async (t) => {
+      const { world, from, to, lend } = await connected(t, way)
+      let hits = 0
+      const player = actor('player', (ctx) => ({
+        async serve({ other, isFirst }) {
+          if (isFirst) other.tell('serve', { other: ctx.self })
+          for (const _ of range(30)) await other.offer('hit', { other: ctx.self, left: 2 }, options)
+        },
+        async hit({ other, left }) {
+          hits++
+          if (left > 0) await other.offer('hit', { other: ctx.self, left: left - 1 }, options)
+        },
+      }))
+      const spawn = ({ system }) => system.spawn(player, { mailbox: bounded({ capacity: 4 }) })
+      spawn(from).tell('serve', { other: await lend(spawn(to)), isFirst: true })
+      await world.time.advance(25_000)
+      t.is(hits, 180)
+    })
 }
 
 for (const way of REMOTE) {
@@ -204,6 +256,19 @@ for (const way of REMOTE) {
     })
   }
 
+  test(`${way}: an observer continues over a short outage, and completes`, async (t) => {
+    const { world, local, seen, cut, restore } = await observed(t)
+    local.tell('dump', 2)
+    await world.time.advance(10)
+    await cut()
+    restore()
+    await world.time.advance(3_000)
+    local.tell('dump', 2)
+    local.tell('complete')
+    await world.time.advance(10)
+    t.deepEqual(seen, { values: 4, end: 'complete' })
+  })
+
   if (way !== 'node to node') continue
   slowTest('onLost accepts a gap by returning, and ends the subscription by throwing', async (t) => {
     for (const throws of [false, true]) {
@@ -274,7 +339,7 @@ test('the notice of a producer’s stop follows its accepted offers', async (t) 
   await world.stop()
 })
 
-slowTest('large offers to many slow actors are never dead letters', async (t) => {
+slowTest('large offers to many slow actors may exceed the 64 MiB of other messages', async (t) => {
   const { world, to, consumer } = await connected(t, 'node to node')
   const sinks = []
   for (const _ of range(24)) sinks.push(await consumer(1_000, 8))
@@ -282,4 +347,18 @@ slowTest('large offers to many slow actors are never dead letters', async (t) =>
   await world.time.advance(8_000)
   t.is(eventsOf(to, 'dead-letter').length, 0)
   t.true(sinks.every(({ done }) => done.length === 5))
+})
+
+slowTest('at most 256 MiB of a node’s offers wait for stuck actors (law 19)', async (t) => {
+  const { world, to, consumer } = await connected(t, 'node to node')
+  const payload = new Uint8Array(4 * MIB - 1_000)
+  const refs = []
+  for (const _ of range(34)) {
+    const { local, ref } = await consumer(0, 8)
+    local.tell('pause', 60_000)
+    refs.push(ref)
+  }
+  for (const ref of [...refs, ...refs]) await world.during(ref.offer('put', payload))
+  await world.time.advance(1_000)
+  t.is(eventsOf(to, 'dead-letter').length, 4)
 })

@@ -1,6 +1,6 @@
 import { type OfferFailureReason, OfferLine, type PendingOffer } from '../../actor/ask/offer.ts'
+import type { CellHost } from '../../actor/cell/cell-host.ts'
 import { MalformedFrameError } from '../../errors.ts'
-import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import { EVERYBODY, type To } from '../wire/envelopes.ts'
 import { GONE, UNBOUNDED } from '../wire/offer-window.ts'
 import type { Lane } from './lanes.ts'
@@ -9,6 +9,8 @@ import type { SendQueue } from './send-queue.ts'
 
 /** Maximum of remembered capacities for one peer. Learning one again takes a round trip. */
 const MAX_CAPACITIES = 1_024
+/** The stalls of one peer's actors cause at most one warning in this time, in ms. */
+const WARN_MS = 60_000
 
 /** The messages of a lane's waiting offers that are not in the send queue, in order. */
 type Unsent = Map<PendingOffer, OutgoingMessage>
@@ -19,13 +21,14 @@ type Unsent = Map<PendingOffer, OutgoingMessage>
  */
 export class Offers {
   readonly #queue: SendQueue
-  readonly #timers: Pick<TimerQueue, 'nowMs'>
+  readonly #host: Pick<CellHost, 'timers' | 'logger'>
   /** Lanes with waiting offers, and some that had them. */
   readonly #lanes = new Map<Lane, Unsent>()
   /** Reported capacities of mailboxes. They outlive the lanes. */
   readonly #capacities = new Map<To, number>()
   /** The lane whose first offer waits for room in the send queue. */
   #starved: Lane | null = null
+  #warnedMs = Number.NEGATIVE_INFINITY
   readonly #expectsReports: () => boolean
   readonly #onQueued: () => void
 
@@ -35,12 +38,12 @@ export class Offers {
    */
   constructor(
     queue: SendQueue,
-    timers: Pick<TimerQueue, 'nowMs'>,
+    host: Pick<CellHost, 'timers' | 'logger'>,
     expectsReports: () => boolean,
     onQueued: () => void,
   ) {
     this.#queue = queue
-    this.#timers = timers
+    this.#host = host
     this.#expectsReports = expectsReports
     this.#onQueued = onQueued
   }
@@ -61,17 +64,18 @@ export class Offers {
     this.#lanes.set(lane, unsent)
     message.compact()
     unsent.set(offer, message)
+    offer.onStall = (stallMs) => this.#widen(lane, message, stallMs)
     offer.withdraw = (reason) => {
-      // The mailbox may have had room all the time.
-      if (reason === 'timeout' && !this.#capacities.has(lane.to)) {
-        this.#queueEarly(lane, unsent)
+      // The window only delays an offer. It fails for lack of credit, or of room in the send queue.
+      if (reason === 'timeout' && unsent.has(offer)) {
+        this.#queueEarly(lane, unsent, offer)
         this.#onQueued()
       }
       if (unsent.delete(offer)) return true
       lane.window.early--
       return false
     }
-    lane.offers ??= new OfferLine(this.#timers)
+    lane.offers ??= new OfferLine(this.#host.timers)
     lane.offers.add(offer, () => {
       if (!this.#hasRoom(lane)) return false
       if (unsent.has(offer)) return this.#push(lane, message) && unsent.delete(offer)
@@ -127,7 +131,7 @@ export class Offers {
       throw new MalformedFrameError(`received an invalid report of room for actor ${to}`)
     const lane = this.#queue.lanes.known(to)
     if (lane === null) return
-    lane.window.reported(arrived, waiting)
+    lane.window.reported(arrived, waiting, this.#host.timers.nowMs())
     if (capacity === GONE) lane.offers?.rejectAll('stopped')
     else this.#capacities.set(to, capacity)
     if (this.#capacities.size > MAX_CAPACITIES) this.#capacities.delete(this.#capacities.keys().next().value!)
@@ -147,6 +151,21 @@ export class Offers {
     this.admit()
   }
 
+  /** @returns false if the offers wait for something other than their window */
+  #widen(lane: Lane, { target }: OutgoingMessage, stallMs: number): boolean {
+    if (lane.holdsOffers || this.#hasRoom(lane) || !this.#expectsReports()) return false
+    const nowMs = this.#host.timers.nowMs()
+    lane.window.widen(nowMs, stallMs)
+    lane.offers!.progressed()
+    this.#admit(lane)
+    this.#onQueued()
+    if (nowMs - this.#warnedMs < WARN_MS) return true
+    this.#warnedMs = nowMs
+    const stall = `${target} has taken no message for ${stallMs} ms`
+    this.#host.logger('/').warn(`${stall}, so offers run further ahead of its mailbox; check why the actor is busy`)
+    return true
+  }
+
   #hasRoom(lane: Lane): boolean {
     const capacity = this.#capacities.get(lane.to) ?? (lane.isCounted && this.#expectsReports() ? 1 : UNBOUNDED)
     return capacity >= UNBOUNDED || lane.window.hasRoom(capacity)
@@ -159,11 +178,12 @@ export class Offers {
     return isQueued
   }
 
-  #queueEarly(lane: Lane, unsent: Unsent): boolean {
+  #queueEarly(lane: Lane, unsent: Unsent, last: PendingOffer | null = null): boolean {
     for (const [offer, message] of unsent) {
       if (!this.#push(lane, message)) return false
       unsent.delete(offer)
       lane.window.early++
+      if (offer === last) break
     }
     return true
   }

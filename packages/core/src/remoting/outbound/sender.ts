@@ -191,7 +191,7 @@ export class Sender {
     const envelope = [Kind.offer, to, name, encoded] as const
     this.#offers ??= new Offers(
       this.#queue,
-      this.#remoting.node.timers,
+      this.#remoting.node,
       () => this.#expectsReports,
       () => this.#scheduleFlush(),
     )

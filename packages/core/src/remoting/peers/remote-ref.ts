@@ -94,7 +94,7 @@ export class RemoteRef<P> extends ActorRef<P> {
     if (wrong !== null) return refusedOffer(this, name, wrong)
     const { askTimeoutMs, timers } = this.#remoting.node
     const pending = new PendingOffer(this, name, options?.timeoutMs ?? askTimeoutMs)
-    pending.startTimeout(timers)
+    pending.startTimeout(timers, options?.timeoutMs !== undefined, askTimeoutMs)
     if (options?.signal !== undefined) pending.listen(options.signal)
     if (!pending.settled) this.#offer(payload, pending)
     return pending.queued

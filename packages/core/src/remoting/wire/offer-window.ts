@@ -8,6 +8,8 @@ export const POLL_MS = 100
 /**
  * The sender's count of its offers to one actor that are not in the mailbox yet. Twice the capacity may be, so that the mailbox
  * stays filled while a report travels. With the mailbox itself, a sender is at most three times the capacity ahead.
+ *
+ * The window doubles whenever the actor stalls, because the actor may be waiting for this sender.
  */
 export class OfferWindow {
   /** Offers in the send queue. */
@@ -20,12 +22,28 @@ export class OfferWindow {
   #waiting = 0
   /** A link was lost since that report. */
   #isStale = false
+  /** The size of the window, as a multiple of the capacity. */
+  #factor = 2
+  /** The number of stalls since the actor's last progress. */
+  #stalls = 0
+  /** Progress before this time keeps the wider window. Otherwise actors that wait for each other would stall at every message. */
+  #wideUntilMs = 0
 
   hasRoom(capacity: number): boolean {
-    return this.queued + this.sent + this.#waiting - this.early < 2 * capacity
+    return this.queued + this.sent + this.#waiting - this.early < this.#factor * capacity
   }
 
-  reported(arrived: number, waiting: number): void {
+  /** The actor has taken no message for `stallMs`. */
+  widen(nowMs: number, stallMs: number): void {
+    this.#stalls++
+    this.#factor = 2 * 2 ** this.#stalls
+    this.#wideUntilMs = nowMs + stallMs
+  }
+
+  reported(arrived: number, waiting: number, nowMs: number): void {
+    const hasProgressed = arrived === 0 || waiting < this.#waiting + arrived
+    if (hasProgressed) this.#stalls = 0
+    if (hasProgressed && nowMs >= this.#wideUntilMs) this.#factor = 2
     this.sent -= arrived
     this.#waiting = waiting
     this.#isStale = false
@@ -40,6 +58,7 @@ export class OfferWindow {
 
   /** The first reports of a link are complete. If none was about this actor, no offer waits there. */
   forgetEarlier(): void {
-    if (this.#isStale) this.reported(0, 0)
+    if (this.#isStale) this.#waiting = 0
+    this.#isStale = false
   }
 }
