@@ -23,7 +23,8 @@ export function passOn(
   caller: Caller | null = null,
 ): void {
   try {
-    if (caller !== null && to instanceof ActorRef) to.deliver(name, payload, tellBy(caller, name))
+    // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
+    if (to instanceof ActorRef) to.deliver(name, payload, tellBy(caller, name))
     else to.tell(name, payload)
   } catch (error) {
     warnLimited(ctx, `cannot forward "${name}"`, error, 'forward')

@@ -16,7 +16,7 @@ export interface Threading {
 /** The queue from which all threads of a pool take their tasks. It ends with the pool's incarnation. */
 export interface SharedQueue {
   setRoutees(refs: readonly AnyRef[]): void
-  /** Whether a message is interleaved, and so must not wait for an idle thread. */
+  /** Whether a message goes directly to a routee. An interleaved one must not wait for an idle thread. */
   bypasses(name: string): boolean
   /** Takes over the pool's current message, with its asker. */
   add(name: string, payload: unknown): void

@@ -42,6 +42,8 @@ export type FromThread =
   /** The thread could not deserialize the message at this position, counted from 1. */
   | readonly ['unreadable', position: number, error: ErrorFields]
   | Call
+  /** The proxy still answers the offer, because the message may be queued already. */
+  | readonly ['abort-offer', id: number]
   | readonly ['log', level: LogLevel, message: string, data: unknown]
   /** The actor has stopped gracefully. */
   | readonly ['stopped']
@@ -53,7 +55,8 @@ export type Call = readonly [
   to: RefAddress,
   name: string,
   payload: Value,
-  timeoutMs: number,
+  /** Null for a tell, and for an offer without a deadline. */
+  timeoutMs: number | null,
 ]
 
 /** The end of an ask, in either direction. */

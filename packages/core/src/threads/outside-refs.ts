@@ -1,6 +1,7 @@
 /** Refs that a thread has got in its args or in a payload. Its proxy sends their messages. */
+import { onAbort } from '../actor/ask/abort-signals.ts'
 import { refuse, relayed } from '../actor/ask/ask-failure.ts'
-import { OfferError, type PendingOffer } from '../actor/ask/offer.ts'
+import { OfferError, type OfferFailureReason, type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
 import { type Head, nameOf, type Origin, originOf } from '../actor/ask/origin.ts'
 import type { CellHost, LocalTarget } from '../actor/cell/cell-host.ts'
 import { LocalRef } from '../actor/cell/local-ref.ts'
@@ -8,6 +9,7 @@ import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
 import { type Call, conclude, type Outcome, PortOrigin, type RefAddress, type ToThread } from './messages.ts'
 import { type Moved, movedWith, pack, unpack } from './payloads.ts'
+import { isRefused } from './task.ts'
 
 type Answer = Outcome | Extract<ToThread, { 0: 'offered' }>
 type Post<Message> = (message: Message, moved?: Moved) => void
@@ -17,18 +19,20 @@ type Post<Message> = (message: Message, moved?: Moved) => void
 export class OutsideRefs {
   readonly #host: CellHost
   readonly #post: Post<Call>
+  readonly #abortOffer: (id: number) => void
   /** By id. The proxy answers each ask and offer, at the latest after its timeout. */
   readonly #asks = new Map<number, { readonly origin: Origin; readonly to: RefAddress }>()
-  readonly #offers = new Map<number, PendingOffer>()
+  readonly #offers = new Map<number, (failure: OfferFailureReason | null) => void>()
   #lastId = 0
 
-  constructor(host: CellHost, post: Post<Call>) {
+  constructor(host: CellHost, post: Post<Call>, abortOffer: (id: number) => void) {
     this.#host = host
     this.#post = post
+    this.#abortOffer = abortOffer
   }
 
   readonly refTo = (to: RefAddress): AnyRef => {
-    const ref: OutsideRef = new OutsideRef(to, {
+    const ref: OutsideRef = new OutsideRef(this, to, {
       host: this.#host,
       path: to.path,
       uid: to.uid,
@@ -39,7 +43,7 @@ export class OutsideRefs {
       },
       enqueue: (head, payload) => this.#send(to, head, payload),
       offer: () => 'full',
-      waitForRoom: (offer, payload) => this.#offer(to, offer, payload),
+      waitForRoom() {},
       addWatcher() {
         throw new InvalidOptionError('ctx.watch', 'ref', 'an actor of the same thread', to.path)
       },
@@ -50,15 +54,28 @@ export class OutsideRefs {
     return ref
   }
 
+  /** Only the proxy knows whether the message was queued before a timeout or an abort, so its answer settles the offer. */
+  offer(ref: OutsideRef, name: string, payload: unknown, { timeoutMs, signal }: OfferOptions = {}): Promise<void> {
+    const offer = new PendingOffer(ref, name, timeoutMs ?? this.#host.askTimeoutMs)
+    try {
+      const id = this.#call('offer', ref.to, name, payload, timeoutMs ?? null)
+      const unlisten = signal && onAbort(signal, () => this.#abortOffer(id))
+      this.#offers.set(id, (failure) => {
+        unlisten?.()
+        if (failure === null) offer.accept()
+        else offer.reject(failure, failure === 'aborted' ? signal?.reason : undefined)
+      })
+    } catch (error) {
+      offer.reject('not-serializable', error)
+    }
+    return offer.queued
+  }
+
   answered(answer: Answer): void {
     const id = answer[1]
     if (answer[0] === 'offered') {
-      const [, , failure] = answer
-      const offer = this.#offers.get(id)!
-      this.#offers.delete(id)
-      if (failure === null) offer.accept()
-      else offer.reject(failure)
-      return
+      this.#offers.get(id)!(answer[2])
+      return void this.#offers.delete(id)
     }
     const { origin, to } = this.#asks.get(id)!
     this.#asks.delete(id)
@@ -69,7 +86,7 @@ export class OutsideRefs {
   #send(to: RefAddress, head: Head, payload: unknown): true {
     const origin = originOf(head)
     const timeoutMs = origin?.remainingMs() ?? null
-    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(head), payload, 0)
+    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(head), payload, null)
     else if (origin.begin()) {
       try {
         this.#asks.set(this.#call('ask', to, origin.message, payload, timeoutMs), { origin, to })
@@ -80,30 +97,28 @@ export class OutsideRefs {
     return true
   }
 
-  #offer(to: RefAddress, offer: PendingOffer, payload: unknown): void {
-    try {
-      this.#offers.set(this.#call('offer', to, offer.message, payload, offer.timeoutMs), offer)
-      // Only the proxy knows whether the message was queued in time.
-      offer.cancel()
-    } catch (error) {
-      offer.reject('not-serializable', error)
-    }
-  }
-
   /** @returns the id of the call */
-  #call(kind: Call[0], to: RefAddress, name: string, payload: unknown, timeoutMs: number): number {
+  #call(kind: Call[0], to: RefAddress, name: string, payload: unknown, timeoutMs: number | null): number {
     const id = ++this.#lastId
-    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), Math.max(1, timeoutMs)], movedWith(payload))
+    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), timeoutMs], movedWith(payload))
     return id
   }
 }
 
 class OutsideRef extends LocalRef<never> {
   readonly to: RefAddress
+  readonly #refs: OutsideRefs
 
-  constructor(to: RefAddress, target: LocalTarget) {
+  constructor(refs: OutsideRefs, to: RefAddress, target: LocalTarget) {
     super(target)
+    this.#refs = refs
     this.to = to
+  }
+
+  override offer(name: string, ...rest: readonly unknown[]): Promise<void> {
+    const [payload, options] = rest as [unknown, OfferOptions | undefined]
+    if (isRefused(name, options)) return super.offer(name, payload, options)
+    return this.#refs.offer(this, name, payload, options)
   }
 
   override get id(): string {
@@ -129,19 +144,32 @@ export function addressOf(ref: AnyRef): RefAddress {
 }
 
 /** Sends the message of a thread, and posts the answer. @throws as `tell` does */
-export function makeCall(call: Call, refTo: (address: RefAddress) => AnyRef, post: Post<Answer>): void {
+export function makeCall(
+  call: Call,
+  refTo: (address: RefAddress) => AnyRef,
+  offers: Map<number, AbortController>,
+  post: Post<Answer>,
+): void {
   const [kind, id, to, name, parcel, timeoutMs] = call
   const ref = refTo(to) as Ref<Record<string, (payload: unknown) => unknown>>
   const payload = unpack(parcel, refTo)
   // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
   if (kind === 'tell') return void (ref as ActorRef<unknown>).deliver(name, payload, null)
-  if (kind === 'offer')
-    return void ref.offer(name, payload, { timeoutMs }).then(
-      () => post(['offered', id, null]),
-      (error) => post(['offered', id, error instanceof OfferError ? error.reason : 'stopped']),
+  const options = timeoutMs === null ? {} : { timeoutMs: Math.max(1, timeoutMs) }
+  if (kind === 'offer') {
+    const abort = new AbortController()
+    offers.set(id, abort)
+    const answer = (failure: OfferFailureReason | null): void => {
+      offers.delete(id)
+      post(['offered', id, failure])
+    }
+    return void ref.offer(name, payload, { ...options, signal: abort.signal }).then(
+      () => answer(null),
+      (error) => answer(error instanceof OfferError ? error.reason : 'stopped'),
     )
+  }
   const asker = new ThreadAsker(id, name, post)
-  ref.ask(name, payload, { timeoutMs }).then(
+  ref.ask(name, payload, options).then(
     (value) => asker.settle(value),
     (error) => refuse(asker, relayed(error)),
   )

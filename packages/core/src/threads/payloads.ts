@@ -91,11 +91,43 @@ export function snapshot(value: unknown): unknown {
   const moved = movedWith(value) ?? NONE
   const [cloned, movedOn] = structuredClone([parcel, moved] as const, { transfer: [...moved] })
   const copy = unpack(cloned, ({ index }) => refs[index]!) as object
-  // The `key` function of a router may call the payload's methods.
-  Object.setPrototypeOf(copy, Object.getPrototypeOf(value))
+  restoreClasses(copy, value)
   if (movedOn.length > 0) marked.set(copy, movedOn)
   snapshots.set(copy, refs)
   return copy
+}
+
+/** Keys are near the root of a payload, so a large one costs no more. */
+const MAX_RESTORED = 256
+
+/** Lets the `key` function of a router call the methods of a clone and its parts. The thread's clone has no classes again. */
+function restoreClasses(clone: object, value: object): void {
+  const originals = new Map([[clone, value]])
+  for (const [copy, original] of originals) {
+    for (const key of Array.isArray(copy)
+      ? copy.slice(0, MAX_RESTORED).keys()
+      : isPlain(copy)
+        ? Object.keys(copy)
+        : NONE) {
+      if (originals.size === MAX_RESTORED) break
+      const part: unknown = Reflect.get(copy, key)
+      const source: unknown = Reflect.get(original, key)
+      if (isObject(part) && isObject(source)) originals.set(part, source)
+    }
+    const prototype = Object.getPrototypeOf(original)
+    if (prototype !== Object.getPrototypeOf(copy))
+      Object.setPrototypeOf(copy, isPlain(copy) && !Array.isArray(copy) ? delegateTo(original) : prototype)
+  }
+}
+
+/** Returns a prototype whose methods and getters run on `original`, because a clone lacks its private fields. */
+function delegateTo(original: object): object {
+  return new Proxy(Object.create(Object.getPrototypeOf(original)), {
+    get(_, key) {
+      const member: unknown = Reflect.get(original, key)
+      return typeof member === 'function' && key !== 'constructor' ? member.bind(original) : member
+    },
+  })
 }
 
 const MAX_PLAIN_DEPTH = 64
@@ -110,7 +142,7 @@ function plainCopy(value: object, copies: Map<object, object>, depthLeft: number
   if (depthLeft === 0 || !isPlain(value)) return null
   const isArray = Array.isArray(value)
   // An array may have holes or named properties.
-  if (isArray && Object.values(value).length !== value.length) return null
+  if (isArray && (value.includes(undefined) || Object.values(value).length !== value.length)) return null
   const copy = (isArray ? [...value] : { ...value }) as Record<string | number, unknown>
   copies.set(value, copy)
   for (const key of isArray ? value.keys() : Object.keys(copy)) {

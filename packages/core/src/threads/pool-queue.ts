@@ -47,7 +47,7 @@ export class PoolQueue implements SharedQueue {
   /** The number of further tasks that it accepts. */
   get room(): number {
     let room = Math.max(1, this.#routees.length) * this.#settings.maxQueued - this.#size
-    for (const { load } of this.#routees) room -= load
+    for (const { load, cell } of this.#routees) room -= load + cell.queued
     return room
   }
 
@@ -70,7 +70,10 @@ export class PoolQueue implements SharedQueue {
   }
 
   bypasses(name: string): boolean {
-    return this.#settings.interleave?.has(name) ?? false
+    const { interleave } = this.#settings
+    if (interleave === null) return false
+    // One thread keeps the order of one actor: an interleaved message overtakes others only while a handler awaits.
+    return interleave.has(name) || (this.#routees.length === 1 && this.#size === 0 && !this.#hasUnstarted)
   }
 
   add(name: string, payload: unknown): void {
@@ -100,6 +103,13 @@ export class PoolQueue implements SharedQueue {
     this.#returned = [...this.#returned, ...tasks].sort((a, b) => b.sequence - a.sequence)
     if (this.#isClosed) this.rejectWaiting()
     else this.dispatch()
+  }
+
+  /** A task has ended. Offers keep waiting even if that leaves no room, as in a pool that has shrunk. */
+  progressed(): void {
+    const waiting = this.#cell.ownWaiting
+    waiting.taken++
+    waiting.offers?.progressed()
   }
 
   started(): void {

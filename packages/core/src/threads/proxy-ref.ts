@@ -1,4 +1,4 @@
-import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
+import type { AskOptions } from '../actor/ask/ask.ts'
 import { type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import { PendingAsk } from '../actor/ask/pending-ask.ts'
@@ -12,7 +12,7 @@ import type { ThreadLoad } from '../actor/threading.ts'
 import { toError } from '../errors.ts'
 import { isMarked, snapshot } from './payloads.ts'
 import type { PoolQueue } from './pool-queue.ts'
-import { isShared, reject, type Task } from './task.ts'
+import { isRefused, isShared, reject, type Task } from './task.ts'
 import type { Thread } from './thread.ts'
 
 /** The ref of an actor in front of threads. It copies each payload before that waits in a mailbox. */
@@ -101,12 +101,6 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
 
 const REJECTED = Symbol('rejected')
 
-/** Whether any ref rejects the call without sending it. */
-function isRefused(name: unknown, options: AskOptions | undefined): boolean {
-  if (typeof name !== 'string') return true
-  return options !== undefined && (wrongWaitOptions('ask', options) !== null || options.signal?.aborted === true)
-}
-
 /** The ref of a pool, group, balancer or node whose targets are all threaded. */
 export class RouterRef extends CopyingRef {
   /** Null unless it is a pool with a shared queue. */
@@ -141,6 +135,8 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
   queue: PoolQueue | null = null
   /** The reason why the last thread or setup has not started. */
   startError: Error | null = null
+  /** The number of starts that have exceeded `maxBlockedMs`. */
+  slowStarts = 0
 
   get load(): number {
     return this.thread?.load ?? 0

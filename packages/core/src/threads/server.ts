@@ -103,7 +103,11 @@ export class Server implements Receiver<ToThread> {
       ...(runtime !== null && { runtime }),
     })
     const system = new LocalSystem(settings)
-    const outside = new OutsideRefs(system, (call, moved) => this.#notify(call, moved))
+    const outside = new OutsideRefs(
+      system,
+      (call, moved) => this.#notify(call, moved),
+      (id) => this.post(['abort-offer', id]),
+    )
     const definition = { ...this.#definition, setup: this.#setUp.bind(this) } as Actor<unknown, unknown>
     const supervise = definition.options?.supervise ?? alwaysRestart
     const options = { supervise, stopTimeoutMs, args: unpack(args, outside.refTo) }

@@ -1,3 +1,4 @@
+import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
@@ -28,6 +29,12 @@ export function isAsk({ origin }: Task): boolean {
 /** False for an ask that has timed out or was aborted. */
 export function isWanted({ origin }: Task): boolean {
   return origin?.remainingMs() !== 0
+}
+
+/** Whether any ref rejects the call without sending it. */
+export function isRefused(name: unknown, options: AskOptions | undefined): boolean {
+  if (typeof name !== 'string') return true
+  return options !== undefined && (wrongWaitOptions('ask', options) !== null || options.signal?.aborted === true)
 }
 
 /** Reports that no handler will see the task. */

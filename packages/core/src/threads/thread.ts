@@ -12,9 +12,11 @@ import { isMarked, type Moved, movedWith, pack } from './payloads.ts'
 import { MAX_NOTICES, Progress } from './progress.ts'
 import type { ProxyRef } from './proxy-ref.ts'
 import { isAsk, isShared, isWanted, reject, type SharedTask, type Task } from './task.ts'
+import { type Blocker, Watchdog } from './watchdog.ts'
 
 export interface ThreadSettings {
   readonly maxQueued: number
+  readonly maxBlockedMs: number
   readonly overdueHandlerMs: number
   readonly interleave: ReadonlySet<string> | null
 }
@@ -36,6 +38,9 @@ interface Held {
 /** Only a local abort is announced, so the held requests are checked at this interval. */
 const CHECK_MS = 50
 
+/** Any further time between two checks counts as a pause of the process, in which the thread could not work. */
+const MAX_GAP_MS = 250
+
 /**
  * A thread whose handlers are quick gets this many tasks of a pool ahead, and others get one. It then need not sleep between tasks:
  * see `tiny64PerSecond` of `npm run bench -- threads`.
@@ -50,6 +55,9 @@ export class Thread implements LinkListener {
   readonly #onEnd: (failure: Error | null) => void
   readonly #link: Link
   readonly #progress: Progress
+  readonly #watchdog: Watchdog
+  /** The thread's waiting offers, by the id of their call. */
+  readonly #offers = new Map<number, AbortController>()
   /** By id, in the order of their arrival. */
   readonly #held = new Map<number, Held>()
   /** The held requests whose handlers have not ended. */
@@ -62,7 +70,7 @@ export class Thread implements LinkListener {
   /** The last time at which the thread was seen to work, or had a reason not to answer. */
   #excusedMs = 0
   #hasAdvanced = false
-  /** Set when tasks were taken back, until the thread ends a request. */
+  /** Set when tasks were taken back or cancelled before their start, until the thread ends a request. */
   #isBehind = false
   /** The error of the actor's last setup, if that has failed. */
   #setupError: Error | null = null
@@ -78,6 +86,8 @@ export class Thread implements LinkListener {
     const progress = Progress.bufferFor(settings.maxQueued)
     this.#progress = new Progress(progress)
     this.#link = startLink(progress, this)
+    this.#watchdog = new Watchdog(this, proxy, settings.maxBlockedMs)
+    this.#watchdog.start()
     try {
       this.#post([
         'start',
@@ -112,10 +122,10 @@ export class Thread implements LinkListener {
     return this.#active.size === 0
   }
 
-  /** Whether it is held up by a request that nobody waits for, or by a failing setup. */
+  /** Whether it is held up by work that nobody waits for, or by a failing setup. */
   get isStalled(): boolean {
     const [oldest] = this.#active
-    return this.#setupError !== null || (oldest !== undefined && !isAwaited(oldest))
+    return this.#setupError !== null || this.#isBehind || (oldest !== undefined && !isAwaited(oldest))
   }
 
   get hasOpenWork(): boolean {
@@ -125,6 +135,21 @@ export class Thread implements LinkListener {
   /** Whether a task of its pool may still return to the shared queue. */
   get hasUnstarted(): boolean {
     return this.#unstarted(isReturnable).length > 0
+  }
+
+  /** @returns null if it is idle, or works for a caller that waits */
+  findBlocker(): Blocker | null {
+    this.#receiveWaiting()
+    if (this.#phase === 'starting')
+      return { identity: this.#setupError ?? this, name: '', description: 'its module or setup' }
+    const [oldest] = this.#active
+    if (oldest === undefined) return null
+    const isRunning = this.#progress.hasStarted(oldest.id)
+    // A callback may be computing a deferred reply.
+    for (const { id, task } of isRunning ? [oldest] : this.#held.values())
+      if (task !== null && this.#progress.hasStarted(id) && isAsk(task) && isWanted(task)) return null
+    const { name } = oldest
+    return { identity: oldest, name, description: isRunning ? `"${name}"` : 'a timer or a callback' }
   }
 
   send(task: Task): void {
@@ -148,7 +173,8 @@ export class Thread implements LinkListener {
     this.#active.add(held)
     const ask = origin?.inner ?? origin
     if (ask instanceof PendingAsk) ask.whenAborted(() => this.#cancel(held))
-    this.#nextCheck ??= this.#cell.host.timers.after(CHECK_MS, () => this.#check())
+    this.#checkLater(sentMs)
+    this.#watchdog.start()
   }
 
   /** Takes back the tasks of its pool, if it has not started the oldest one in time. */
@@ -170,11 +196,16 @@ export class Thread implements LinkListener {
     if (this.#phase === 'ended') return
     const unstarted = this.#takeBack(() => true)
     const isStarting = this.#phase === 'starting'
+    const isCutShort = failure === null && this.isReady
     this.#phase = 'stopped'
-    this.#receiveWaiting()
+    // The pool must not dispatch later messages before it has the unstarted ones back.
+    this.#poll()
     this.#phase = 'ended'
+    this.#watchdog.stop()
     this.#nextCheck?.cancel()
     this.#link.terminate()
+    const running = isCutShort ? [...this.#active].find(({ id }) => this.#progress.hasStarted(id)) : undefined
+    if (running !== undefined) this.#warn(`its thread was terminated while it handled "${running.name}"`)
     for (const { task } of this.#held.values()) task?.origin?.abandoned('stopped', failure ?? undefined)
     this.#held.clear()
     this.#active.clear()
@@ -247,6 +278,8 @@ export class Thread implements LinkListener {
         this.#releaseNotice()
         return void cell.host.logger(cell.path)[level](text, data)
       }
+      case 'abort-offer':
+        return void this.#offers.get(message[1])?.abort()
       case 'stopped':
         this.#phase = 'stopped'
         return
@@ -276,7 +309,7 @@ export class Thread implements LinkListener {
   #call(call: Call): void {
     this.#releaseNotice()
     try {
-      makeCall(call, this.#refTo, (answer, moved) => this.#post(answer, moved))
+      makeCall(call, this.#refTo, this.#offers, (answer, moved) => this.#post(answer, moved))
     } catch (error) {
       this.#warn('cannot send a message of its thread', toError(error))
     }
@@ -284,7 +317,7 @@ export class Thread implements LinkListener {
 
   readonly #refTo = (address: RefAddress): AnyRef => (this.#cell.host as LocalSystem).refTo(address)
 
-  #warn(text: string, error: Error): void {
+  #warn(text: string, error?: Error): void {
     this.#cell.host.logger(this.#cell.path).warn(text, error)
   }
 
@@ -298,13 +331,17 @@ export class Thread implements LinkListener {
     this.#posted++
   }
 
-  /** Takes no more messages than can be waiting now, because the thread may keep posting. */
   #receiveWaiting(): void {
+    this.#poll()
+    this.#proxy.changed()
+  }
+
+  /** Takes no more messages than can be waiting now, because the thread may keep posting. */
+  #poll(): void {
     let left = 3 * (this.load + 1) + MAX_NOTICES
     this.#isReceiving = true
     while (left > 0 && this.#phase !== 'ended' && this.#link.poll()) left--
     this.#isReceiving = false
-    this.#proxy.changed()
   }
 
   // Held requests
@@ -316,6 +353,7 @@ export class Thread implements LinkListener {
     this.#freeIds.push(id)
     this.#hasAdvanced = true
     this.#isBehind = false
+    if (held.task !== null) this.#proxy.queue?.progressed()
     return held.task
   }
 
@@ -343,24 +381,32 @@ export class Thread implements LinkListener {
     held.dueMs = this.#link.nowMs()
     this.#progress.cancel(held.id)
     if (this.#progress.hasStarted(held.id)) this.#post(['cancel', held.id])
+    else this.#isBehind = true
+  }
+
+  #checkLater(nowMs: number): void {
+    this.#nextCheck ??= this.#cell.host.timers.after(CHECK_MS, () => this.#check(nowMs))
   }
 
   /** Cancels the requests whose askers no longer wait, and ends the thread if it is stuck. */
-  #check(): void {
+  #check(previousMs: number): void {
     this.#receiveWaiting()
     const nowMs = this.#link.nowMs()
+    const pausedMs = Math.max(0, nowMs - previousMs - MAX_GAP_MS)
+    this.#excusedMs += pausedMs
     // A new thread would take as long to start.
     if (this.#hasAdvanced || !this.isReady) this.#excusedMs = nowMs
     this.#hasAdvanced = false
     for (const held of this.#held.values()) {
+      if (held.dueMs < nowMs) held.dueMs = Math.min(nowMs, held.dueMs + pausedMs)
       if (held.task === null || held.isCancelled) continue
       if (!isWanted(held.task)) this.#cancel(held)
       else if (this.#progress.hasStarted(held.id)) this.#excusedMs = nowMs
     }
     const overdue = this.#overdue(nowMs)
     if (overdue !== null) return void this.end(overdue)
-    const isAtRest = this.load === 0 && this.#phase !== 'stopped'
-    this.#nextCheck = isAtRest ? null : this.#cell.host.timers.after(CHECK_MS, () => this.#check())
+    this.#nextCheck = null
+    if (this.load > 0 || this.#phase === 'stopped') this.#checkLater(nowMs)
   }
 
   #overdue(nowMs: number): HandlerOverdueError | null {

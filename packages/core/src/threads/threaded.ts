@@ -25,6 +25,11 @@ import { ownThread, serve, workerLink } from './worker-link.ts'
 export interface ThreadOptions {
   /** Maximum number of messages that a thread holds. Further ones are rejected with `mailbox-full`. Default 10,000. */
   readonly maxQueued?: number
+  /**
+   * A thread is replaced if a tell, a callback, or its module and setup block it for this long, in ms. An ask whose caller waits may
+   * take longer. Default: no limit.
+   */
+  readonly maxBlockedMs?: number
   /** Node's limits for a worker, such as `{ maxOldGenerationSizeMb: 512 }`. A thread that exceeds them is restarted. */
   readonly resourceLimits?: ResourceLimits
 }
@@ -47,11 +52,15 @@ export function threaded<P, A = void>(module: string, definition: Actor<P, A>, o
 export function threaded(file: string, definition: AnyActor, options: ThreadOptions = {}): AnyActor {
   const module = urlOf(file)
   checkActor('threaded', definition)
-  checkOptions('threaded', options, { maxQueued: is.integer(1, 1_000_000), resourceLimits: is.object })
+  checkOptions('threaded', options, {
+    maxQueued: is.integer(1, 1_000_000),
+    maxBlockedMs: is.number(1, Infinity),
+    resourceLimits: is.object,
+  })
   const { id } = definition
   const { overdueHandlerMs, interleave } = hosted(definition).options!
-  const { maxQueued = 10_000, resourceLimits = {} } = options
-  const settings = { maxQueued, interleave, overdueHandlerMs: overdueHandlerMs! }
+  const { maxQueued = 10_000, maxBlockedMs = Infinity, resourceLimits = {} } = options
+  const settings = { maxQueued, maxBlockedMs, interleave, overdueHandlerMs: overdueHandlerMs! }
   const own = ownThread?.module === module && ownThread.id === id ? ownThread : null
   if (own?.serve !== undefined) throw new InvalidOptionError('threaded', 'actor', EXPECTED_ACTOR, id)
   if (own !== null) own.serve = () => serve(definition, own)

@@ -29,7 +29,7 @@ await cachedBuild(bundled, {
   target: 'node20',
 })
 source.searchParams.set('bundle', pathToFileURL(outfile).href)
-const { fragile, impatient, small, twins, worker } = await import(source.href)
+const { fragile, impatient, small, twins, watched, worker } = await import(source.href)
 test.after.always(() => rmSync(bundled, { recursive: true }))
 
 // The tests are serial, so that a spinning thread starves no other.
@@ -47,16 +47,28 @@ async function start(t, options = {}) {
 
 const ending = (ask) => ask.catch(({ outcome, reason }) => `${outcome} ${reason}`)
 
+async function until(holds) {
+  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 5))
+}
+
 /** Blocks the thread in a handler. */
 async function held(ref, options = {}, name = 'hold') {
   const gate = new Int32Array(new SharedArrayBuffer(8))
   const answer = ending(ref.ask(name, gate, options))
-  while (Atomics.load(gate, 0) === 0) await new Promise((resolve) => setTimeout(resolve, 5))
+  await until(() => Atomics.load(gate, 0) === 1)
   const release = () => {
     Atomics.store(gate, 1, 1)
     Atomics.notify(gate, 1)
   }
   return { answer, release }
+}
+
+/** A deadline could pass before a starved thread has started the handler. */
+async function abortedOnceStarted(ref, name) {
+  const abort = new AbortController()
+  const { answer } = await held(ref, { signal: abort.signal }, name)
+  abort.abort()
+  return answer
 }
 
 for (const place of ['in a thread', 'on virtual time'])
@@ -114,6 +126,7 @@ for (const place of ['in a thread', 'on virtual time']) {
     void ref.offer('note', counter)
     counter.n = 100
     t.deepEqual(await Promise.all([...bumps, ref.ask('seen')]), [1, 1, [{ n: 0 }, { n: 0 }]])
+    t.deepEqual(Object.keys(await ref.ask('echo', Object.assign(Array(1), { named: 1 }))), ['named'])
     t.deepEqual(await ref.ask('buffer'), Uint8Array.of(97))
 
     const bytes = transfer(new Uint8Array(8))
@@ -170,10 +183,10 @@ test.serial('a blocked handler sees an abort, and a thread that is stuck in a ca
   t.is(await ending(ref.ask('untilAborted', listener, { signal: abort.signal })), 'unknown aborted')
   t.deepEqual([await ref.ask('echo', 1), failures()], [1, []])
 
-  await held(stuck, {}, 'blockLater')
+  await (await held(stuck, {}, 'blockLater')).answer
   const late = new AbortController()
   const waiting = ending(stuck.ask('echo', 1, { signal: late.signal }))
-  await system.yield()
+  await until(() => stuck.load === 1)
   late.abort()
   t.deepEqual([await waiting, await stuck.ask('echo', 2), failures()], ['unknown aborted', 2, ['HANDLER_OVERDUE']])
 })
@@ -242,8 +255,7 @@ test.serial(
 test.serial('a thread that logs in an endless loop does not hold up the timers that end it', async (t) => {
   const { system, failures } = await start(t)
   const ref = system.spawn(impatient)
-  await ref.ask('where')
-  t.is(await ending(ref.ask('chatter', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
+  t.is(await abortedOnceStarted(ref, 'chatter'), 'unknown aborted')
   t.deepEqual([await ref.ask('echo', 1), failures()], [1, ['HANDLER_OVERDUE']])
 })
 
@@ -276,26 +288,36 @@ test.serial('a thread holds at most maxQueued messages, and is restarted when it
   t.is(await ref.ask('echo', 5), 5)
 })
 
-test.serial(
-  'a deadline or a signal ends a stuck thread, but not one that has deferred a reply or still has its caller',
-  async (t) => {
-    const { system, failures } = await start(t)
-    const ref = system.spawn(impatient)
-    const first = await ref.ask('where')
-    t.is(await ending(ref.ask('never', undefined, { timeoutMs: 50 })), 'unknown timeout')
-    t.is(await ref.ask('block', 1_000), 'timed-out')
-    t.is(await ref.ask('where'), first)
+test.serial('an abort ends a thread that waits or spins, but a caller that waits keeps it', async (t) => {
+  const { system, failures } = await start(t)
+  const ref = system.spawn(impatient)
+  const threads = [await ref.ask('where')]
+  t.deepEqual([await ref.ask('block', 500), await ref.ask('where')], ['timed-out', threads[0]])
+  for (const name of ['hold', 'spin']) {
+    t.is(await abortedOnceStarted(ref, name), 'unknown aborted')
+    threads.push(await ref.ask('where'))
+  }
+  t.deepEqual([new Set(threads).size, failures()], [3, ['HANDLER_OVERDUE', 'HANDLER_OVERDUE']])
+})
 
-    const abort = new AbortController()
-    const { answer } = await held(ref, { signal: abort.signal })
-    abort.abort()
-    t.is(await answer, 'unknown aborted')
-    const second = await ref.ask('where')
-    t.is(await ending(ref.ask('spin', undefined, { timeoutMs: 2_000 })), 'unknown timeout')
-    t.is(new Set([first, second, await ref.ask('where')]).size, 3)
-    t.deepEqual(failures(), ['HANDLER_OVERDUE', 'HANDLER_OVERDUE'])
-  },
-)
+test.serial('a deadline ends a stuck thread, but not one that has deferred the reply', async (t) => {
+  const runtime = manualRuntime()
+  const { system, failures } = await start(t, { runtime })
+  const ref = system.spawn(impatient)
+  for (const [name, expected] of Object.entries({ never: [], hang: ['HANDLER_OVERDUE'] })) {
+    const answer = ending(ref.ask(name, undefined, { timeoutMs: 50 }))
+    await runtime.advance(1_000)
+    t.deepEqual([await answer, failures()], ['unknown timeout', expected])
+  }
+})
+
+test.serial('maxBlockedMs ends a start that hangs, and the next one gets twice the time', async (t) => {
+  const { system, events, failures } = await start(t)
+  const ref = system.spawn(watched, { args: { hangs: true } })
+  await t.throwsAsync(ref.ask('where'), { message: /blocked by its module or setup for 200 ms/ })
+  await until(() => failures().length >= 2)
+  t.regex(events.filter(({ type }) => type === 'actor-failed')[1].error.message, /for 400 ms/)
+})
 
 test.serial('an ask that expires or is aborted behind a blocked handler never runs', async (t) => {
   const { system } = await start(t)
@@ -316,9 +338,9 @@ test.serial(
       const ref = system.spawn(worker, { stopTimeoutMs })
       const { answer, release } = await held(ref)
       const queued = ending(ref.ask('echo', 'queued'))
-      await system.yield()
+      await until(() => ref.load === 2)
       const stopped = system.stop(ref, { drain })
-      await system.yield()
+      await until(() => drain || ref.cell.queued > 0)
       if (stopTimeoutMs > 100) release()
       await stopped
       return Promise.all([answer, queued])
@@ -339,6 +361,11 @@ test.serial('a module that does not define the actor fails its askers with the r
   t.like(error, { outcome: 'not-sent' })
   t.regex(error.message, /does not call threaded\(import\.meta\.url, \.\.\.\) for "stray"/)
   t.regex((await t.throwsAsync(system.spawn(twins[0]).ask('where'))).message, /only threaded actor of its protocol/)
+  const missing = threaded(
+    join(bundled, 'missing.mjs'),
+    actor('missing', () => ({})),
+  )
+  await t.throwsAsync(system.spawn(missing).ask('any'), { message: /Cannot find module '.*missing\.mjs'$/ })
   t.throws(() => threaded('./worker.ts', worker), { code: 'INVALID_OPTION' })
   t.throws(() => transfer({}, [new Uint8Array(1)]), { code: 'INVALID_OPTION' })
 })

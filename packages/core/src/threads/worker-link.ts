@@ -34,7 +34,11 @@ export const ownThread: NonNullable<WorkerData['troupe']> | null = (workerData a
 const PROGRAM = `
 import { workerData } from 'node:worker_threads'
 const { troupe } = workerData
-await import(troupe.module)
+await import(troupe.module).catch((error) => {
+  // Node names the importer, whose URL is this whole program.
+  if (error?.code === 'ERR_MODULE_NOT_FOUND') error.message = error.message.replace(/ imported from data:.*/, '')
+  throw error
+})
 if (troupe.serve === undefined)
   throw new Error(\`\${troupe.module} does not call threaded(import.meta.url, ...) for "\${troupe.id}" at its top level\`)
 troupe.serve()

@@ -12,7 +12,8 @@ type Messages = Record<string, (payload?: never) => unknown>
 function define(id: string, overdueHandlerMs: number, options: object = {}) {
   return actor(
     protocol<Messages>(id),
-    (ctx, args?: { readonly fails?: boolean }) => {
+    (ctx, args?: { readonly fails?: boolean; readonly hangs?: boolean }) => {
+      if (args?.hangs) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
       if (args?.fails) throw Object.assign(new Error('no model'), { code: 'E_MODEL' })
       const seen: unknown[] = []
       return {
@@ -52,10 +53,12 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
           Atomics.store(gate!, 0, 1)
           Atomics.wait(gate!, 1, 0)
         },
-        spin() {
+        spin(gate) {
+          Atomics.store(gate!, 0, 1)
           for (;;);
         },
-        chatter() {
+        chatter(gate) {
+          Atomics.store(gate!, 0, 1)
           for (;;) ctx.log.debug('retrying')
         },
         reserveLogs(buffer) {
@@ -63,6 +66,7 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
           for (let i = 0; i <= MAX_NOTICES; i++) progress.reserveNotice()
         },
         exitLater: () => ctx.sleep(200).then(() => process.exit(3)),
+        hang: () => new Promise(() => {}),
         never: () => ctx.reply(),
         throw() {
           throw Object.assign(new RangeError('boom'), { code: 'E_BOOM' })
@@ -84,6 +88,7 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
 
 export const worker = threaded(MODULE, define('worker', 30_000))
 export const impatient = threaded(MODULE, define('impatient', 200))
+export const watched = threaded(MODULE, define('watched', 30_000), { maxBlockedMs: 200 })
 export const small = threaded(MODULE, define('small', 30_000), {
   maxQueued: 3,
   resourceLimits: { maxOldGenerationSizeMb: 96 },

@@ -1,4 +1,4 @@
-import { actor, createSystem } from '@troupe/core'
+import { actor, bounded, createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import { threaded, transfer } from '@troupe/core/threads'
 import test from 'ava'
@@ -15,9 +15,11 @@ const STRATEGIES = [
 const HOUR_MS = 3_600_000
 
 /** A simulated thread shares this module, so its handlers can record their starts. */
-async function stage({ seed = 1, isThreaded = true, overdueHandlerMs = 30_000, maxQueued = 10_000 } = {}) {
+async function stage({ seed = 1, isThreaded = true, overdueHandlerMs = 30_000, interleave = [], ...limits } = {}) {
   const runtime = manualRuntime(seed)
-  const system = await createSystem({ name: 'a', runtime, log: false, askTimeoutMs: HOUR_MS })
+  const lines = []
+  const log = (_level, _path, message) => lines.push(message)
+  const system = await createSystem({ name: 'a', runtime, log, askTimeoutMs: HOUR_MS })
   const events = []
   system.events.subscribe((event) => events.push(event))
   const starts = []
@@ -36,14 +38,23 @@ async function stage({ seed = 1, isThreaded = true, overdueHandlerMs = 30_000, m
         return reply
       },
       configure: (next) => (version = next),
+      version: () => version,
+      workLater: (task) => void ctx.after(1, 'work', task),
+      async offerAll({ to, count, abortMs }) {
+        const abort = new AbortController()
+        void sleep(abortMs).then(() => abort.abort())
+        const offers = Array.from({ length: count }, (_, n) => to.offer('take', n, { signal: abort.signal }))
+        return (await Promise.allSettled(offers)).map(({ reason }, n) => reason?.reason ?? n)
+      },
       hangLater: () => void ctx.after(1, 'hang'),
       hang: () => new Promise(() => {}),
     }
   }
-  const plain = actor('worker', setUp, { overdueHandlerMs })
-  const worker = isThreaded ? threaded(import.meta.url, plain, { maxQueued }) : plain
+  const plain = actor('worker', setUp, { overdueHandlerMs, interleave })
+  const worker = isThreaded ? threaded(import.meta.url, plain, limits) : plain
   const poolOf = (options = {}) => pool(worker, { size: 2, strategy: new LeastConnections(), ...options })
-  return { runtime, system, events, starts, worker, poolOf }
+  const failures = () => events.filter(({ type }) => type === 'actor-failed').map(({ error }) => error.code)
+  return { runtime, system, events, failures, lines, starts, worker, poolOf }
 }
 
 const ending = (ask) => ask.catch(({ outcome, reason }) => `${outcome} ${reason}`)
@@ -176,6 +187,121 @@ test('a pool holds maxQueued messages for each thread, and offers wait for room'
   t.deepEqual(await Promise.all(asks), [1, 2, 3, 4, 'not-sent mailbox-full'])
 })
 
+for (const name of ['hang', 'hangLater'])
+  for (const maxBlockedMs of [undefined, 60_000])
+    test(`a pool avoids and logs a thread that the tell "${name}" blocks, ${maxBlockedMs ? 'and replaces it after maxBlockedMs' : 'and keeps it'}`, async (t) => {
+      const { runtime, system, starts, lines, failures, poolOf } = await stage({ maxBlockedMs })
+      const ref = system.spawn(poolOf())
+      ref.tell(name)
+      await runtime.advance(5)
+      for (let id = 0; id < 4; id++) ref.tell('work', { id })
+      await runtime.advance(30)
+      t.is(starts.length, 4)
+      await runtime.advance(59_000)
+      t.deepEqual([lines.length, failures()], [1, []])
+      t.regex(lines[0], name === 'hang' ? /blocked by "hang" for 20000 ms/ : /blocked by a timer or a callback/)
+      await runtime.advance(3_000)
+      t.deepEqual(failures(), maxBlockedMs ? ['HANDLER_OVERDUE'] : [])
+    })
+
+test('maxBlockedMs spares an idle thread, a series of tells, and an ask whose caller waits', async (t) => {
+  const { runtime, system, lines, worker } = await stage({ maxBlockedMs: 100 })
+  const ref = system.spawn(worker)
+  await runtime.advance(500)
+  for (let i = 0; i < 10; i++) ref.tell('work', { ms: 99 })
+  const answer = ref.ask('work', { id: 1, ms: 1_000 })
+  await runtime.advance(3_000)
+  t.deepEqual([await answer, lines], [1, []])
+})
+
+test('a pause of the process does not count against a thread', async (t) => {
+  const { runtime, system, failures, poolOf } = await stage({ maxBlockedMs: 10_000 })
+  const ref = system.spawn(poolOf())
+  ref.tell('workLater', { ms: 61_000 })
+  await runtime.advance(5)
+  void ending(ref.ask('work', { ms: 61_000 }, { timeoutMs: 100 }))
+  await runtime.advance(200)
+  await runtime.skip(60_000)
+  await runtime.advance(2_000)
+  t.deepEqual(failures(), [])
+})
+
+test('a pool of one thread keeps an interleaved message behind synchronous ones', async (t) => {
+  const { system, poolOf } = await stage({ interleave: ['version'] })
+  const ref = system.spawn(poolOf({ size: 1 }))
+  for (const version of [1, 2]) ref.tell('configure', version)
+  t.is(await ref.ask('version'), 2)
+})
+
+test('a broadcast stays behind the tasks that an ending thread returns', async (t) => {
+  const { runtime, system, starts, poolOf } = await stage({ maxBlockedMs: 2 })
+  const ref = system.spawn(poolOf({ args: 'old' }))
+  ref.tell('hangLater')
+  await runtime.advance(20)
+  ref.tell('work', {})
+  ref.tell('$broadcast', ['configure', 'new'])
+  await runtime.advance(500)
+  t.like(starts, [{ version: 'old' }])
+})
+
+test('the key function of a pool of threads can use the classes of a payload', async (t) => {
+  const { system, poolOf } = await stage()
+  class Name {
+    #text = 'a'
+    get text() {
+      return this.#text
+    }
+  }
+  const keys = []
+  const key = (_, payload) => `${keys.push(payload.text ?? payload.names[0].text + payload.bytes.toString('hex'))}`
+  const ref = system.spawn(poolOf({ strategy: new JumpHash(), key }))
+  t.deepEqual(await ref.ask('configure', new Name()), {})
+  const reply = await ref.ask('configure', { names: [new Name()], bytes: Buffer.of(255) })
+  t.deepEqual([keys, reply], [['a', 'aff'], { names: [{}], bytes: Uint8Array.of(255) }])
+})
+
+test('the offers of a thread wait while their consumer makes progress, and never arrive after an abort', async (t) => {
+  const { runtime, worker } = await stage()
+  const system = await createSystem({ name: 'b', runtime, log: false, askTimeoutMs: 50 })
+  const taken = []
+  const consumer = actor('consumer', (ctx) => ({ take: (n) => ctx.sleep(40).then(() => taken.push(n)) }))
+  const to = system.spawn(consumer, { mailbox: bounded({ capacity: 1 }) })
+  const answer = system.spawn(worker).ask('offerAll', { to, count: 7, abortMs: 130 }, { timeoutMs: 1_000 })
+  await runtime.advance(500)
+  t.deepEqual(await answer, [0, 1, 2, 3, 4, 'aborted', 'aborted'])
+  t.deepEqual(taken, [0, 1, 2, 3, 4])
+})
+
+test('an offer waits while a pool that has shrunk works off its excess', async (t) => {
+  const { runtime, starts, poolOf } = await stage({ maxQueued: 2 })
+  const system = await createSystem({ name: 'b', runtime, log: false, askTimeoutMs: 50 })
+  const ref = system.spawn(poolOf({ size: 4 }))
+  const offers = Promise.allSettled(Array.from({ length: 10 }, () => ref.offer('work', { ms: 40 })))
+  await runtime.advance(5)
+  ref.tell('$resize', 1)
+  await runtime.advance(500)
+  await offers
+  t.is(starts.length, 10)
+})
+
+test('a stop logs the work that it cuts short', async (t) => {
+  const { runtime, system, lines, poolOf } = await stage()
+  const ref = system.spawn(poolOf())
+  ref.tell('hang')
+  void system.stop(ref, { drain: true })
+  await runtime.advance(10_000)
+  t.regex(lines.join('\n'), /raise drainTimeoutMs.*terminated while it handled "hang"/s)
+})
+
+test('a router reports the tells that a full routee rejects', async (t) => {
+  const { runtime, system, events, starts, worker } = await stage({ isThreaded: false })
+  const routee = system.spawn(worker, { mailbox: bounded({ capacity: 2 }) })
+  const ref = system.spawn(group([routee], { strategy: new RoundRobin() }))
+  for (let i = 0; i < 8; i++) await ref.offer('work', { ms: 10 })
+  await runtime.advance(100)
+  t.is(starts.length + events.filter(({ type }) => type === 'dead-letter').length, 8)
+})
+
 const ROUTERS = {
   pool: ({ poolOf }) => poolOf({ strategy: new RoundRobin() }),
   node: ({ poolOf }) => node(poolOf(), { maxInFlight: 2 }),
@@ -207,4 +333,17 @@ for (const [kind, create] of Object.entries(ROUTERS))
       await runtime.advance(20)
       t.is(await answer, id)
     }
+  })
+
+for (const [kind, create] of Object.entries(ROUTERS))
+  test(`a ${kind} loses at most one ask to a thread that a tell blocks`, async (t) => {
+    const staged = await stage()
+    const { runtime, system, starts, worker } = staged
+    const ref = system.spawn(create(staged, [system.spawn(worker), system.spawn(worker)]))
+    ref.tell('hang')
+    for (let id = 0; id < 8; id++) {
+      void ending(ref.ask('work', { id }, { timeoutMs: 10 }))
+      await runtime.advance(100)
+    }
+    t.true(starts.length >= 7)
   })

@@ -1,6 +1,7 @@
 import {
   type Actor,
   type AnyRef,
+  type AskError,
   actor,
   alwaysResume,
   type Context,
@@ -204,8 +205,14 @@ function drainGate(crew: Ref<Crew>, timeoutMs: number): Actor<DrainGate> {
   return actor(token, (ctx) => {
     if (timeoutMs > 0) {
       // A routee that takes longer is stopped like any other child.
-      const over = (): void => {}
-      ctx.onStop(() => crew.ask('drain', undefined, { timeoutMs }).then(over, over))
+      const { log } = ctx
+      const over = ({ reason }: AskError): void => {
+        if (reason !== 'timeout') return
+        log.warn(
+          `the pool stops routees that are still busy after ${timeoutMs} ms; raise drainTimeoutMs and stopTimeoutMs`,
+        )
+      }
+      ctx.onStop(() => crew.ask('drain', undefined, { timeoutMs }).catch(over))
     }
     // Asked of the gate and not of the crew: the answer proves that the gate has started.
     return { routees: () => ctx.forward(crew, 'routees') }
