@@ -1,4 +1,4 @@
-import { nodeOptions } from './scripts/run-typescript.mjs'
+import { nodeOptions } from './packages/test-tools/node-options.mjs'
 
 /** Tests that need a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */
 export default {

@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
-import { fillCache } from './scripts/strip-types.mjs'
+import { fillCache } from './packages/test-tools/strip-types.mjs'
 import { filesOf, suites } from './scripts/suites/suites.mjs'
 import { selectsFiles } from './scripts/test-arguments.mjs'
 
@@ -73,11 +73,11 @@ export default {
   concurrency: availableParallelism() + 2,
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
-  // Read by scripts/run-typescript.mjs.
+  // Read by packages/test-tools/node-options.mjs.
   environmentVariables: { TROUPE_STRIP_TYPES: '1' },
   // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
-  require: ['test-setup.mjs', ...(stripsTypes ? [] : ['register-strip-types.mjs'])].map((file) =>
-    fileURLToPath(new URL(`scripts/${file}`, import.meta.url)),
+  require: ['scripts/test-setup.mjs', ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs'])].map(
+    (file) => fileURLToPath(new URL(file, import.meta.url)),
   ),
   // AVA_PROCESSES=1: for a test that needs process.chdir or signals, which worker threads lack.
   workerThreads: process.env.AVA_PROCESSES !== '1',

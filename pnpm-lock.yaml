@@ -146,6 +146,9 @@ importers:
       '@nats-io/transport-node':
         specifier: 3.4.0
         version: 3.4.0
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../packages/test-tools
       '@types/pg':
         specifier: 8.15.6
         version: 8.15.6
@@ -249,6 +252,9 @@ importers:
         specifier: workspace:^
         version: link:..
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../packages/test-tools
       '@types/pg':
         specifier: 8.15.6
         version: 8.15.6
@@ -337,6 +343,9 @@ importers:
       '@hono/node-server':
         specifier: 2.1.13
         version: 2.1.13(hono@4.13.28)
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@types/pg':
         specifier: 8.15.6
         version: 8.15.6
@@ -398,6 +407,9 @@ importers:
         specifier: ^15.1.3
         version: 15.1.3
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -432,6 +444,9 @@ importers:
       '@opentelemetry/sdk-trace-base':
         specifier: 2.12.2
         version: 2.12.2(@opentelemetry/api@1.9.1)
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
@@ -469,6 +484,9 @@ importers:
       '@langchain/langgraph-checkpoint-validation':
         specifier: 1.1.1
         version: 1.1.1(@langchain/core@1.5.1(@opentelemetry/api@1.10.0)(@opentelemetry/sdk-trace-base@2.12.2(@opentelemetry/api@1.10.0))(ws@8.23.0))(@langchain/langgraph-checkpoint@1.2.3(@langchain/core@1.5.1(@opentelemetry/api@1.10.0)(@opentelemetry/sdk-trace-base@2.12.2(@opentelemetry/api@1.10.0))(ws@8.23.0)))(@opentelemetry/api@1.10.0)(@types/node@20.19.25)(vite@8.4.6(@types/node@20.19.25)(esbuild@0.28.2)(tsx@4.23.15)(yaml@2.9.1))
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -534,6 +552,9 @@ importers:
         specifier: ^6.0.0
         version: 6.0.0
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1
@@ -562,6 +583,9 @@ importers:
       '@hono/node-server':
         specifier: 2.1.13
         version: 2.1.13(hono@4.13.28)
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -587,6 +611,9 @@ importers:
         specifier: workspace:^
         version: link:../core
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
@@ -609,6 +636,9 @@ importers:
         specifier: workspace:^
         version: link:../core
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -640,6 +670,12 @@ importers:
         specifier: 5.12.5
         version: 5.12.5(@opentelemetry/api@1.10.0)
 
+  packages/test-tools:
+    devDependencies:
+      ts-blank-space:
+        specifier: 0.10.1
+        version: 0.10.1
+
   packages/testkit:
     dependencies:
       '@troupe/core':
@@ -651,12 +687,20 @@ importers:
       lossless-json:
         specifier: ^4.3.3
         version: 4.3.3
+    devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
 
   packages/transport-memory:
     dependencies:
       '@troupe/core':
         specifier: workspace:^
         version: link:../core
+    devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
 
   packages/transport-nats:
     dependencies:
@@ -667,6 +711,9 @@ importers:
       '@nats-io/transport-node':
         specifier: 3.4.0
         version: 3.4.0
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
 
   packages/transport-ws:
     dependencies:
@@ -683,6 +730,9 @@ importers:
       '@hono/node-server':
         specifier: 2.1.13
         version: 2.1.13(hono@4.13.28)
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@types/ws':
         specifier: 8.18.2
         version: 8.18.2
@@ -705,6 +755,9 @@ importers:
         specifier: workspace:^
         version: link:../data
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -726,6 +779,9 @@ importers:
       '@changesets/cli':
         specifier: 2.31.1
         version: 2.31.1(@types/node@20.19.25)
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../packages/test-tools
       '@types/dns-packet':
         specifier: 5.6.5
         version: 5.6.5
@@ -747,9 +803,6 @@ importers:
       publint:
         specifier: 0.3.25
         version: 0.3.25
-      ts-blank-space:
-        specifier: 0.10.1
-        version: 0.10.1
       tsx:
         specifier: 4.23.15
         version: 4.23.15
@@ -781,6 +834,9 @@ importers:
         specifier: workspace:^
         version: link:../packages/workflows
     devDependencies:
+      '@troupe/test-tools':
+        specifier: workspace:^
+        version: link:../packages/test-tools
       '@types/pg':
         specifier: 8.15.6
         version: 8.15.6
@@ -5119,10 +5175,6 @@ snapshots:
     dependencies:
       tinyexec: 1.3.1
 
-  '@redis/bloom@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/bloom@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
@@ -5139,25 +5191,13 @@ snapshots:
     optionalDependencies:
       '@opentelemetry/api': 1.9.1
 
-  '@redis/json@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/json@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
 
-  '@redis/search@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/search@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
-
-  '@redis/time-series@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
 
   '@redis/time-series@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
@@ -7141,11 +7181,11 @@ snapshots:
 
   redis@5.12.5(@opentelemetry/api@1.10.0):
     dependencies:
-      '@redis/bloom': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
+      '@redis/bloom': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
       '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-      '@redis/json': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
-      '@redis/search': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
-      '@redis/time-series': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
+      '@redis/json': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
+      '@redis/search': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
+      '@redis/time-series': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
     transitivePeerDependencies:
       - '@node-rs/xxhash'
       - '@opentelemetry/api'

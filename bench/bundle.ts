@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { cachedBuild } from '@troupe/test-tools/cached-build'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
-import { cachedBuild } from '../scripts/testing/cached-build.ts'
 
 const dist = fileURLToPath(new URL('dist', import.meta.url))
 const packages = fileURLToPath(new URL('../packages', import.meta.url))

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { nodeOptions } from '@troupe/test-tools/node-options'
 import { type Bench, type Report, type RunOptions, rowsOf, rowsReport } from './bench.ts'
 
 interface Program {
@@ -29,9 +30,6 @@ export const hello: Bench = {
 }
 
 async function allPrograms(): Promise<Program[]> {
-  // A dynamic import, because this JavaScript module has no types.
-  const runTypescript = new URL('../scripts/run-typescript.mjs', import.meta.url)
-  const { nodeOptions } = (await import(runTypescript.href)) as { nodeOptions: readonly string[] }
   const built = existsSync(path('../packages/core/dist/index.js'))
   return [
     { name: 'node itself', args: ['-e', 'console.log("hello")'] },

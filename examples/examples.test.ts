@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { printed } from '@troupe/test-tools/printed'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import { bundlePrograms } from '../scripts/testing/bundle-programs.ts'
-import { printed } from '../scripts/testing/printed.ts'
-import { isSlow, slowTest } from '../scripts/testing/slow-suite.ts'
 
 const run = promisify(execFile)
 const folder = dirname(fileURLToPath(import.meta.url))

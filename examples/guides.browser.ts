@@ -1,13 +1,13 @@
 // docs/guides/react.md, as its reader runs it.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { freePort } from '@troupe/test-tools/free-port'
+import { nodeOptions } from '@troupe/test-tools/node-options'
+import { codeOf, projectOf } from '@troupe/test-tools/page-code'
 import test from 'ava'
 import { build } from 'esbuild'
 import { chromium } from 'playwright-core'
-import { freePort } from '../scripts/testing/free-port.ts'
-import { codeOf, projectOf } from '../scripts/testing/page-code.ts'
-
-const { nodeOptions } = await import(new URL('../scripts/run-typescript.mjs', import.meta.url).href)
 
 test('a vote in one tab of the React guide appears in another tab', async (t) => {
   const cwd = projectOf(t, codeOf('docs/guides/react.md').files)

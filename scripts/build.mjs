@@ -15,7 +15,7 @@ for (const name of readdirSync(join(root, 'packages'))) {
 }
 const tsc = join(dirname(fileURLToPath(import.meta.resolve('typescript/package.json'))), 'bin', 'tsc')
 const options = { cwd: root, stdio: 'inherit' }
-const { status } = spawnSync(process.execPath, [tsc, '-b', ...process.argv.slice(2)], options)
+const { status } = spawnSync(process.execPath, [tsc, '-b', 'tsconfig.build.json', ...process.argv.slice(2)], options)
 for (const name of readdirSync(join(root, 'packages'))) {
   const dist = join(root, 'packages', name, 'dist')
   // tsc keeps its build info in dist, so that deleting dist deletes it too. Users do not need it.

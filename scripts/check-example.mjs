@@ -8,8 +8,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { Namespaces } from '@troupe/test-tools/namespaces'
 import { packRoot } from './built-branch.mjs'
-import { Namespaces } from './testing/namespaces.ts'
 
 const EXAMPLE = 'examples/in-a-page'
 const HOSTS = ['a', 'b', 'c', 'd', 'caller']

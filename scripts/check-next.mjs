@@ -17,7 +17,7 @@ const troupe = fileURLToPath(new URL('../dist/demo/command.js', import.meta.url)
 run(`node "${troupe}" create tasks --template next`, folder)
 run('npm run check', project)
 run('npm test', project)
-cpSync(new URL('testing/next-dev.mjs', import.meta.url), join(project, 'test', 'dev.mjs'))
+cpSync(new URL('next-dev.mjs', import.meta.url), join(project, 'test', 'dev.mjs'))
 run('node --import=tsx --test test/dev.mjs', project)
 
 function run(command, cwd) {

@@ -26,7 +26,7 @@ const failure = pack(folder)
 if (failure !== null) fail('pnpm pack', failure)
 
 const packages = readdirSync(join(root, 'packages'))
-  .filter((name) => existsSync(join(root, 'packages', name, 'package.json')))
+  .filter((name) => existsSync(join(root, 'packages', name, 'src')))
   // Only the package `troupe` contains the demonstration.
   .filter((name) => name !== 'demo')
   .map((name) => install(join(root, 'packages', name)))

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { slowTest } from './testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 

@@ -16,6 +16,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const c8 = join(dirname(fileURLToPath(import.meta.resolve('c8'))), 'bin', 'c8.js')
 // Each package's own folder: beside it stand the links to all the others, round and round.
 const typesAlone = readdirSync(join(root, 'packages'))
+  .filter((name) => name !== 'test-tools')
   .flatMap((name) =>
     readdirSync(join(root, 'packages', name, 'src'), { recursive: true }).map((file) => `${name}/src/${file}`),
   )

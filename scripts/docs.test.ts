@@ -7,18 +7,18 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { freePort } from '@troupe/test-tools/free-port'
+import { nodeOptions } from '@troupe/test-tools/node-options'
+import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from '@troupe/test-tools/page-code'
+import { printed } from '@troupe/test-tools/printed'
+import { RELEASE } from '@troupe/test-tools/released-program'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
 import { explain } from '../packages/console/src/manual.ts'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../packages/core/src/system-options.ts'
 import { examplePages, exampleTables } from './example-pages.mjs'
 import { anchorOf, contents, entryPoints, movedPages, movedSections } from './manual.mjs'
-import { nodeOptions } from './run-typescript.mjs'
-import { freePort } from './testing/free-port.ts'
-import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from './testing/page-code.ts'
-import { printed } from './testing/printed.ts'
-import { RELEASE } from './testing/released-program.ts'
-import { isSlow, slowTest } from './testing/slow-suite.ts'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folders = ['packages', 'examples'].flatMap((parent) => foldersIn(join(root, parent)))
@@ -252,7 +252,7 @@ test('every error class has a brand, by which instanceof knows errors of other c
 /** Omits the demonstration, which is an application with errors of its own. */
 function librarySources(): string[] {
   return readdirSync(join(root, 'packages'))
-    .filter((name) => name !== 'demo')
+    .filter((name) => name !== 'demo' && name !== 'test-tools')
     .flatMap((name) => sources(join(root, 'packages', name, 'src')))
 }
 

@@ -16,7 +16,7 @@ const { filesOf, suites } = (await import(suitesFile)) as {
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const packages = readdirSync(join(root, 'packages'))
   .map((name) => `packages/${name}`)
-  .filter((folder) => existsSync(join(root, folder, 'package.json')))
+  .filter((folder) => existsSync(join(root, folder, 'src')))
 const sources = ['packages', 'examples', 'bench', 'sim', 'scripts'].flatMap(readSources)
 
 test('the rules see the sources', (t) => {

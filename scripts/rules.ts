@@ -113,9 +113,9 @@ export function directions(sources: readonly Source[]): string[] {
       if (specifier.startsWith('.')) {
         const home = `packages/${name}/`
         const target = resolve(source, specifier)
-        // Tools that the tests of several packages share are in scripts/, and are not published.
-        const isTestTool = source.path.endsWith('.test.ts') && target.startsWith('scripts/')
-        if (!target.startsWith(home) && !isTestTool)
+        // A test may check what a build script makes of its package.
+        const isTestOfScript = source.path.endsWith('.test.ts') && target.startsWith('scripts/')
+        if (!target.startsWith(home) && !isTestOfScript)
           report(line, `${specifier} leaves ${home}; import the package by its name`)
       } else if (isTest(source.path)) {
         // anything

@@ -1,15 +1,7 @@
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
-
-/** tsx runs any TypeScript. Tests start many processes, and each needs a second less of CPU time if it only strips types. */
-const loader = import.meta.resolve(process.env.TROUPE_STRIP_TYPES === '1' ? './register-strip-types.mjs' : 'tsx')
-
-/** The options that let Node run a TypeScript file of this workspace; also what a program gives to its own children. */
-export const nodeOptions = [
-  '--conditions=@troupe/source',
-  ...(process.features.typescript ? ['--disable-warning=ExperimentalWarning'] : [`--import=${loader}`]),
-]
+import { nodeOptions } from '@troupe/test-tools/node-options'
 
 /** Runs the file in a child process and ends as it ends: same exit status, and 128 + n after a signal. */
 export function run(file, args) {

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { anyOf } from '@troupe/test-tools/any-of'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { anyOf } from './testing/any-of.ts'
-import { slowTest } from './testing/slow-suite.ts'
 
 /** A test that fails in its first run only. */
 const flaky = (title) => `

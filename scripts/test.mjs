@@ -36,7 +36,7 @@ const LOG = /^ {4}/
 const SUMMARY = /^ {2}\d+ tests? (passed|failed|skipped|todo)$/
 /** After it come the failures in full. */
 const END_OF_TESTS = /^ {2}─$/
-/** Ends the title of a test that `npm test` leaves to the slow suite: see scripts/testing/slow-suite.ts. */
+/** Ends the title of a test that `npm test` leaves to the slow suite: see packages/test-tools/slow-suite.ts. */
 const SLOW = /\[npm run test:slow\]$/
 /** Marks a test that depends on real time: in its title, or as a comment in the first line of its file. */
 const REAL_TIME = '[real time]'
@@ -93,7 +93,7 @@ function start(args, stdout) {
   return spawn(process.execPath, [cli, isTerminal ? '--color' : '--no-color', ...args], {
     cwd: root,
     stdio: ['inherit', stdout, 'inherit'],
-    // Read by scripts/testing/slow-suite.ts and scripts/test-setup.mjs.
+    // Read by packages/test-tools/slow-suite.ts and scripts/test-setup.mjs.
     env: slow ? { ...process.env, TROUPE_TEST_SLOW: '1' } : process.env,
   })
 }

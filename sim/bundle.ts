@@ -1,9 +1,9 @@
 import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { basename, dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { cachedBuild } from '@troupe/test-tools/cached-build'
 import { UsageError } from '../packages/cli/src/simulation/printer.ts'
 import { constantName, type Program, type ScenarioFile } from '../packages/cli/src/simulation/scenario-file.ts'
-import { cachedBuild } from '../scripts/testing/cached-build.ts'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
 /** Stays outside of the bundle: the simulator allows its unused reads of the time by the path of its file. */

@@ -1,4 +1,4 @@
-import { slowTest } from '../scripts/testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { scenarioNames } from './scenario-files.ts'
 import { isOfKeyspaces, passes, seedsOf } from './scenario-test.ts'
 

@@ -11,6 +11,7 @@ import {
 } from '@troupe/core'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
+import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import {
   type HistoryEvent,
   linearizable,
@@ -22,7 +23,6 @@ import {
 } from '@troupe/testkit'
 import test from 'ava'
 import { cbor, sealed } from '../packages/core/src/testing/network/raw-peer.ts'
-import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { join, MEMBERSHIP } from './checks/members.ts'
 import { oneAtATime } from './checks/singleton-laws.ts'
 import { DistantLease } from './faults/distant-lease.ts'

@@ -1,8 +1,9 @@
 /** Runs a scenario as a test. */
+
+import { isSlow } from '@troupe/test-tools/slow-suite'
 import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import type { ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
-import { isSlow } from '../scripts/testing/slow-suite.ts'
 
 /** The scenarios of data, workflows, queues and the whole path. */
 const WITH_STORE =

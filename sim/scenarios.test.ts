@@ -1,6 +1,6 @@
 import { SeededRandom } from '@troupe/core'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import { isSlow, slowTest } from '../scripts/testing/slow-suite.ts'
 import { drawProgram } from './entity-programs/generator.ts'
 import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'

@@ -1,7 +1,7 @@
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { freePort } from '../../scripts/testing/free-port.ts'
+import { freePort } from '@troupe/test-tools/free-port'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
 import { bundle } from '../bundle.ts'
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { releasedProgram } from '../../scripts/testing/released-program.ts'
+import { releasedProgram } from '@troupe/test-tools/released-program'
 import { type Bench, type Report, type RunOptions, ratiosOf, rotated, samplesReport } from '../bench.ts'
 import { type Case, measure } from './actor-program.ts'
 

@@ -8,9 +8,9 @@ import { type ActorSystem, createSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { startProcesses } from '@troupe/server'
+import { PostgresServer } from '@troupe/test-tools/postgres-server'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
-import { PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { rotated } from '../bench.ts'
 
 const KEYS = 1_000

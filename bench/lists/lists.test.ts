@@ -1,7 +1,8 @@
 // [real time]
+
+import { noPostgres } from '@troupe/test-tools/postgres-server'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { noPostgres } from '../../scripts/testing/postgres-server.ts'
-import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { main } from '../command.ts'
 
 for (const store of ['embedded', 'postgres']) {

@@ -5,8 +5,8 @@ import { type ActorSystem, createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Entities, entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import pg from 'pg'
-import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { type Bench, interleave, median, type Report, type RunOptions, type Variant } from '../bench.ts'
 
 interface Order {

@@ -2,9 +2,9 @@
 import { createSystem, type Link, type Transport } from '@troupe/core'
 import { entities, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { serveCommands } from '@troupe/test-tools/commands'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
-import { serveCommands } from '../../scripts/testing/commands.ts'
 import { type Commands, counterOn, KEYS, Queries } from './work.ts'
 
 const name = process.env.NAME!

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { noPostgres } from '../../scripts/testing/postgres-server.ts'
+import { noPostgres } from '@troupe/test-tools/postgres-server'
 import type { Bench, Report, RunOptions } from '../bench.ts'
 import { bundle } from '../bundle.ts'
 import { runProcesses } from './processes.ts'

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ClusterProcess, type ProcessCluster, startProcesses } from '@troupe/server'
-import { commandRunner } from '../../scripts/testing/commands.ts'
-import { PostgresServer } from '../../scripts/testing/postgres-server.ts'
+import { commandRunner } from '@troupe/test-tools/commands'
+import { PostgresServer } from '@troupe/test-tools/postgres-server'
 import { type Commands, type Figures, IDLE_MS, SETTLE_MS, sum } from './work.ts'
 
 const START_MS = 600_000

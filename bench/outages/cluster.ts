@@ -1,12 +1,12 @@
 import { fileURLToPath } from 'node:url'
+import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-programs'
+import type { Place } from '@troupe/test-tools/namespaces'
 import {
   killMembers,
   MemberProcess,
   type Sighting,
   sharedNowMs,
 } from '../../packages/transport-ws/src/testing/member-process.ts'
-import { bundlePrograms, type Programs } from '../../scripts/testing/bundle-programs.ts'
-import type { Place } from '../../scripts/testing/namespaces.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../packages/transport-ws/src/testing/member.ts', import.meta.url))
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Namespaces } from '@troupe/test-tools/namespaces'
 import type { MemberProcess } from '../../packages/transport-ws/src/testing/member-process.ts'
 import { sharedNowMs } from '../../packages/transport-ws/src/testing/member-process.ts'
-import { Namespaces } from '../../scripts/testing/namespaces.ts'
 import type { Bench, Report, RunOptions } from '../bench.ts'
 import { Cluster, seen } from './cluster.ts'
 

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { freePort } from '../../scripts/testing/free-port.ts'
+import { freePort } from '@troupe/test-tools/free-port'
 import type { Bundle } from '../bundle.ts'
 import { answerOf, start } from '../replication/processes.ts'
 import { FOLDER } from '../workflows/peers.ts'

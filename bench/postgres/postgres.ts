@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type ActorSystem, createSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity, store } from '@troupe/data'
 import { outbox, type PostgresOptions, postgres } from '@troupe/data/postgres'
+import { noPgBouncer, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { type Queue, queue } from '@troupe/workflows'
 import pg from 'pg'
-import { noPgBouncer, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import {
   type Bench,
   chosen,

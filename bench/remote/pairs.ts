@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { NatsServer } from '../../scripts/testing/nats-server.ts'
+import { NatsServer } from '@troupe/test-tools/nats-server'
 import { type Bundle, bundle } from '../bundle.ts'
 import type { Measured } from './sample.ts'
 

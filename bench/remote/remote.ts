@@ -1,4 +1,4 @@
-import { hasNatsServer } from '../../scripts/testing/nats-server.ts'
+import { hasNatsServer } from '@troupe/test-tools/nats-server'
 import { type Bench, chosen, listOf, type Report, type RunOptions, rotated } from '../bench.ts'
 import { COMMIT } from '../bundle.ts'
 import { type Figures, figureOf, summarize } from './figures.ts'

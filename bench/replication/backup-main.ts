@@ -11,7 +11,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Keyspace, store } from '@troupe/data'
-import { freePort } from '../../scripts/testing/free-port.ts'
+import { freePort } from '@troupe/test-tools/free-port'
 import { joined, type MemberOptions } from './contestants/keyspace.ts'
 import { answerOf, forkMember, killAll } from './processes.ts'
 

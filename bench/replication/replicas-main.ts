@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
 import { appoint, PrimaryBackup, type Replica, replica } from '@troupe/strategies/replication'
+import { freePort } from '@troupe/test-tools/free-port'
+import { TcpProxy } from '@troupe/test-tools/tcp-proxy'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { freePort } from '../../scripts/testing/free-port.ts'
-import { TcpProxy } from '../../scripts/testing/tcp-proxy.ts'
 import { median } from '../bench.ts'
 import { killAll, start } from './processes.ts'
 

@@ -5,9 +5,9 @@ import { createSystem, type LogSink, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { entities, entity, keyspace, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { serveCommands } from '@troupe/test-tools/commands'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
-import { serveCommands } from '../../scripts/testing/commands.ts'
 
 export type Kind = 'keyspace' | 'entities'
 

@@ -1,6 +1,6 @@
 // [real time]
-import { anyOf } from '../../scripts/testing/any-of.ts'
-import { slowTest } from '../../scripts/testing/slow-suite.ts'
+import { anyOf } from '@troupe/test-tools/any-of'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { main } from '../command.ts'
 import type { Figures } from './values.ts'
 

@@ -5,8 +5,8 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { freePort } from '../../scripts/testing/free-port.ts'
-import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
+import { freePort } from '@troupe/test-tools/free-port'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { killAll, spawnServer } from '../replication/processes.ts'
 
 export const PEERS = ['dbos', 'restate', 'bullmq', 'graphile'] as const

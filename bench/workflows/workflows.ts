@@ -2,8 +2,8 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../scripts/testing/free-port.ts'
-import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
+import { freePort } from '@troupe/test-tools/free-port'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import {
   type Bench,
   chosen,

@@ -1,13 +1,13 @@
 // [real time]
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { createSystem } from 'troupe'
 import { entities } from 'troupe/data'
 import { WebSocket } from 'ws'
 import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
-import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { document } from './document.ts'
 import { PASSWORD, startServers } from './server-process.ts'
 

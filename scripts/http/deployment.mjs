@@ -9,11 +9,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { freePort } from '@troupe/test-tools/free-port'
 import { build } from 'esbuild'
 import { httpClient } from '../../packages/server/src/http-client/client.ts'
 import { startProcesses } from '../../packages/server/src/index.ts'
-import { bundlePrograms } from '../testing/bundle-programs.ts'
-import { freePort } from '../testing/free-port.ts'
 
 const JOBS = 2_000
 const TABS = 10

@@ -9,11 +9,11 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePort } from '@troupe/test-tools/free-port'
 import { createSystem } from '../../packages/core/src/index.ts'
 import { httpClient } from '../../packages/server/src/http-client/client.ts'
 import { httpHandler, startServer } from '../../packages/server/src/index.ts'
 import { Board, Refund, Shop } from '../../packages/server/src/testing/shop.ts'
-import { freePort } from '../testing/free-port.ts'
 
 const FOLDER = fileURLToPath(new URL('dist/frameworks/', import.meta.url))
 const require = createRequire(FOLDER)

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Place } from '../../scripts/testing/namespaces.ts'
+import type { Place } from '@troupe/test-tools/namespaces'
 import type { Ended, NodeOptions, Operation } from './node.ts'
 
 /** A node that is started again whenever its process ends, as a service manager would. */

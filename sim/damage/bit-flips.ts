@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { type Random, SeededRandom } from '@troupe/core'
-import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { Ledger } from './ledger.ts'
 import { logsOf, Machine, until, untilWhole } from './processes.ts'
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../scripts/testing/free-port.ts'
+import { freePort } from '@troupe/test-tools/free-port'
 import type { NodeOptions, Requests } from './node.ts'
 
 type Answer = { readonly id: number; readonly value?: unknown; readonly error?: string }

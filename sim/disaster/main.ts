@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { hasS3Server, startS3Server } from '@troupe/test-tools/s3-server'
 import { S3mini } from 's3mini'
 import { type ClusterProcess, type ProcessCluster, startProcesses } from '../../packages/server/src/index.ts'
-import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
-import { hasS3Server, startS3Server } from '../../scripts/testing/s3-server.ts'
 
 const USAGE = `usage: npm run disaster -- [--mib 2048] [--folder] [--verbose]
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import type { Namespaces } from '../../scripts/testing/namespaces.ts'
+import type { Namespaces } from '@troupe/test-tools/namespaces'
 
 const WIRE = fileURLToPath(new URL('wire.py', import.meta.url))
 /** The Ethernet address of no host. */

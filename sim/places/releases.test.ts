@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { RELEASE, releasedProgram } from '@troupe/test-tools/released-program'
 import test from 'ava'
 import WebSocket from 'ws'
-import { RELEASE, releasedProgram } from '../../scripts/testing/released-program.ts'
 import * as current from './api.ts'
 
 const PATIENT = { log: false, askTimeoutMs: 60_000, heartbeatMs: 60_000 }

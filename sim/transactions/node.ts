@@ -2,10 +2,10 @@
 import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { serveCommands } from '@troupe/test-tools/commands'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { type QueueStatus, queue } from '@troupe/workflows'
 import pg from 'pg'
-import { serveCommands } from '../../scripts/testing/commands.ts'
 
 export interface Customer {
   ordered: (order: number) => void

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, credentials, type MethodDefinition } from '@grpc/grpc-js'
 import { fromJSON } from '@grpc/proto-loader'
-import { freePort } from '../../../scripts/testing/free-port.ts'
+import { freePort } from '@troupe/test-tools/free-port'
 import type { Contestant } from '../contestant.ts'
 import { killAll, spawnServer } from '../processes.ts'
 

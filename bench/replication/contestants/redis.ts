@@ -1,5 +1,5 @@
+import { freePort } from '@troupe/test-tools/free-port'
 import { createClient } from 'redis'
-import { freePort } from '../../../scripts/testing/free-port.ts'
 import type { Contestant } from '../contestant.ts'
 import { killAll, spawnServer } from '../processes.ts'
 

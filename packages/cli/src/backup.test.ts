@@ -8,9 +8,9 @@ import { createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { lmdbRows } from '@troupe/data/lmdb'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { called, emptyFolder } from './testing/called.ts'
 
 const ROWS = 2_000

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'
 import { createSystem, protocol } from '@troupe/core'
 import { memoryEngine, store } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { queue, workflow, workflows } from 'troupe/workflows'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { run } from './index.ts'
 
 const PATIENT = { timeoutMs: 60_000 }

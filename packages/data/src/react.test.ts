@@ -1,12 +1,12 @@
 // [own thread] It defines the global `window`.
 import { setImmediate as turn } from 'node:timers/promises'
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { Activity, createElement, StrictMode } from 'react'
 import { flushSync } from 'react-dom'
 import { createRoot } from 'react-dom/client'
 import { renderToString } from 'react-dom/server'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { entitiesOf } from './entities/api/exposure.ts'
 import { entities } from './entities/clients/client.ts'
 import { useConnection, useFollow, useStream } from './react.ts'

@@ -9,9 +9,9 @@ import {
   UnknownOptionError,
 } from '@troupe/core'
 import { manualRuntime, transportContract } from '@troupe/core/testing'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { bridgeOf, type Direction, isolationOf, majoritiesRingOf, partitionOf } from './partition.ts'
 import { type LinkModel, simulatedNetwork } from './simulated.ts'
 import { Drive, type Ends, numbered, numbersOf, Stage } from './testing/stage.ts'

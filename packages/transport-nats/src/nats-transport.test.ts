@@ -15,11 +15,11 @@ import {
   staticSeeds,
 } from '@troupe/core'
 import { behaviourContract, LinkRecorder, patient, transportContract } from '@troupe/core/testing'
+import { issue } from '@troupe/test-tools/certificates'
+import { freePort } from '@troupe/test-tools/free-port'
+import { hasNatsServer, NatsServer } from '@troupe/test-tools/nats-server'
+import { slowTest as anySlowTest } from '@troupe/test-tools/slow-suite'
 import ava, { type ExecutionContext } from 'ava'
-import { issue } from '../../../scripts/testing/certificates.ts'
-import { freePort } from '../../../scripts/testing/free-port.ts'
-import { hasNatsServer, NatsServer } from '../../../scripts/testing/nats-server.ts'
-import { slowTest as anySlowTest } from '../../../scripts/testing/slow-suite.ts'
 import { type NatsTransportOptions, natsTransport } from './index.ts'
 import { encode, integers, Kind, VERSION } from './wire.ts'
 

@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { actor, createSystem, protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 
 slowTest('process.exit sends the messages that wait for the end of the iteration', async (t) => {
   const transport = webSocketTransport({ host: '127.0.0.1', port: 0 })

@@ -15,10 +15,10 @@ import {
   type SystemEvent,
 } from '@troupe/core'
 import { patient } from '@troupe/core/testing'
+import { type Certificates, issue, makeCertificates } from '@troupe/test-tools/certificates'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
-import { type Certificates, issue, makeCertificates } from '../../../scripts/testing/certificates.ts'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { type WebSocketTransport, type WebSocketTransportOptions, webSocketTransport } from './index.ts'
 import { counter, counterOf } from './testing/counter.ts'
 

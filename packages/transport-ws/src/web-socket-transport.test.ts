@@ -23,10 +23,10 @@ import {
   patient,
   transportContract,
 } from '@troupe/core/testing'
+import { freePort } from '@troupe/test-tools/free-port'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
-import { freePort } from '../../../scripts/testing/free-port.ts'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { type BrowserTransportOptions, browserTransport, type PlatformSocketClass } from './browser.ts'
 import { type WebSocketTransportOptions, webSocketTransport } from './index.ts'
 

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { bundlePrograms } from '../../../scripts/testing/bundle-programs.ts'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 
 slowTest('entities, workflows and queues answer under fake timers, in memory and on a disk', async (t) => {
   const programs = await bundlePrograms([fileURLToPath(new URL('testing/fake-timers.ts', import.meta.url))])

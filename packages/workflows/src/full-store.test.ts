@@ -1,6 +1,6 @@
 import { protocol } from '@troupe/core'
 import { entities, entity } from '@troupe/data'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { Site } from './testing/site.ts'
 
 const KINDS = ['job', 'step', 'queue job', 'alarm', 'message'] as const

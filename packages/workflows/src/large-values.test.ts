@@ -1,7 +1,7 @@
 import { protocol } from '@troupe/core'
 import { memoryEngine, store } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { queue, workflow, workflows } from './index.ts'
 
 /** The largest byte string: its length takes 5 bytes. */

@@ -1,8 +1,8 @@
 import { type Clock, protocol } from '@troupe/core'
 import { type MemoryEngine, memoryEngine, type Outbox } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { Cart, Checkout, openShop, type ShopNode, type ShopOptions } from './testing/shop.ts'
 
 const DAY_MS = 86_400_000

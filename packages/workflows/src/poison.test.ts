@@ -1,6 +1,7 @@
 // The rules of docs/poison.md, on virtual time.
+
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { Site } from './testing/site.ts'
 
 const MINUTE = 60_000

@@ -1,9 +1,9 @@
 // The section "Graceful stop" of docs/operate/update.md, and the leases of docs/queues.md, on virtual time.
 import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { workflow, workflows } from './index.ts'
 import { Site } from './testing/site.ts'
 

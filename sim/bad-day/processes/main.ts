@@ -7,9 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { type Random, SeededRandom } from '@troupe/core'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { type ClusterProcess, type ProcessCluster, startProcesses } from '../../../packages/server/src/index.ts'
-import { bundlePrograms } from '../../../scripts/testing/bundle-programs.ts'
-import { noPostgres, PostgresServer } from '../../../scripts/testing/postgres-server.ts'
 
 const USAGE = `usage: npm run bad-day -- [--postgres] [--seconds 300] [--seed N] [--verbose]
 

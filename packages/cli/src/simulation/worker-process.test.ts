@@ -1,6 +1,6 @@
 // [real time]
 import { fileURLToPath } from 'node:url'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { Worker, WorkerLostError } from './worker-process.ts'
 
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url))

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { runInNewContext } from 'node:vm'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { ActorFailedError, ReplyError } from '../errors.ts'
 import { alwaysResume, oneForOne } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'

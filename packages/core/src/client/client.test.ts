@@ -1,7 +1,8 @@
 // [own thread] It switches the tests of actors to the runtime of pages, for the whole thread.
+
+import { anyOf } from '@troupe/test-tools/any-of'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { anyOf } from '../../../../scripts/testing/any-of.ts'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'

@@ -31,8 +31,8 @@ import {
 } from '@troupe/core/cluster'
 import { into, type Output, observe, output, peers } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from '../testing/network/world.ts'
 
 interface Desk {

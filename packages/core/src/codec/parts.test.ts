@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
+import { anyText } from '@troupe/test-tools/any-character'
+import { anyValue } from '@troupe/test-tools/any-value'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { anyText } from '../../../../scripts/testing/any-character.ts'
-import { anyValue } from '../../../../scripts/testing/any-value.ts'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { DataCodec } from './cbor.ts'
 import { Joiner, PART_BYTES, split } from './parts.ts'
 

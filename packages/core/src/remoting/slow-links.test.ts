@@ -1,4 +1,5 @@
 import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import {
   type LinkModel,
@@ -8,7 +9,6 @@ import {
 } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { Kind } from '../testing/network/raw-peer.ts'
 import {
   eventsOf,

@@ -1,6 +1,6 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { AskError } from '../actor/ask/ask.ts'
 import type { OfferError } from '../actor/ask/offer.ts'

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { pino } from 'pino'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { Actor } from '../actor/context.ts'
 import { consoleSink, type LogSink } from '../actor/logger.ts'

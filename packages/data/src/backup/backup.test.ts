@@ -1,8 +1,8 @@
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { regionProtocol } from '../entities/format/region-protocol.ts'
 import {
   asynchronous,

@@ -1,7 +1,7 @@
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { checkBackup, entities, entity, exportBackup, keyspace, memoryEngine, store } from '../index.ts'
 
 const ASK = { timeoutMs: 60_000 }

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers'
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, job, memoryEngine, store } from '../index.ts'
 import { EntityCluster } from '../testing/entity-cluster.ts'
 

@@ -1,7 +1,7 @@
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, keyspace, memoryEngine, query, store } from '../index.ts'
 import { membershipOf } from './breakers.ts'
 import { Queue } from './queue.ts'

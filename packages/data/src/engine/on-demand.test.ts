@@ -1,9 +1,9 @@
 import { actor, protocol } from '@troupe/core'
 import { reachableServices, singleton, topic, topics } from '@troupe/core/cluster'
 import { statusParts } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, memoryEngine, store } from '../index.ts'
 
 const Sink = protocol('sink')

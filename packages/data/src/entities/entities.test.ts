@@ -15,10 +15,10 @@ import {
 } from '@troupe/core'
 import { createSystem as createClient } from '@troupe/core/client'
 import { nodeDisk } from '@troupe/core/node-disk'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test, { type ExecutionContext } from 'ava'
 import { from, take, toArray } from 'rxjs'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import {
   type AlarmTime,
   type Entities,

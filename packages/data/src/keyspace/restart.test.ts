@@ -1,6 +1,7 @@
 // Restarts and listings of a keyspace of one node.
+
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { byHash } from '../index.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
 

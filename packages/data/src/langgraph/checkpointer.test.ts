@@ -8,8 +8,8 @@ import { isDeepStrictEqual, promisify } from 'node:util'
 import { Annotation, Command, END, interrupt, START, StateGraph } from '@langchain/langgraph'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { build } from 'esbuild'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { TroupeSaver } from './checkpointer.ts'
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url))

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { LinkedCluster, link, STRATEGIES } from '../testing/linked-cluster.ts'
 
 const PATIENT = { timeoutMs: 300_000 }

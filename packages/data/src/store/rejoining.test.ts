@@ -1,8 +1,8 @@
 import { actor, keepMajority, protocol, staticSeeds } from '@troupe/core'
 import { consumer, producer, singleton, topic, topics } from '@troupe/core/cluster'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { asynchronous, entities, entity, keyspace, memoryEngine, multiWriter, query, store, voting } from '../index.ts'
 
 const PATIENT = { timeoutMs: 90_000 }

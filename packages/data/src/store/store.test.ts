@@ -1,7 +1,7 @@
 import { createSystem, InvalidOptionError, NameTakenError, protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, KeyspaceUnavailableError, keyspace, store } from '../index.ts'
 import { memoryTables } from '../rows/table.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'

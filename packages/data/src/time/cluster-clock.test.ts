@@ -1,6 +1,6 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../testing/entity-cluster.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'

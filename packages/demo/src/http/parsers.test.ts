@@ -1,8 +1,9 @@
 // [real time]
+
+import { anyOf } from '@troupe/test-tools/any-of'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { anyOf } from '../../../../scripts/testing/any-of.ts'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { pathOfName } from '../names/file-name.ts'
 import { checkLocks, covers, locksIn } from '../names/locks.ts'

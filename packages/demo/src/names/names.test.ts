@@ -1,7 +1,7 @@
 // [real time]
 import { createSystem } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { FileSystemError, type FileSystemErrorCode } from '../file-system-error.ts'
 import type { Manifest } from './manifest.ts'
 import { Names } from './names.ts'

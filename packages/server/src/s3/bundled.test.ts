@@ -1,7 +1,7 @@
 // [real time]
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import test from 'ava'
-import { bundlePrograms } from '../../../../scripts/testing/bundle-programs.ts'
 
 test('a server that esbuild has split into chunks reads the answers of a bucket', async (t) => {
   const programs = await bundlePrograms([fileURLToPath(new URL('xml.ts', import.meta.url))])

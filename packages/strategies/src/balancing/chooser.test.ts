@@ -11,8 +11,8 @@ import {
   SeededRandom,
 } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { isSlow, slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import type { Reporting } from './chooser.ts'
 import {

@@ -1,8 +1,8 @@
 import { type ActorSystem, actor, createSystem, InvalidOptionError, type Ref, UnknownOptionError } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import {
   type Cache,

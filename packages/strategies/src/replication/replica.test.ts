@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import {
   Asynchronous,
   appoint,

@@ -12,6 +12,9 @@ import {
   ReplyError,
   UnknownOptionError,
 } from '@troupe/core'
+import { anyKey, anyText } from '@troupe/test-tools/any-character'
+import { anyValue } from '@troupe/test-tools/any-value'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import {
   checkLinearizable,
   type DiskModel,
@@ -25,9 +28,6 @@ import {
 import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
-import { anyKey, anyText } from '../../../../scripts/testing/any-character.ts'
-import { anyValue } from '../../../../scripts/testing/any-value.ts'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { recordOf } from '../consensus/raft/storage/file-record.ts'
 import {
   Asynchronous,

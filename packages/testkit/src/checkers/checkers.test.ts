@@ -1,6 +1,6 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { canonical } from './canonical.ts'
 import { convergence } from './convergence.ts'
 import { counterInterval } from './counters.ts'

@@ -1,7 +1,7 @@
 import { SeededRandom } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { World } from '../simulation/world.ts'
 import { applyNemesis, namedLeader } from './apply.ts'
 import { FAULT_KINDS, type FaultKind, type FaultOptions } from './fault-options.ts'

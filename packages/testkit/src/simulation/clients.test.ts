@@ -1,7 +1,7 @@
 import { actor, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { assertNoViolations, explore } from '../explorer/explore.ts'
 import { scenario } from './scenario.ts'
 import { simulate } from './simulate.ts'

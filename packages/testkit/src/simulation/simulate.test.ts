@@ -20,8 +20,9 @@ import {
   type Supervision,
   UnknownOptionError,
 } from '@troupe/core'
+import { nodeOptions } from '@troupe/test-tools/node-options'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { registerModel } from '../checkers/models/register.ts'
 import { fuzzed } from '../fuzz/fuzz.ts'
 import { counting } from '../testing/counting.ts'
@@ -139,8 +140,6 @@ slowTest('a seed determines the run', async (t) => {
 
 slowTest('a run is the same in a new process as in a worker thread [real time]', async (t) => {
   const here = await firstHashes()
-  const runTypescript = new URL('../../../../scripts/run-typescript.mjs', import.meta.url)
-  const { nodeOptions } = (await import(runTypescript.href)) as { readonly nodeOptions: readonly string[] }
   const file = fileURLToPath(new URL('../testing/print-hashes.ts', import.meta.url))
 
   const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, file, ...SEEDS.map(String)])

@@ -1,7 +1,7 @@
 import { createSystem } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { queue } from '../index.ts'
 
 const range = (count) => Array.from({ length: count }, (_, i) => i)

@@ -1,7 +1,7 @@
 // The costs of leases, and their way through restarts and moves.
 import { store } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { queue } from '../index.ts'
 
 const range = (count) => Array.from({ length: count }, (_, i) => i)

@@ -2,9 +2,9 @@
 import { createSystem, InvalidOptionError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { memoryEngine, store } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, World, within } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { JobQueueFullError, queue } from '../index.ts'
 import { partitionOf } from './messages.ts'
 

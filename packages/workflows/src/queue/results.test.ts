@@ -1,9 +1,9 @@
 // Results, progress, cancellation, pauses, debouncing and the order of dead letters, on virtual time.
 import { createSystem } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { JobError, queue } from '../index.ts'
 import { FinalError } from '../thrown.ts'
 

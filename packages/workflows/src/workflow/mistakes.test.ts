@@ -1,5 +1,5 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { begun, Child, DAY, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
 
 const status = async (stage) => (await stage.during(stage.run.status())).status

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, memoryEngine, store } from '@troupe/data'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { type StepContext, type WorkflowContext, WorkflowError, workflow, workflows } from '../index.ts'
 import { begun, Child, type Code, DAY, Flow, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
 

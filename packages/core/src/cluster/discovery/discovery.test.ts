@@ -21,9 +21,9 @@ import { type ClientSystem, proofs } from '@troupe/core/client'
 import { type Consumer, consumer, producer } from '@troupe/core/cluster'
 import { dnsSeeds } from '@troupe/core/node-cluster'
 import { manualRuntime } from '@troupe/core/testing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { eventsOf, type Node, World } from '../../testing/network/world.ts'
 
 const membership = { foundAfterMs: 1_000, aloneAfterMs: 2_000, probePeriodMs: 200 }

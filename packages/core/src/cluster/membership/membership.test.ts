@@ -1,6 +1,6 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cbor } from '../../codec/cbor.ts'
 import { createSystem } from '../../create-system.ts'
 import type { MemberEventType } from '../../system/members.ts'

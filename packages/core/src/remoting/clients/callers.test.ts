@@ -1,8 +1,8 @@
 // Tests of `admit`, `ctx.caller`, the rules of `expose`, sessions and rate limits, with actors.
 import { actor, alwaysResume, bounded, exposed, InvalidOptionError, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { cbor, clientOf, Kind } from '../../testing/network/raw-peer.ts'
 import { eventsOf, World } from '../../testing/network/world.ts'
 

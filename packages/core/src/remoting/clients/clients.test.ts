@@ -12,10 +12,10 @@ import {
 } from '@troupe/core'
 import { type ClientSystem, proofs } from '@troupe/core/client'
 import { DIALECT } from '@troupe/core/testing'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   cbor,
   challenge,

@@ -19,13 +19,13 @@ import {
 } from '@troupe/core'
 import { createSystem as createClient, proofs } from '@troupe/core/client'
 import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
+import { anyText } from '@troupe/test-tools/any-character'
+import { anyValue } from '@troupe/test-tools/any-value'
+import { cachedBuild } from '@troupe/test-tools/cached-build'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { anyText } from '../../../../../scripts/testing/any-character.ts'
-import { anyValue } from '../../../../../scripts/testing/any-value.ts'
-import { cachedBuild } from '../../../../../scripts/testing/cached-build.ts'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   eventsOf,
   filled,

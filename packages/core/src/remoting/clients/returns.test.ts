@@ -2,8 +2,8 @@
 import { actor, protocol } from '@troupe/core'
 import { consumer, producer } from '@troupe/core/cluster'
 import { internalsOf } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { clientOf } from '../../testing/network/raw-peer.ts'
 import { eventsOf, Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 

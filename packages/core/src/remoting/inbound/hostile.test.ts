@@ -10,8 +10,8 @@ import {
   tellAll,
 } from '@troupe/core'
 import { type Consumer, consumer, producer } from '@troupe/core/cluster'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { cbor, clientOf, Kind, type RawLink, type RawPeer, sealed, Tagged } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 

@@ -11,10 +11,10 @@ import {
   SeededRandom,
   type Transport,
 } from '@troupe/core'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { cbor, Kind } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 

@@ -1,9 +1,9 @@
 import { actor, bounded, protocol, SeededRandom } from '@troupe/core'
 import { observe, output } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { eventsOf, MIB, recorder, World } from '../../testing/network/world.ts'
 import { Feature } from '../wire/dialect.ts'
 

@@ -1,6 +1,6 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { UnawaitedAsks } from '../../actor/ask/answer.ts'
 import { PendingOffer } from '../../actor/ask/offer.ts'
 import { type Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'

@@ -10,10 +10,10 @@ import {
 } from '@troupe/core'
 import { isReplied } from '@troupe/core/internal'
 import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { cbor, Kind, type RawLink, type RawPeer, Tagged } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, type Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 

@@ -11,8 +11,8 @@ import {
   staticQuorum,
   type Transport,
 } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from '../../testing/network/world.ts'
 
 test('two nodes introduce themselves by name, address and uid', async (t) => {

@@ -1,8 +1,8 @@
 import { actor, createSystem, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../../index.ts'
 import { MemoryBucket } from '../../testing/memory-bucket.ts'
 

@@ -1,5 +1,5 @@
 import { buffer } from 'node:stream/consumers'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
 const MIB = 1024 * 1024

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
+import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
 import test from 'ava'
-import { isSlow, slowTest } from '../../../../../scripts/testing/slow-suite.ts'
-import { hasSmallDisks, withSmallDisk } from '../../../../../scripts/testing/small-disk.ts'
 
 const TITLE = 'a real process with a small disk refuses data, starts again, and accepts data after deletes'
 

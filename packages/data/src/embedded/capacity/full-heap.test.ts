@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 
 slowTest('a real process with a small heap refuses data, starts again, and accepts data after deletes', async (t) => {
   t.timeout(240_000)

@@ -1,7 +1,7 @@
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Entities, type EntitiesOptions, entities, entity, store } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { evenStarts } from '../../rows/partition.ts'

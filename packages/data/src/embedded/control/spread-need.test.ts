@@ -1,7 +1,7 @@
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Entities, type EntitiesOptions, entities, entity } from '../../index.ts'
 import { SimulatedRows } from '../../testing/simulated-rows.ts'
 import { type CpuLoad, SpreadNeed } from './spread-need.ts'

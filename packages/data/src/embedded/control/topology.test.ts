@@ -1,7 +1,7 @@
 import { createSystem, InvalidOptionError } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { store } from '../../index.ts'
 import { firstMap, groupsOf } from '../../shards/shard-map.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'

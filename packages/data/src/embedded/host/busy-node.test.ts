@@ -1,8 +1,8 @@
 // [real time]
 import { actor, createSystem } from '@troupe/core'
 import { raft, raftGroup } from '@troupe/strategies/consensus'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 
 const WORKERS = 5_000
 

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { actor, createSystem, type Disk, InvalidOptionError, type LogSink, protocol } from '@troupe/core'
 import { raftGroup } from '@troupe/strategies/consensus'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   asynchronous,
   byRange,

@@ -1,5 +1,5 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
 const TYPES = 30

@@ -1,5 +1,5 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   asynchronous,
   consensus,

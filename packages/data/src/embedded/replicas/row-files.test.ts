@@ -1,5 +1,5 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { exportBackup, readFolders } from '../../index.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { SimulatedRows } from '../../testing/simulated-rows.ts'

@@ -1,5 +1,5 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { asynchronous, consensus, counters, multiWriter, primaryBackup, synchronous, voting } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { ASK } from '../../testing/simulated.ts'

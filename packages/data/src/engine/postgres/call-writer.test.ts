@@ -1,10 +1,10 @@
 // [real time]
 // `npm run check:orms` tries the real drivers and ORMs. These tests need only `pg`.
 import { protocol } from '@troupe/core'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
+import { isSlow } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import pg from 'pg'
-import { noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
-import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
 import { outbox, schemaSql } from './postgres.ts'
 
 const reason = noPostgres ?? (isSlow ? null : 'npm run test:slow')

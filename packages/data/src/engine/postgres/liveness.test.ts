@@ -1,12 +1,12 @@
 // [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
+import { noPgBouncer, noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
+import { isSlow } from '@troupe/test-tools/slow-suite'
+import { TcpProxy } from '@troupe/test-tools/tcp-proxy'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import pg from 'pg'
-import { noPgBouncer, noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
-import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
-import { TcpProxy } from '../../../../../scripts/testing/tcp-proxy.ts'
 import { entities, entity, keyspace, query, store } from '../../index.ts'
 import { postgres } from './postgres.ts'
 

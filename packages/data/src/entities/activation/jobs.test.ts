@@ -1,7 +1,7 @@
 // The section "Jobs and retries" of docs/entities.md.
 import { DataCodec } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { job, query } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { EntityRow } from '../row/entity-row.ts'

@@ -1,10 +1,10 @@
 // Tests of callers and of the rules of `expose`, with entities and real clients.
 import { actor, createSystem, exposed, protocol } from '@troupe/core'
 import { balancer, LeastConnections, node, pool, RoundRobin } from '@troupe/strategies/balancing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
 import { job } from '../api/handlers.ts'

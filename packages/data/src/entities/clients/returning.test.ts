@@ -1,9 +1,9 @@
 // Tests of the requests and subscriptions of clients that lose their server, on virtual time.
 import { createSystem, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import { memoryNetwork } from '@troupe/transport-memory'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities } from '../../join.ts'
 import { entity } from '../api/entity.ts'
 import { entitiesOf } from '../api/exposure.ts'

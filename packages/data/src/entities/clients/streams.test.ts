@@ -1,7 +1,7 @@
 // Tests of streams and presence, with real clients on virtual time.
 import { actor, createSystem, protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
 import { query } from '../api/handlers.ts'

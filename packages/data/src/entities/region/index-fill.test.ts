@@ -1,8 +1,8 @@
 // The section "New and changed indexes" of docs/entities.md.
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, memoryEngine, store } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { indexRow } from '../format/row-keys.ts'

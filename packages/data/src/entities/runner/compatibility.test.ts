@@ -1,7 +1,7 @@
 // Tests of unusual programs that worked on an earlier release, and keep working.
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 
 class Money {

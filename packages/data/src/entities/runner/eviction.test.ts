@@ -1,8 +1,8 @@
 // The law E10 of docs/entities.md: a program behaves the same with `idleMs: 1` as with an hour.
 import { actor, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 
 /** Runs a test with both values of `idleMs`. Its `ask` leaves time for an eviction after each request. */

@@ -1,7 +1,7 @@
 // "A planned stop or move repeats no job" of docs/operate/update.md, on virtual time.
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { drainingProtocol } from '../../embedded/control/drains.ts'
 import { entities, entity, job, memoryEngine, store } from '../../index.ts'
 

@@ -1,8 +1,8 @@
 // The laws of messages: E3 to E7 of docs/entities.md, and updates of the program.
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 
 const THREE = { nodes: ['a', 'b', 'c'] }

@@ -1,8 +1,8 @@
 // The section "List entities" of docs/entities.md.
 import { protocol } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entity } from '../../index.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'

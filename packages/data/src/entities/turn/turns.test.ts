@@ -1,7 +1,7 @@
 // The laws of one turn: E1, E2, E8, E9, E11 and E12 of docs/entities.md.
 import { actor, createSystem, oneForOne, protocol, stopOnFailure } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities, entity } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 

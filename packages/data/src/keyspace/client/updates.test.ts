@@ -1,7 +1,7 @@
 import { createSystem } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { KeyspaceLimitError, keyspace, voting } from '../../index.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 

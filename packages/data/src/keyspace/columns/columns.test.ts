@@ -1,7 +1,7 @@
 import { createSystem, DataCodec, type Ref, ReplyError } from '@troupe/core'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { type Action, checkLinearizable, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   byColumn,
   columnGroups,

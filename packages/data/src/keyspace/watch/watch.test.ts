@@ -1,5 +1,5 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { byRange, type Keyspace, type KeyspaceOptions, keyspace, multiWriter, type WatchOptions } from '../../index.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../../testing/simulated.ts'
 

@@ -1,8 +1,8 @@
 import { actor, bounded, createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import { threaded, transfer } from '@troupe/core/threads'
+import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { times } from '../../../../../scripts/testing/slow-suite.ts'
 import { balancer, group, JumpHash, LeastConnections, LeastLoaded, node, pool, RoundRobin } from '../index.ts'
 
 const STRATEGIES = [

@@ -14,10 +14,10 @@ import {
   UnknownOptionError,
 } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { failure, type RouterStage, routerStage, Work, type Worker, workerOf } from '../../testing/router-stage.ts'
 import { within } from '../../testing/within.ts'
 import {

@@ -1,7 +1,7 @@
 import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { isSlow, slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { balancingContract } from '../../testing.ts'
 import {
   Aperture,

@@ -1,6 +1,6 @@
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cluster, ELECTION_MS } from '../../testing/raft/cluster.ts'
 import { Walk } from '../../testing/raft/walk.ts'
 import {

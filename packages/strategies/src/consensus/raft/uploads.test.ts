@@ -1,7 +1,7 @@
 import { DataCodec } from '@troupe/core'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { raftClient } from './client.ts'
 import { raftGroup } from './group.ts'
 import { raft } from './raft.ts'

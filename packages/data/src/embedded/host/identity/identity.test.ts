@@ -1,9 +1,9 @@
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { SimulatedDisk } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../../scripts/testing/slow-suite.ts'
 import {
   byRange,
   entities,

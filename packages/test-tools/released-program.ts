@@ -38,7 +38,10 @@ export async function releasedProgram(file: string, folder: string, commit: stri
     plugins: [
       {
         name: 'release',
-        setup: (build) => build.onResolve({ filter: /^@troupe\// }, ({ path }) => ({ path: sourceOf(path) })),
+        setup: (build) =>
+          build.onResolve({ filter: /^@troupe\// }, ({ path }) =>
+            path.startsWith('@troupe/test-tools/') ? null : { path: sourceOf(path) },
+          ),
       },
     ],
     logLevel: 'error',

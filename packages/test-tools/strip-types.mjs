@@ -4,7 +4,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-const CACHE = new URL('../node_modules/.cache/troupe/stripped/', import.meta.url)
+const CACHE = new URL('../../node_modules/.cache/troupe/stripped/', import.meta.url)
 
 const resolved = new Map()
 

@@ -1,0 +1,1 @@
+export { freePort } from '../server/src/processes/free-port.ts'

@@ -1,1 +1,0 @@
-export { freePort } from '../../packages/server/src/processes/free-port.ts'
