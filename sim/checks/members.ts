@@ -44,9 +44,15 @@ export async function join(
   terms: Partial<CreateSystemOptions> = {},
 ): Promise<ActorSystem> {
   const minMembers = (node.others.length + 1) / 2 + 1
-  const membership = { ...MEMBERSHIP, minMembers: Math.floor(minMembers), ...options }
+  const membership = {
+    ...MEMBERSHIP,
+    ...(terms.defaults === undefined && { minMembers: Math.floor(minMembers) }),
+    ...options,
+  }
   const times = { heartbeatMs: 250, disconnectGraceMs: 2_000 }
-  const system = await node.createSystem({ seeds: node.others, ...times, membership, ...terms })
+  // With `defaults`, the majority is that of the seeds.
+  const seeds = terms.defaults === undefined ? node.others : [node.address, ...node.others]
+  const system = await node.createSystem({ seeds, ...times, membership, ...terms })
   const run = system.uid
   node.note('run', { run, node: node.name })
   noteStalls(node, system)

@@ -60,7 +60,10 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const system = await join(
     node,
     { foundAfterMs: 100 },
-    engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership },
+    {
+      ...(engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership }),
+      ...(hasDefaults(node) && { defaults: '0.3' }),
+    },
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const { checkout, pack } = program(node)
@@ -79,6 +82,11 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
     },
   }))
   system.register(Desk, system.spawn(desk))
+}
+
+/** Each deployment turns `defaults` on or off, so nodes with and without it share a cluster. */
+function hasDefaults(node: SimulatedNode): boolean {
+  return Number(node.version) % 2 === 0
 }
 
 function program(node: SimulatedNode) {
@@ -157,9 +165,13 @@ function program(node: SimulatedNode) {
       seen.ship = await step(ctx, plan, 'ship', seen)
       return seen
     },
-    { version: Math.min(version, 2), blockOnBugs: true, blockOnErrors },
+    {
+      version: Math.min(version, 2),
+      blockOnBugs: true,
+      ...(!(blockOnErrors && hasDefaults(node)) && { blockOnErrors }),
+    },
   )
-  return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {})) }
+  return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {}), { blockOnErrors: false }) }
 }
 
 /** Starts a run, or acts on one of the latest. */

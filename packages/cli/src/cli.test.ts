@@ -152,6 +152,18 @@ test('status says what the loss of each zone would do, and names the nodes witho
   t.regex(out, /^keyspace exposed: losing zone x would stop 2 shards; no zone is set on b$/m)
 })
 
+test('status says where each type is kept', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  keyspace(system, 'seats')
+  const read = () => ({ isReady: true, missing: 0, moving: 0, shards: [], storage: 'disk' })
+  system.extension(statusParts).add({ kind: 'keyspace', name: 'carts', read })
+  const { url } = await serveConsole(system)
+  const { out } = await called(['status', '--url', url])
+  t.regex(out, /^keyspace seats: kept only in memory$/m)
+  t.regex(out, /^keyspace carts: kept on disk$/m)
+})
+
 test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

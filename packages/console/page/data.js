@@ -1,6 +1,6 @@
 import { count, duration, shortName, size } from './format.js'
 import { html } from './html.js'
-import { hasFault, isSilent, keyspacesOf, silentNodes, summaryOf } from './keyspaces.js'
+import { hasFault, isSilent, keyspacesOf, silentNodes, storageOf, summaryOf } from './keyspaces.js'
 import { storageSignals } from './signals.js'
 
 /** @import { ClusterView } from '../src/cluster-view.ts' */
@@ -36,14 +36,14 @@ export function dataPage(view) {
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
   return [...keyspaces].map(
     ([name, status]) => html`<section>
-      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name])), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
+      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name]), storageOf(view, name)), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
       ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )
 }
 
-/** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent @param {boolean} isFaulty */
-function keyspace(name, status, loads, silent, isFaulty) {
+/** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent @param {boolean} isFaulty @param {string} storage */
+function keyspace(name, status, loads, silent, isFaulty, storage) {
   const { copies: amount, risk } = summaryOf(status)
   const { isReady, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [], moves = [] } = status
   const nodes = unsorted.toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
@@ -65,6 +65,7 @@ function keyspace(name, status, loads, silent, isFaulty) {
       <span class="state ${isFaulty ? 'unreachable' : 'up'}">${isReady ? `Replicas: ${amount}` : 'Not initialized'}, ${risk}</span><br>
       <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${moving === 0 ? 'not rebalancing' : `rebalancing ${moving} ${moving === 1 ? 'replica' : 'replicas'}`}</span>
       ${transfers.map(({ source, target }) => html`<span class="dim">, moving keys from shard ${source} to ${target}</span>`)}
+      <br><span class="dim">${storage}</span>
     </p>
     ${nodes.map(({ name, problem }) => (problem ? html`<p class="error">${name}: ${problem}</p>` : null))}
     ${moves.map(({ shard, phase, elapsedMs, error }) => html`<p class=${error === null ? 'dim' : 'error'}>${shard === 0 ? 'map' : `shard ${shard}`}: ${phase} for ${duration(elapsedMs)}${error === null ? '' : `: ${error}`}</p>`)}

@@ -34,6 +34,22 @@ export function isSilent({ uid, name }, silent) {
   return silent.has(uid ?? name ?? '')
 }
 
+/** Says where the replicas are, and names the nodes if they differ. @param {ClusterView} view @param {string} keyspace */
+export function storageOf({ nodes }, keyspace) {
+  /** @param {KeyspaceView['storage']} storage */
+  const namesWith = (storage) =>
+    nodes
+      .filter(({ parts }) =>
+        parts.some((part) => part.kind === 'keyspace' && part.name === keyspace && part.status.storage === storage),
+      )
+      .map(({ name }) => name)
+      .join(', ')
+  const onDisk = namesWith('disk')
+  const inMemory = namesWith('memory')
+  if (inMemory === '') return onDisk === '' ? '' : 'Kept on disk'
+  return onDisk === '' ? 'Kept only in memory' : `Kept on disk by ${onDisk}, and only in memory by ${inMemory}`
+}
+
 /** The sums of several keyspaces. @param {readonly KeyspaceView[]} keyspaces @returns {KeyspaceView} */
 export function together(keyspaces) {
   const ready = keyspaces.filter(({ isReady }) => isReady)

@@ -10,7 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { checkSystem, nodeOf } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -104,6 +104,7 @@ export interface Console {
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export async function serveConsole(system: ActorSystem, options: ConsoleOptions = {}): Promise<Console> {
+  checkSystem('serveConsole', system)
   checkOptions('serveConsole', options, {
     port: is.integer(0, 65_535),
     host: is.string,
@@ -140,6 +141,7 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
 
 /** Shows this node in the consoles of other nodes, without one of its own. */
 export function appearInConsole(system: ActorSystem): void {
+  checkSystem('appearInConsole', system)
   system.extension(nodeAgent)
 }
 

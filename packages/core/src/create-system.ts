@@ -8,6 +8,7 @@ import type { Peer, PeerEvent } from './remoting/peers/peer.ts'
 import { Remoting } from './remoting/remoting.ts'
 import { DIALECT, type Dialect } from './remoting/wire/dialect.ts'
 import type { ActorSystem } from './system/actor-system.ts'
+import { mustBeAwaited } from './system/awaited.ts'
 import { LocalSystem } from './system/local-system.ts'
 import type { Member } from './system/members.ts'
 import { PeerChange, RECEPTIONIST_PATH, type ReceptionistSync } from './system/receptionist-sync.ts'
@@ -23,7 +24,7 @@ import type { Transport } from './transport/transport.ts'
  * @throws {AddressInUseError | ListenError} when the transport cannot listen on its address
  */
 export function createSystem(options: CreateSystemOptions): Promise<ActorSystem> {
-  return createSystemSpeaking(options, DIALECT)
+  return mustBeAwaited('createSystem', createSystemSpeaking(options, DIALECT))
 }
 
 /** Starts a node that speaks the protocol of another version, for tests of clusters with several versions. */
@@ -63,6 +64,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     dialect,
     guard: secrets.length > 0 ? new Guard(known, runtime.ids, dialect.versions, cbor) : null,
     rules: membership === null ? null : membershipRules(membership),
+    anyMinMembers: membership !== null && membership.seedMajority !== null,
     idleLinkMs: membership?.table === undefined ? null : membership.idleLinkMs,
     // Other nodes can send to these paths without a ref.
     exposed: new Set([RECEPTIONIST_PATH, MEMBERSHIP_PATH]),

@@ -124,6 +124,7 @@ export type {
   Supervisor,
 } from './supervision/supervision.ts'
 export type { ActorSystem, ConnectOptions, Extension } from './system/actor-system.ts'
+export type { DefaultsRelease } from './system/defaults.ts'
 export type { SystemEvent, SystemEvents } from './system/events.ts'
 export { extension } from './system/extensions.ts'
 export type { ActorSnapshot, Inspection, InspectOptions, StateLimits } from './system/inspector.ts'

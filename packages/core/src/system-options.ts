@@ -4,6 +4,7 @@ import type { Discovery } from './cluster/discovery/discovery.ts'
 import {
   checkMembershipOptions,
   type MembershipSettings,
+  majorityOfSeeds,
   type TableMembershipOptions,
 } from './cluster/membership/options.ts'
 import { describe, InvalidOptionError } from './errors.ts'
@@ -17,6 +18,7 @@ import { MAX_MESSAGE_BYTES } from './remoting/wire/envelopes.ts'
 import { realRuntime } from './runtime/host.ts'
 import type { Runtime } from './runtime/runtime.ts'
 import type { Supervision } from './supervision/supervision.ts'
+import { type DefaultsRelease, defaultsOf, isDefaultsRelease } from './system/defaults.ts'
 import type { Interceptor } from './system/interceptor.ts'
 import type { MessagePassing } from './system/message-hooks.ts'
 import { OpenListenerError } from './transport/link-errors.ts'
@@ -26,6 +28,12 @@ import type { Transport } from './transport/transport.ts'
 export interface CreateSystemOptions {
   /** The name in logs, events and refusals. It need not be unique. */
   readonly name: string
+  /**
+   * Selects the defaults of a release. Set the newest one in a new program. With `'0.3'` failed actors restart, errors block a run
+   * instead of undoing it, clients see only replied errors, a cluster starts with a majority of its seeds, and a type without a disk is
+   * refused in production. Explicit options win. Default: the behaviour of 0.2.
+   */
+  readonly defaults?: DefaultsRelease
   /** Connects the system with other nodes. Default: none, and no other nodes. */
   readonly transport?: Transport
   /** Nodes of different clusters refuse each other. Default `default`. */
@@ -68,8 +76,8 @@ export interface CreateSystemOptions {
   readonly clientRate?: ClientRate | false
   /**
    * The errors whose texts reach clients. With `replied` a client gets only what a handler has replied on purpose, as with
-   * `ctx.replyError`. Any other error reaches it as the code `INTERNAL` and an id that the log has too. Default: `replied` over
-   * HTTP and for workflows, and otherwise `all`.
+   * `ctx.replyError`. Any other error reaches it as the code `INTERNAL` and an id that the log has too. Default: `replied` with
+   * `defaults`, over HTTP and for workflows, and otherwise `all`.
    */
   readonly clientErrors?: 'replied' | 'all'
   /**
@@ -97,7 +105,7 @@ export interface CreateSystemOptions {
   readonly log?: LogSink | FieldLogger | boolean
   /**
    * Supervises actors that are spawned without `supervise`, for example with `alwaysRestart`. Actors of this library have their
-   * own. Default: the first failure ends an actor.
+   * own. Default: `alwaysRestart` with `defaults`, and otherwise the first failure ends an actor.
    */
   readonly supervise?: Supervision
   /**
@@ -174,7 +182,7 @@ export interface CreateSystemOptions {
 }
 
 /** Options without a default. */
-type Optional = 'transport' | 'log' | 'supervise' | 'admit' | 'token' | 'clientErrors'
+type Optional = 'defaults' | 'transport' | 'log' | 'supervise' | 'admit' | 'token' | 'clientErrors'
 
 /** The options with all defaults. */
 export type Settings = Required<
@@ -215,6 +223,7 @@ const REQUIRED = { name: is.string }
 /** Made once, because a process may have thousands of systems. */
 const KNOWN = {
   ...REQUIRED,
+  defaults: isDefaultsRelease,
   transport: is.objectWith('a transport', 'listen', 'dial', 'close'),
   cluster: is.string,
   // Checked in `secretsOf`: a message of `checkOptions` would show the value.
@@ -288,7 +297,12 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   if (token !== undefined && options.role !== 'client')
     throw new InvalidOptionError('createSystem', 'token', "used together with role: 'client'", '...')
   if (clientRate) requireOptions('clientRate', clientRate, { perSecond: is.number(0.001), burst: is.integer(1) })
+  const { supervise, clientErrors, minMembers } = defaultsOf(options.defaults)
+  const listed = 'lookup' in seeds ? [] : seeds
+  const seedMajority = minMembers === 'majority-of-seeds' && listed.length > 0 ? majorityOfSeeds(listed) : null
   return {
+    ...(supervise !== undefined && { supervise }),
+    ...(clientErrors !== undefined && { clientErrors }),
     cluster: 'default',
     role: 'node',
     expose,
@@ -312,12 +326,12 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
     stuckHandlerMs: 20_000,
     stopPhaseTimeoutMs: 5_000,
     ...defined(rest),
-    seeds: 'lookup' in seeds ? [] : seeds,
+    seeds: listed,
     discovery: 'lookup' in seeds ? seeds : null,
     ...secretsOf(options),
     name: options.name,
     runtime,
-    membership: membership === false ? null : checkMembershipOptions(membership),
+    membership: membership === false ? null : checkMembershipOptions(membership, seedMajority),
     exitWhenDown,
     stopOnSignals: stopOnSignals === true ? STOP_SIGNALS : stopOnSignals === false ? [] : stopOnSignals,
   }

@@ -1,6 +1,6 @@
 // The public ways to join data. They stand above the store, because the backup of a node covers both kinds of data.
 import type { ActorSystem } from '@troupe/core'
-import { joinOnce } from '@troupe/core/internal'
+import { checkSystem, joinOnce } from '@troupe/core/internal'
 import type { Entity } from './entities/api/entity.ts'
 import { type Entities, type EntitiesOptions, joinEntities } from './entities/entities.ts'
 import { joinKeyspace } from './keyspace/join-keyspace.ts'
@@ -21,6 +21,7 @@ import { offerStore } from './store/store.ts'
  * @throws {NameTakenError} when this node has already joined the keyspace, unless it is a `sharedSystem`
  */
 export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
+  checkSystem('keyspace', system)
   const joined = joinOnce(system, `keyspace ${name}`, () => joinKeyspace<V>(system, name, options))
   offerStore(system)
   return joined
@@ -39,6 +40,7 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
  * @throws {NameTakenError} when this node has already joined the type, unless it is a `sharedSystem`
  */
 export function entities<P>(system: ActorSystem, definition: Entity<P>, options: EntitiesOptions = {}): Entities<P> {
+  checkSystem('entities', system)
   const joined = joinEntities(system, definition, options)
   offerStore(system)
   return joined

@@ -2,6 +2,7 @@
 
 import { InvalidOptionError, type MessageName, type Payload, type Reply, type ReplyError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
+import { checkSystem } from '@troupe/core/internal'
 import { useEffect, useMemo, useState, useSyncExternalStore } from 'react'
 import type { FollowedRef, Live, StreamName, StreamRow } from './entities/live/live.ts'
 
@@ -119,6 +120,7 @@ export type ConnectionState = 'connecting' | 'online' | 'offline' | 'denied' | '
 
 /** Returns the state of a page's connection, and renders the component again when it changes. @param system null is `connecting` */
 export function useConnection(system: ClientSystem | null): ConnectionState {
+  if (system) checkSystem('useConnection', system)
   const store = useMemo(() => connectionOf(system), [system])
   return useSyncExternalStore(store.subscribe, store.current, store.initial)
 }

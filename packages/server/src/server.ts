@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import type { Server } from 'node:net'
 import { resolve } from 'node:path'
 import { type ActorSystem, type CreateSystemOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { mustBeAwaited } from '@troupe/core/internal'
 import type { Engine } from '@troupe/data'
 import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { DEFAULT_PATH, defaultOrigins, httpHandler } from './http/handler.ts'
@@ -10,6 +11,7 @@ import { isOwnPath } from './http/routes.ts'
 import { drainOnStop, drainPortOnStop } from './http-drain.ts'
 import { launch } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
+import { withLostSettings } from './setting-warnings.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode } from './stored-node.ts'
 import { nodeTlsOf } from './tls-files.ts'
@@ -55,7 +57,14 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */
-export async function startServer({
+export function startServer(options: ServerOptions): Promise<ActorSystem> {
+  const starting = start(options).catch((error) => {
+    throw withLostSettings(error, options?.env ?? process.env)
+  })
+  return mustBeAwaited('startServer', starting)
+}
+
+async function start({
   server,
   engine,
   env = process.env,

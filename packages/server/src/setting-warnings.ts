@@ -2,7 +2,9 @@
  * Finds the settings that a node accepts, but not in the sense that their writer probably meant. These cause warnings instead of
  * errors, and keep their effect, so that an update neither stops a deployment nor grants it a right.
  */
-import { editDistance } from '@troupe/core/internal'
+
+import { TroupeError } from '@troupe/core'
+import { editDistance, lostVariables } from '@troupe/core/internal'
 
 /** Returns the problem of a value that is not empty, and the way out. Null if the value is understood. */
 type Check = (value: string, setting: string) => string | null
@@ -47,12 +49,26 @@ const MIN_DISTINCT_LENGTH = 9
 
 /** @returns one line for each problem. No line contains a secret */
 export function settingWarnings(env: Readonly<Record<string, string | undefined>>): string[] {
-  const given = Object.keys(env).filter((name) => env[name]?.trim())
-  return Object.entries(CHECKS).flatMap(([setting, check]) => {
+  const given = Object.keys(env).filter((name) => env[name]?.trim() && !/[^\S ]/.test(name))
+  const mistakes = Object.entries(CHECKS).flatMap(([setting, check]) => {
     const value = env[setting]?.trim()
     if (!value) return misspelt(setting, given) ?? []
     return quoted(value, setting) ?? check(value, setting) ?? []
   })
+  return [...lostSettings(env), ...mistakes]
+}
+
+/** A start that fails has no log, so its error names the lost settings, which are a likely cause. */
+export function withLostSettings(error: unknown, env: Readonly<Record<string, string | undefined>>): unknown {
+  const lost = lostSettings(env)
+  if (lost.length === 0 || !(error instanceof TroupeError)) return error
+  const message = [error.message, ...lost].join('. ')
+  return Object.assign(error, { message, stack: error.stack?.replace(error.message, () => message) })
+}
+
+/** The lines of a `.env` file that Node has misread. */
+function lostSettings(env: Readonly<Record<string, string | undefined>>): string[] {
+  return lostVariables(env, Object.keys(CHECKS))
 }
 
 function misspelt(setting: string, given: readonly string[]): string | null {

@@ -1,10 +1,12 @@
 import { hostname } from 'node:os'
 import type { ActorSystem, CreateSystemOptions } from '@troupe/core'
+import { mustBeAwaited } from '@troupe/core/internal'
 import type { Engine } from '@troupe/data'
 import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { type LaunchPlan, launch } from './launch.ts'
 import { isChild } from './processes/child.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
+import { withLostSettings } from './setting-warnings.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
 import { planStoredNode, type StoredNode } from './stored-node.ts'
 import { nodeTlsOf } from './tls-files.ts'
@@ -40,14 +42,21 @@ type MemberOptions = Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */
-export async function startNode({
+export function startNode(options: NodeOptions = {}): Promise<ActorSystem> {
+  const starting = start(options).catch((error) => {
+    throw withLostSettings(error, options?.env ?? process.env)
+  })
+  return mustBeAwaited('startNode', starting)
+}
+
+async function start({
   engine,
   local = false,
   tls,
   backupCredentials,
   env = process.env,
   ...options
-}: NodeOptions = {}): Promise<ActorSystem> {
+}: NodeOptions): Promise<ActorSystem> {
   const settings = new Settings('startNode', env)
   if (typeof local !== 'boolean') throw settings.invalid('local', 'true or false', local)
   if (local && engine !== undefined) throw settings.invalid('local', 'false for a node with an engine', local)

@@ -13,7 +13,7 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { watchServices } from '@troupe/core/cluster'
-import { warnLimited } from '@troupe/core/internal'
+import { checkSystem, warnLimited } from '@troupe/core/internal'
 import {
   type Adapter,
   type BroadcastFlags,
@@ -47,8 +47,7 @@ interface Namespace {
  * @throws {UnknownOptionError | InvalidOptionError}
  */
 export function createAdapter(system: ActorSystem, options: AdapterOptions = {}): (namespace: object) => Adapter {
-  const expected = is.objectWith('the awaited result of createSystem', 'spawn', 'onStop', 'register')(system)
-  if (expected !== null) throw new InvalidOptionError('createAdapter', 'system', expected, system)
+  checkSystem('createAdapter', system)
   checkOptions('createAdapter', options, { name: is.string })
   // biome-ignore lint/complexity/useArrowFunction: Socket.IO calls it with `new`
   return function (given) {

@@ -9,6 +9,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
+import { checkSystem } from '@troupe/core/internal'
 import { toJson } from './json.ts'
 import {
   type Anything,
@@ -29,6 +30,7 @@ import {
  * @param answer answers requests. Default: they wait for {@link Probe.reply}
  */
 export function probe<P = Anything>(system: Pick<ActorSystem, 'spawn'>, time: Stepper, answer?: ProbeAnswer): Probe<P> {
+  checkSystem('probe', system)
   const started = new ActorProbe<P>(time, answer ?? null)
   started.startedAs(system.spawn(started.behaviour('probe')))
   return started

@@ -10,6 +10,7 @@ export const MAX_DELAY_MS: number = 36_525 * 86_400_000
 /** The options that workflows and queues pass to `entities`, which checks their values. */
 export const STORAGE_OPTIONS: Record<keyof Omit<EntitiesOptions, 'name'>, OptionCheck> = {
   disk: is.anything,
+  inMemory: is.anything,
   copies: is.anything,
   rows: is.anything,
   replaceAfterMs: is.anything,

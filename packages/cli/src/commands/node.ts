@@ -1,7 +1,14 @@
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { type ActorSystem, type CreateSystemOptions, type Transport, TroupeError } from '@troupe/core'
+import {
+  type ActorSystem,
+  type CreateSystemOptions,
+  type DefaultsRelease,
+  type Transport,
+  TroupeError,
+} from '@troupe/core'
+import { lostVariables } from '@troupe/core/internal'
 import { launch, listOf, secretOf } from '@troupe/server/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { flushed } from '../process-terminal.ts'
@@ -15,7 +22,8 @@ export interface NodeCommandOptions {
   readonly advertise?: string
   /** Separated by commas or white space. */
   readonly seeds?: string
-  readonly minMembers: string
+  readonly minMembers?: string
+  readonly defaults?: DefaultsRelease
   readonly console: string
   readonly token?: string
   readonly allowActions?: boolean
@@ -27,6 +35,7 @@ type Start = (system: ActorSystem) => unknown
 
 /** `troupe node [FILE]`: a node of a cluster, until it is stopped. */
 export async function node(file: string | undefined, options: NodeCommandOptions, terminal: Terminal): Promise<number> {
+  for (const line of lostVariables(terminal.env, ['TROUPE_SECRET', 'TROUPE_SEEDS', 'TROUPE_TOKEN'])) terminal.err(line)
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
   const token = options.token ?? terminal.env.TROUPE_TOKEN
   const system = await launch({
@@ -78,7 +87,7 @@ async function startOf(file: string, folder: string): Promise<Start> {
 }
 
 function systemOptions(options: NodeCommandOptions, env: Terminal['env']): CreateSystemOptions {
-  const { name, advertise, minMembers } = options
+  const { name, advertise, minMembers, defaults } = options
   const listen = endpoint('listen', options.listen)
   const seeds = listOf(options.seeds ?? env.TROUPE_SEEDS).map(addressOf)
   const secret = secretOf(env.TROUPE_SECRET)
@@ -86,7 +95,8 @@ function systemOptions(options: NodeCommandOptions, env: Terminal['env']): Creat
     name: name ?? defaultName(listen, seeds, env),
     transport: transportOf(listen, advertise),
     seeds,
-    membership: { minMembers: count('min-members', minMembers) },
+    membership: minMembers === undefined ? true : { minMembers: count('min-members', minMembers) },
+    ...(defaults !== undefined && { defaults }),
     ...(secret !== undefined && { secret }),
   }
 }

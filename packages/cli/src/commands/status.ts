@@ -134,10 +134,27 @@ function outboxLinesOf(view: ClusterView): readonly string[] {
 function keyspaceLinesOf(view: ClusterView): readonly string[] {
   return [...keyspacesOf(view)].flatMap(([name, status]) => [
     `keyspace ${plain(name)}: ${summaryOf(status)}`,
+    ...storageLinesOf(view, name),
     ...zoneLinesOf(name, status),
     ...moveLinesOf(name, status),
     ...entityLinesOf(view, name),
   ])
+}
+
+/** Says where the replicas are, and names the nodes if they differ. The summary names an engine. */
+function storageLinesOf({ nodes }: ClusterView, keyspace: string): readonly string[] {
+  const namesWith = (storage: KeyspaceView['storage']): string =>
+    nodes
+      .filter(({ parts }) =>
+        parts.some((part) => part.kind === 'keyspace' && part.name === keyspace && part.status.storage === storage),
+      )
+      .map(({ name }) => plain(name))
+      .join(', ')
+  const onDisk = namesWith('disk')
+  const inMemory = namesWith('memory')
+  const kept = `keyspace ${plain(keyspace)}: kept`
+  if (inMemory === '') return onDisk === '' ? [] : [`${kept} on disk`]
+  return [onDisk === '' ? `${kept} only in memory` : `${kept} on disk by ${onDisk}, and only in memory by ${inMemory}`]
 }
 
 /** Describes the effect of losing a zone; nothing if no node has named one. */

@@ -95,6 +95,7 @@ const TIMES = {
  * A page's system differs from a node's system in these ways:
  * - It has no `inspect`, `snapshot`, `suspend`, `resume`, `stats`, `extension`, `onStop` or `members`.
  * - It does not support the options `interceptors`, `messages`, `diagnostics`, `membership`, `expose` and `stopOnSignals`.
+ * - It has no `defaults`. Of those only `supervise: alwaysRestart` concerns a page, and not every page should bundle it.
  * - `seeds` must be a list of addresses.
  * - `secret` must be `proofs('...')`, so that pages without a secret do not bundle the authentication code.
  * - It does not emit the events `high-water`, `slow-turn`, `stuck-handler`, `ask-cycle` and `system-backlog`.
@@ -112,6 +113,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     cluster: is.string,
     runtime: is.object,
     supervise: isSupervision,
+    defaults: () => 'omitted in a page; pass supervise: alwaysRestart',
     log: (value) => (typeof value === 'boolean' ? null : is.function(value) && 'true, false, or a function'),
     secret: is.function,
     token: (value) => (typeof value === 'string' ? null : is.function(value) && 'a string or a function'),

@@ -2,6 +2,7 @@ import { idOf, type Protocol } from '../actor/protocol.ts'
 import { ActorRef, type Ref } from '../actor/ref.ts'
 import { InvalidOptionError } from '../errors.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
+import { checkSystem } from '../system/awaited.ts'
 import { LocalSystem } from '../system/local-system.ts'
 
 /**
@@ -11,6 +12,7 @@ import { LocalSystem } from '../system/local-system.ts'
  * Without the option `membership` a node is reachable while it is connected. O(registered actors).
  */
 export function reachableServices<P>(system: ActorSystem, protocol: Protocol<P>): readonly Ref<P>[] {
+  checkSystem('reachableServices', system)
   const members = system.members
   const there = members.length > 0 ? members.filter(({ reachable }) => reachable) : system.peers
   const uids = new Set(there.map(({ uid }) => uid))
@@ -30,6 +32,7 @@ export function watchServices<P>(
   protocol: Protocol<P>,
   listener: (refs: readonly Ref<P>[]) => void,
 ): () => void {
+  checkSystem('watchServices', system)
   if (!(system instanceof LocalSystem)) throw new InvalidOptionError('watchServices', 'system', 'a system', system)
   idOf('watchServices', protocol)
   let last: string | null = null

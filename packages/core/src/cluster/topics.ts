@@ -8,6 +8,7 @@ import { InvalidOptionError } from '../errors.ts'
 import { encodePayload } from '../remoting/wire/envelopes.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
 import type { ActorSystem, Extension } from '../system/actor-system.ts'
+import { checkSystem } from '../system/awaited.ts'
 import { extension } from '../system/extensions.ts'
 import { localOf } from '../system/internals.ts'
 import { reachableServices } from './reachable-services.ts'
@@ -66,6 +67,7 @@ export interface Topics {
  * @throws {SystemStoppedError} when the first call comes while the system stops
  */
 export function topics(system: ActorSystem): Topics {
+  checkSystem('topics', system)
   return system.extension(TOPICS)
 }
 

@@ -4,6 +4,7 @@ import process from 'node:process'
 import type { Discovery } from '../cluster/discovery/discovery.ts'
 import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is, type OptionCheck, requireOptions } from '../options.ts'
+import { lostVariables } from '../runtime/environment.ts'
 import { realRuntime } from '../runtime/host.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 
@@ -222,7 +223,12 @@ export function envSeeds(options: EnvSeedsOptions = {}): Discovery {
   const { variable = 'TROUPE_SEEDS' } = options
   return {
     name: `environment variable ${variable}`,
-    lookup: () => Promise.resolve(addressesIn(process.env[variable] ?? '')),
+    async lookup() {
+      const text = process.env[variable]
+      const lost = text === undefined ? lostVariables(process.env, [variable]) : []
+      if (lost.length > 0) throw new Error(`${variable} is not set: ${lost.join('. ')}`)
+      return addressesIn(text ?? '')
+    },
   }
 }
 

@@ -285,6 +285,8 @@ export interface RemotingSettings {
   readonly handshakeTimeoutMs: number
   /** Settings that all members must have in common, as a text; null for a node that is no member. */
   readonly rules: string | null
+  /** Whether this member works with any `minMembers` in the rules of others. */
+  readonly anyMinMembers?: boolean
   /** Checks the secrets of new links; null where there are none. */
   readonly guard: Guard | null
   /** Links accepted whose other side is still introducing itself. */

@@ -9,6 +9,7 @@ const { queueMicrotask, setImmediate } = globalThis
 const realSetTimeout = /* @__PURE__ */ Reflect.get(globalThis, 'setTimeout')
 
 interface HostProcess {
+  readonly env?: Readonly<Record<string, string | undefined>>
   readonly versions?: Readonly<Record<string, string | undefined>>
   nextTick(task: () => void): void
   on?(event: 'exit', listener: () => void): void
@@ -48,6 +49,7 @@ export function realRuntime(): Runtime {
     random,
     ids: nanoidFrom(random),
     hasThreads: true,
+    ...(hostProcess()?.env?.NODE_ENV?.trim() === 'production' && { isProduction: true }),
     ...(signals !== null && { signals }),
     ...(memory !== null && { memory }),
   }

@@ -24,6 +24,8 @@ export interface Runtime {
   readonly memory?: () => Memory
   /** Whether `threaded` actors get worker threads. Default false: they run in this thread, as virtual time requires. */
   readonly hasThreads?: boolean
+  /** Whether `NODE_ENV` is `production`. Default false. */
+  readonly isProduction?: boolean
 }
 
 /** The only source of time in Troupe. */

@@ -9,6 +9,7 @@ import type { TerminationReason } from '../errors.ts'
 import { SystemStoppedError, TroupeError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
+import { checkSystem } from '../system/awaited.ts'
 import {
   innerRef,
   type NumberedObserver,
@@ -65,6 +66,7 @@ export function observe(
   name: string,
   options?: ObserveOptions,
 ): Observable<unknown> {
+  checkSystem('observe', system)
   checkOptions('observe', options, { onLost: is.function })
   return new SystemObservable<unknown>(system.log, (subscriber) => {
     const observation = new Observation(system, ref, name, subscriber, options?.onLost)

@@ -14,6 +14,7 @@ import type { ClientSystem } from '../client/create-system.ts'
 import { toError } from '../errors.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
+import { checkSystem } from '../system/awaited.ts'
 import type { SystemEvent } from '../system/events.ts'
 
 /**
@@ -29,6 +30,7 @@ export function events<T extends SystemEvent['type'] = SystemEvent['type']>(
   system: ClientSystem,
   ...types: readonly T[]
 ): Observable<SystemEventOf<T>> {
+  checkSystem('events', system)
   return new SystemObservable<SystemEventOf<T>>(system.log, (subscriber) =>
     system.events.subscribe((event) => {
       if (isOf(event, types)) subscriber.next(event)
@@ -48,6 +50,7 @@ function isOf<T extends SystemEvent['type']>(event: SystemEvent, types: readonly
  * list, and may come back. When the system stops, the list becomes empty, and then the Observable completes. Never errors.
  */
 export function peers(system: ClientSystem): Observable<readonly Peer[]> {
+  checkSystem('peers', system)
   return new SystemObservable<readonly Peer[]>(system.log, (subscriber) => {
     let last = system.peers
     const changes = events(system, 'peer-up', 'peer-lost', 'peer-idle', 'peer-down').subscribe(() => {
@@ -75,6 +78,7 @@ function sameNodes(a: readonly Peer[], b: readonly Peer[]): boolean {
  * Costs one listener of system events per subscription.
  */
 export function untilStopped<T>(system: ClientSystem): MonoTypeOperatorFunction<T> {
+  checkSystem('untilStopped', system)
   return (source) =>
     new SystemObservable<T>(system.log, (subscriber) => {
       if (system.stopped) return subscriber.complete()
@@ -99,6 +103,7 @@ export function untilStopped<T>(system: ClientSystem): MonoTypeOperatorFunction<
  * then. Errors of scheduled work go to the system's log, and that work is not repeated.
  */
 export function systemScheduler(system: ClientSystem): SchedulerLike {
+  checkSystem('systemScheduler', system)
   return new SystemScheduler(system)
 }
 

@@ -9,6 +9,7 @@ export type SystemInternals = Pick<
   | 'askTimeoutMs'
   | 'declareDown'
   | 'declareStore'
+  | 'defaults'
   | 'hasMemberTable'
   | 'clientKey'
   | 'hiddenErrors'
@@ -36,5 +37,10 @@ export function internalsOf(system: ActorSystem): SystemInternals {
 /** The whole system, for core only. */
 export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
-  throw new InvalidOptionError('console', 'system', 'a system returned by createSystem', system)
+  throw new InvalidOptionError(
+    'troupe',
+    'system',
+    "a node's system, from createSystem of the same copy of 'troupe'",
+    system,
+  )
 }

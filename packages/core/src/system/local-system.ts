@@ -36,6 +36,8 @@ import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
+import { Backlogs } from './backlogs.ts'
+import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
@@ -51,6 +53,7 @@ import { type StopPhase, StopPhases } from './stop-phases.ts'
 /** The checked options of `createSystem` that a system needs, with or without a transport. */
 interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
   readonly name: string
+  readonly defaults?: DefaultsRelease
   readonly role: 'node' | 'client'
   readonly runtime: Runtime
   readonly log?: LogSink | FieldLogger | boolean
@@ -104,6 +107,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly events: SystemEvents
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
+  readonly defaults: Defaults
   readonly supervise: Supervision | undefined
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
@@ -124,6 +128,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The time of its start, by `clock.now()`. */
   readonly startedMs: number
   readonly #reports: Reports
+  readonly #backlogs: Backlogs
   readonly #root: Cell
   /** The parent of all that users spawn. */
   readonly #user: Cell
@@ -163,12 +168,14 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.firstUid = this.uid
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
+    this.defaults = defaultsOf(settings.defaults)
     this.supervise = settings.supervise
     this.exitsWhenDown = settings.exitWhenDown
     this.#reports = new Reports(settings.name, this.runtime.clock, settings.log)
     this.events = this.#reports.events
     this.cbor = new Cbor()
     const { clock, scheduler } = this.runtime
+    this.#backlogs = new Backlogs(scheduler, (path, queued) => this.#reports.backlog(path, queued))
     this.timers = new TimerQueue(clock, scheduler)
     this.dispatcher = new Dispatcher(clock, scheduler, this.timers, {
       slowTurnMs: settings.slowTurnMs,
@@ -438,6 +445,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await ended(this.#root)
     this.registry.close(new SystemStoppedError(this.name, 'find an actor'))
     this.pendingHandlers.close()
+    this.#backlogs.close()
     this.unawaited.close(this.runtime.scheduler)
     this.timers.clear()
     this.#stopped = true
@@ -560,6 +568,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   threw(line: string, error: unknown): void {
     this.#reports.threw(line, toError(error))
+  }
+
+  mailboxGrew(actor: Pick<Cell, 'path' | 'queued'>): void {
+    this.#backlogs.grew(actor)
   }
 
   unsupervised(path: string): void {

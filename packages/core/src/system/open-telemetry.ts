@@ -2,6 +2,7 @@ import { isInternal, type TracedMessage, type Tracer, type WorkSpan } from '../a
 import { bytesOf, textOf } from '../codec/text.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
 import type { ActorSystem } from './actor-system.ts'
+import { checkSystem } from './awaited.ts'
 import { internalsOf } from './internals.ts'
 
 /** The parts of the module `@opentelemetry/api` that a system uses. */
@@ -79,6 +80,7 @@ export interface OpenSpan {
  * @throws {InvalidOptionError}
  */
 export function traceWith(system: ActorSystem, api: OpenTelemetryApi): () => void {
+  checkSystem('traceWith', system)
   const { context, trace } = (api ?? {}) as Partial<OpenTelemetryApi>
   if (typeof context?.with !== 'function' || typeof trace?.getTracer !== 'function') {
     const wayOut = "the module @opentelemetry/api, as in import * as api from '@opentelemetry/api'"

@@ -49,6 +49,13 @@ export class Reports {
     if (this.#mistakes.isNew('unsupervised', path)) this.#sink('warn', path, UNSUPERVISED)
   }
 
+  backlog(path: string, queued: number): void {
+    const line =
+      `its mailbox has grown to ${queued} messages, because they arrive faster than the actor handles them; ` +
+      'spread the work over several actors, or give it a bounded mailbox and send with offer'
+    this.#actors.write('backlog', 'warn', path, line, String(queued))
+  }
+
   /** @param cause says more to an asker than the reason does */
   undelivered(
     reason: DeadLetterReason,

@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import { type Exposure, rulesOf } from '../remoting/clients/exposure.ts'
 import type { ActorSystem } from './actor-system.ts'
+import { mustBeAwaited } from './awaited.ts'
 import { LocalSystem } from './local-system.ts'
 
 /** Options of {@link sharedSystem}. */
@@ -39,10 +40,18 @@ const joinedBy = /* @__PURE__ */ new WeakMap<ActorSystem, Map<string, unknown>>(
  * @param start runs again only if it has failed, or if its system has stopped
  * @throws {InvalidOptionError | UnknownOptionError} also if a bundler has loaded a second copy of Troupe
  */
-export async function sharedSystem(
+export function sharedSystem(
   key: string,
   start: () => Promise<ActorSystem>,
   options: SharedSystemOptions = {},
+): Promise<ActorSystem> {
+  return mustBeAwaited('sharedSystem', findOrStart(key, start, options))
+}
+
+async function findOrStart(
+  key: string,
+  start: () => Promise<ActorSystem>,
+  options: SharedSystemOptions,
 ): Promise<ActorSystem> {
   if (typeof key !== 'string') throw new InvalidOptionError('sharedSystem', 'key', 'a string', key)
   if (typeof start !== 'function')

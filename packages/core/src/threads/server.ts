@@ -9,6 +9,7 @@ import type { LogLevel } from '../actor/logger.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { NoHandlersError, toError } from '../errors.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
+import type { DefaultsRelease } from '../system/defaults.ts'
 import { LocalSystem } from '../system/local-system.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import type { ParentLink, Receiver } from './link.ts'
@@ -91,10 +92,11 @@ export class Server implements Receiver<ToThread> {
     this.#open.delete(id)
   }
 
-  #start([, args, askTimeoutMs, stopTimeoutMs]: Extract<ToThread, { 0: 'start' }>): void {
+  #start([, args, askTimeoutMs, stopTimeoutMs, defaults]: Extract<ToThread, { 0: 'start' }>): void {
     const { runtime } = this.link
     const settings = checkSystemOptions({
       name: 'thread',
+      ...(defaults !== undefined && { defaults: defaults as DefaultsRelease }),
       log: (level, _path, message, data) => this.#log(level, message, data),
       askTimeoutMs,
       // Long handlers are the purpose of a thread.

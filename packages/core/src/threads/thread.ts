@@ -94,6 +94,7 @@ export class Thread implements LinkListener {
         pack(options.args, addressOf),
         host.askTimeoutMs,
         options.stopTimeoutMs ?? host.stopTimeoutMs,
+        host.defaults.release,
       ])
     } catch (cause) {
       const why = `its args cannot be cloned: ${toError(cause).message}`

@@ -42,10 +42,10 @@ import {
 } from './storage/saved-entities.ts'
 
 /** `disk`, `copies`, `rows` and `replaceAfterMs` default to those of the node's `store`. */
-export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replaceAfterMs'> {
+export interface EntitiesOptions extends Pick<KeyspaceOptions, 'inMemory' | 'rows' | 'replaceAfterMs'> {
   /** 1 to 32 characters of A-Z, a-z, 0-9, `_` and `-`. Default: the id of the protocol. */
   readonly name?: string
-  /** `nodeDisk(folder)` of `troupe/node-disk`. Default: states are in the memory of the nodes. */
+  /** Overrides the disk of the `store`. Without either, states are in the memory of the nodes. */
   readonly disk?: Disk
   /** The number of replicas of each state. Default 3, which survives the loss of any one. */
   readonly copies?: number
@@ -106,6 +106,7 @@ function build<P>(
   checkOptions('entities', options, {
     name: is.string,
     disk: is.object,
+    inMemory: is.boolean,
     copies: is.integer(1, 9),
     rows: isRowsOption,
     replaceAfterMs: is.number(0),
@@ -121,6 +122,7 @@ function build<P>(
   const {
     name = definition.id,
     disk,
+    inMemory,
     copies = system.extension(localData).defaults?.copies ?? 3,
     rows,
     replaceAfterMs,
@@ -139,6 +141,7 @@ function build<P>(
   const keyspace = defined({
     holdsCopies: runsEntities,
     disk,
+    inMemory,
     rows,
     replaceAfterMs,
     shards,

@@ -13,6 +13,7 @@ import { consensus } from '../embedded/replication/consensus.ts'
 import { connections } from '../engine/breakers.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { backupNode } from '../local/backup-agent.ts'
+import { chooseDisk } from '../local/disk-choice.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
 import { KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
 import type { KeyspaceMessages } from '../rows/keyspace-messages.ts'
@@ -72,6 +73,7 @@ export function joinKeyspace<V>(
     partition: is.object,
     replicate: is.object,
     disk: is.object,
+    inMemory: is.boolean,
     rows: isRowsOption,
     holdsCopies: is.boolean,
     shards: is.integer(1, 4_096),
@@ -95,7 +97,7 @@ export function joinKeyspace<V>(
   }
   const owner = keyspaces.get(name)?.kind
   if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
-  const disk = options.disk ?? defaults?.disk ?? null
+  const disk = chooseDisk(system, kind, name, options)
   if (typeof options.rows === 'object' && disk === null)
     throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const partition = options.partition ?? byHash()

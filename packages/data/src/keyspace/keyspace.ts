@@ -47,13 +47,15 @@ export interface KeyspaceOptions {
    */
   readonly replicate?: Replication
   /**
-   * `nodeDisk(folder)` of `troupe/node-disk`. Default: replicas are in memory, and a restarted node gets them from other nodes.
+   * Overrides the disk of the `store`. Without either, replicas are in memory, and a restarted node gets them from other nodes.
    *
    * Never start a node with an old copy of its data folder. Unless a running node remembers the newer state of that folder, the
    * outdated node can form a quorum with a lagging replica. Acknowledged writes are then lost, and any replica that stored them
    * logs an error.
    */
   readonly disk?: Disk
+  /** Keeps this type in memory on purpose, even if the store has a disk. Its data is lost when all nodes stop. */
+  readonly inMemory?: boolean
   /** The storage of the rows. Default: the option of `store`. */
   readonly rows?: RowStore | 'memory'
   /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */

@@ -16,6 +16,7 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint'
 import { type ActorSystem, hash32, InvalidOptionError } from '@troupe/core'
+import { checkSystem } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, entities } from '../index.ts'
 import { Thread, type ThreadMessages, type ThreadRecord, thread } from './thread.ts'
 
@@ -70,6 +71,7 @@ export class TroupeSaver extends BaseCheckpointSaver {
   /** @throws {InvalidOptionError | UnknownOptionError | NameTakenError} */
   constructor(system: ActorSystem, { serde, ...options }: TroupeSaverOptions = {}) {
     super(serde)
+    checkSystem('TroupeSaver', system)
     this.#threads = entities(system, thread, options)
     this.#newId = () => `${system.uid}.${++lastNumber}`
   }

@@ -9,6 +9,8 @@ import type { ShardMap } from '../shards/shard-map.ts'
 export interface StoreOptions {
   /** `nodeDisk(folder)` of `troupe/node-disk`, a folder for each node. Default: replicas are in memory. */
   readonly disk?: Disk
+  /** Keeps the types without a `disk` in memory on purpose, so that the node neither warns of them nor refuses them. Default false. */
+  readonly inMemory?: boolean
   /** The number of replicas. Default 3, which survives the loss of any one. */
   readonly copies?: number
   /** The zone or rack of this node, such as `eu-west-1a`. The replicas of a shard are placed in different zones. Default: none. */

@@ -13,6 +13,8 @@ export interface KeyspaceView {
   readonly problem?: string | null
   /** Names the database that has the rows; absent for replicas. Then the only replica of a shard stands for its owner. */
   readonly engine?: string
+  /** Where this node keeps it; absent if the node holds no replicas. */
+  readonly storage?: 'disk' | 'memory' | 'engine'
   readonly missing: number
   /** Names of the nodes that a rolling update has yet to give the keyspace. */
   readonly waitingFor?: readonly string[]

@@ -1,5 +1,5 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { internalsOf, storeActions } from '@troupe/core/internal'
+import { checkSystem, internalsOf, storeActions } from '@troupe/core/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
@@ -13,6 +13,7 @@ import type { Engine } from '../engine/engine.ts'
 import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts'
 import { backlogOf } from '../engine/node/outbox-monitor.ts'
 import { backupNode } from '../local/backup-agent.ts'
+import { checkChoice } from '../local/disk-choice.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
 import { mapChanged } from '../rows/errors.ts'
 import type { KeyspaceStatus, NodeStatus, ZoneStatus } from '../shards/status.ts'
@@ -49,9 +50,11 @@ export interface StoreStatus extends KeyspaceStatus {
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function store(system: ActorSystem, options?: StoreOptions): Store {
+  checkSystem('store', system)
   if (options === undefined) return new Store(system)
   checkOptions('store', options, {
     disk: is.object,
+    inMemory: is.boolean,
     copies: is.integer(1, 9),
     zone: (value) => (typeof value === 'string' && ZONE.test(value) ? null : ZONE_RULE),
     rows: isRowsOption,
@@ -61,6 +64,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     engine: (value) =>
       typeof (value as Partial<Engine> | null)?.leaseMs === 'number' ? null : 'an engine, such as postgres(pool)',
   })
+  checkChoice('store', options)
   const { engine, rehearsal, ...replicaOptions } = options
   if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
   if (typeof options.rows === 'object' && options.disk === undefined)

@@ -22,7 +22,7 @@ type SetUp = (ctx: EntityContext<AnyProtocol>, node: string) => object
 export const FRONT = 'front'
 const PATIENT = { timeoutMs: 60_000 } as const
 
-export interface ClusterOptions extends EntitiesOptions {
+export interface ClusterOptions extends Omit<EntitiesOptions, 'inMemory'> {
   /** The nodes that run entities. Default: one, which is alone. */
   readonly nodes?: readonly string[]
   /** The types without a disk. */
@@ -70,7 +70,12 @@ export class EntityCluster {
       const types = Object.entries(typeof program === 'function' ? program(node.name) : program).map(
         ([type, setUp]) => {
           const definition = entity(protocol<AnyProtocol>(type), (ctx) => setUp(ctx, node.name) as never, actor)
-          const own = node.name === FRONT ? { runsEntities: false } : inMemory.includes(type) ? {} : { disk: node.disk }
+          const own =
+            node.name === FRONT
+              ? { runsEntities: false }
+              : inMemory.includes(type)
+                ? { inMemory: true }
+                : { disk: node.disk }
           return [type, entities(system, definition, { shards: 1, spread: true, ...own, ...options })] as const
         },
       )

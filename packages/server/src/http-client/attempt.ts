@@ -38,11 +38,12 @@ export class Attempt {
   /** The `Retry-After` of its response. */
   waitMs = 0
   readonly #outer: AbortSignal | undefined
+  readonly #unlisten: (() => void) | undefined
 
   constructor(outer?: AbortSignal) {
     outer?.throwIfAborted()
     this.#outer = outer
-    outer?.addEventListener('abort', this.end)
+    this.#unlisten = outer && onAbort(outer, this.end)
   }
 
   /** Waits for the network. @returns rejects with an {@link HttpError}, or with the reason of the signal */
@@ -86,9 +87,31 @@ export class Attempt {
   }
 
   readonly end = (): void => {
-    this.#outer?.removeEventListener('abort', this.end)
+    this.#unlisten?.()
     this.#controller.abort()
   }
+}
+
+const tasksOf = new WeakMap<AbortSignal, Set<() => void>>()
+
+/**
+ * All requests share one listener of a signal, because Node takes more than ten for a leak. Core has such a function too, but this
+ * client imports nothing.
+ *
+ * @returns stops listening
+ */
+export function onAbort(signal: AbortSignal, task: () => void): () => void {
+  const tasks = tasksOf.get(signal) ?? new Set()
+  tasksOf.set(signal, tasks.add(task))
+  signal.addEventListener('abort', aborted)
+  return () => {
+    tasks.delete(task)
+    if (tasks.size === 0) signal.removeEventListener('abort', aborted)
+  }
+}
+
+function aborted(this: AbortSignal): void {
+  for (const task of tasksOf.get(this)!) task()
 }
 
 /** The `fetch` of Node says only "fetch failed". Its cause has the reason, or a code if several addresses have failed. */

@@ -1,5 +1,5 @@
 /** Sends the requests of an HTTP client, and repeats them through outages. Each POST has a key, so it takes effect once. */
-import { Attempt, errorOf, type Fields, HttpError, isTransient, jsonOf, randomId } from './attempt.ts'
+import { Attempt, errorOf, type Fields, HttpError, isTransient, jsonOf, onAbort, randomId } from './attempt.ts'
 import { PROOF_TYPE, SHARED_PATH, SHARED_SILENCE_MS } from './shared-connection.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { revived, toJson } from './tagged-json.ts'
@@ -317,10 +317,10 @@ function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       clearTimeout(timer)
-      signal?.removeEventListener('abort', end)
+      unlisten?.()
       resolve()
     }
     const timer = setTimeout(end, signal?.aborted ? 0 : ms)
-    signal?.addEventListener('abort', end)
+    const unlisten = signal && onAbort(signal, end)
   })
 }

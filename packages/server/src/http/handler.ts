@@ -1,5 +1,5 @@
 import { type ActorSystem, checkOptions, InvalidOptionError } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { checkSystem, internalsOf } from '@troupe/core/internal'
 import { type FetchClient, FetchExchange, type HonoRequest } from './fetch-exchange.ts'
 import { NodeExchange, type NodeListener, urlOf } from './node-exchange.ts'
 import { originOf } from './origins.ts'
@@ -38,6 +38,7 @@ export const defaultOrigins: WeakMap<ActorSystem, readonly string[]> = new WeakM
  * @throws {InvalidOptionError | UnknownOptionError} also if the system has no `admit`
  */
 export function httpHandler(system: ActorSystem, options: HttpHandlerOptions = {}): HttpHandler {
+  checkSystem('httpHandler', system)
   checkOptions('httpHandler', options, { path: isPath, origins: areOrigins })
   const { requests } = internalsOf(system)
   if (requests === null)

@@ -6,6 +6,7 @@ import {
   type AskOptions,
   type Context,
   createSystem,
+  type DefaultsRelease,
   type Interceptor,
   type MessageName,
   type Payload,
@@ -45,9 +46,15 @@ export class Stage<P> implements Alone<P>, Recorder {
     this.runtime = runtime
   }
 
-  static async around<P>(runtime: ManualRuntime): Promise<Stage<P>> {
+  static async around<P>(runtime: ManualRuntime, defaults: DefaultsRelease | undefined): Promise<Stage<P>> {
     const stage = new Stage<P>(runtime)
-    stage.#system = await createSystem({ name: 'alone', runtime, log: false, interceptors: [stage.#interceptor] })
+    stage.#system = await createSystem({
+      name: 'alone',
+      ...(defaults !== undefined && { defaults }),
+      runtime,
+      log: false,
+      interceptors: [stage.#interceptor],
+    })
     stage.system.events.subscribe((event) => {
       if (event.type !== 'actor-failed' || event.path !== stage.#ref?.path) return
       stage.#firstFailure ??= event.error

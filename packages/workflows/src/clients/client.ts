@@ -1,6 +1,7 @@
 /** The workflows and queues of a cluster, for pages and other clients. */
 import { AskError, type AskOptions, type Payload, type Protocol, SystemStoppedError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
+import { checkSystem, onAbort } from '@troupe/core/internal'
 import { type EntityAskOptions, entities, type FollowedRef, type Live } from '@troupe/data/client'
 import type { RunInfo } from '../workflow/messages.ts'
 import type { Result, SignalName, WorkflowShape } from '../workflow/workflow.ts'
@@ -63,6 +64,7 @@ export function workflows<P extends WorkflowShape>(
   protocol: Protocol<P>,
   options?: { readonly name?: string },
 ): ClientWorkflows<P> {
+  checkSystem('workflows', system)
   const runs = entities<RunClientMessages>(system, { id: protocol.id }, options)
   return {
     start: (id, ...[input, waiting]) => runs.get(id).ask('start', input, { ...(waiting as AskOptions), ...REPEATABLE }),
@@ -72,6 +74,7 @@ export function workflows<P extends WorkflowShape>(
 
 /** Adds jobs to a queue from a page or another client. A server must expose it with `queueOf`. */
 export function queue<T>(system: ClientSystem, name: string): ClientQueue<T> {
+  checkSystem('queue', system)
   const ref = entities<QueueClientMessages>(system, { id: queueType(name) }).get('')
   return { add: (payload, options) => ref.ask('add', payload, options) }
 }
@@ -110,7 +113,6 @@ function ended(system: ClientSystem, ref: FollowedRef<RunClientMessages>, signal
   signal?.throwIfAborted()
   let release: () => void
   return new Promise<void>((resolve, reject) => {
-    const abort = (): void => reject(signal!.reason)
     const subscription = ref.follow('status').subscribe({
       next: (info) => {
         if (info === null || info.endedMs !== null) resolve()
@@ -118,10 +120,10 @@ function ended(system: ClientSystem, ref: FollowedRef<RunClientMessages>, signal
       error: reject,
       complete: () => reject(new SystemStoppedError(system.name, 'wait for a result')),
     })
-    signal?.addEventListener('abort', abort)
+    const unlisten = signal && onAbort(signal, () => reject(signal.reason))
     release = () => {
       subscription.unsubscribe()
-      signal?.removeEventListener('abort', abort)
+      unlisten?.()
     }
   }).finally(() => release())
 }

@@ -10,7 +10,7 @@ import {
   is,
   requireOptions,
 } from '@troupe/core'
-import { internalsOf, isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
+import { checkSystem, internalsOf, isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { KeyReusedError } from '@troupe/data/internal'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
@@ -167,6 +167,7 @@ const OWN_OPTIONS = {
  * @throws {NameTakenError} when this node has already joined the queue
  */
 export function queue<T>(system: ActorSystem, name: string, options: QueueOptions = {}): Queue<T> {
+  checkSystem('queue', system)
   return joinOnce(system, `queue ${name}`, () => join<T>(system, name, options))
 }
 

@@ -352,23 +352,24 @@ export class Run {
 
   #fail(error: RunError, replay: Replay): Promise<RunError | null> {
     const { system, settings } = this.host
-    const option = this.#optionAgainst(error, replay)
-    const wayOut =
-      option === null ? '' : `; pass { ${option}: true } to workflow(...), so that such an error undoes nothing`
+    const isAccident = this.#isAccident(error, replay)
+    const wayOut = isAccident
+      ? '; pass { blockOnErrors: true } to workflow(...), so that such an error undoes nothing'
+      : ''
     this.state.error = error
     // The error of a step has already been logged by its attempt.
-    if (error.step === null || option !== null)
+    if (error.step === null || isAccident)
       warnLimited(system, `${this.label} failed: ${error.message}${wayOut}`, replay.thrown, settings.id + wayOut)
     // Check the history again: the undo may need calls that a rollback has removed.
     return this.#advance()
   }
 
-  /** The option with which an error would have blocked the run; null if the code has failed it on purpose. */
-  #optionAgainst(error: RunError, replay: Replay): 'blockOnBugs' | 'blockOnErrors' | null {
-    if (faultOf(replay) === 'bug') return 'blockOnBugs'
+  /** Whether `blockOnErrors` would have blocked the run; false if the code has failed it on purpose. */
+  #isAccident(error: RunError, replay: Replay): boolean {
+    if (faultOf(replay) === 'bug') return true
     const step = this.calls.history.calls.get(failedCallOf(error)!)
-    if (step?.kind !== 'step' || step.error?.cause?.code === 'FINAL' || this.calls.blockOnErrors) return null
-    return step.failures >= (replay.calls.get(step.name)?.options.attempts ?? ATTEMPTS) ? 'blockOnErrors' : null
+    if (step?.kind !== 'step' || step.error?.cause?.code === 'FINAL' || this.calls.blockOnErrors) return false
+    return step.failures >= (replay.calls.get(step.name)?.options.attempts ?? ATTEMPTS)
   }
 
   async #advanceUndo(undo: Undo, replay: Replay): Promise<RunError | null> {

@@ -117,6 +117,7 @@ export interface Workflow<P extends WorkflowShape> {
   /** The id of the protocol. */
   readonly id: string
   readonly version: number
+  /** @deprecated Use `blockOnErrors`. */
   readonly blockOnBugs?: boolean
   readonly blockOnErrors?: boolean
   readonly attributes?: WorkflowOptions<never>['attributes']
@@ -128,12 +129,14 @@ export interface WorkflowOptions<I = unknown> {
   readonly version?: number
   /**
    * Undoes a run only on purpose: after a cancel, a deadline, or an error that the code declares as final. Any other error blocks the
-   * run until a fix or an operator continues it. Default false; set it in every new workflow.
+   * run until a fix or an operator continues it. Default: true on a system with `defaults`, and otherwise false.
    */
   readonly blockOnErrors?: boolean
   /**
    * A part of `blockOnErrors`: blocks a run only after a `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError` of the function
    * itself, an invalid call of `ctx`, or an exceeded limit. Default false.
+   *
+   * @deprecated A bug inside a step still undoes the run. Set `defaults: '0.3'` on the system, or use `blockOnErrors`.
    */
   readonly blockOnBugs?: boolean
   /**

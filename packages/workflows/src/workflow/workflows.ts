@@ -8,7 +8,7 @@ import {
   type Payload,
   requireOptions,
 } from '@troupe/core'
-import { joinOnce, statusParts } from '@troupe/core/internal'
+import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,
@@ -129,6 +129,7 @@ export function workflows<P extends WorkflowShape>(
   definition: Workflow<P>,
   options: WorkflowsOptions = {},
 ): Workflows<P> {
+  checkSystem('workflows', system)
   requireOptions('workflows', { definition }, { definition: is.objectWith('the result of workflow(...)', 'code') })
   checkOptions('workflows', options, { ...OWN_OPTIONS, ...STORAGE_OPTIONS })
   const {
@@ -140,7 +141,8 @@ export function workflows<P extends WorkflowShape>(
     idleMs = IDLE_MS,
     ...storage
   } = options
-  const { id, version, blockOnBugs = false, blockOnErrors = false, attributes = {} } = definition
+  const { id, version, blockOnBugs = false, attributes = {} } = definition
+  const blockOnErrors = definition.blockOnErrors ?? internalsOf(system).defaults.blockOnErrors
   const program = { version, code: definition.code as Program['code'], blockOnBugs, blockOnErrors, attributes }
   const settings = { id, ...program, keepMs, concurrency, runConcurrency, groupConcurrency, deadlineMs }
   const { all } = joinOnce(

@@ -27,6 +27,8 @@ export interface CellHost {
   readonly registry: Registry
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
+  /** The option `defaults`, which threads inherit. */
+  readonly defaults: { readonly release: string | undefined }
   /** Supervises actors that are spawned without a supervision; undefined: their first failure ends them. */
   readonly supervise: Supervision | undefined
   /** Finds actors that wait for one another; null if the system does not report them. */
@@ -43,6 +45,8 @@ export interface CellHost {
   logger(path: string): Logger
   /** Logs how to keep an actor that its first failure has ended. */
   unsupervised(path: string): void
+  /** A mailbox has reached a high-water mark. */
+  mailboxGrew(actor: { readonly path: string; readonly queued: number }): void
   /** Reports an undeliverable message as a dead letter, or rejects its ask. */
   undelivered(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void
   report(event: CellEvent): void

@@ -6,7 +6,7 @@ import { bitLength, type MembershipEffect, Syncing } from './dissemination.ts'
 import { Downing } from './downing.ts'
 import { fromWire, type Gossip, PAGE_RECORDS, SIDE_STOPS, toWire, type WireRecord } from './gossip.ts'
 import { ALIVE, DOWN, isNominated, JOINING, LEAVING, type MemberRecord, UNREACHABLE, UP } from './member.ts'
-import type { MembershipSettings } from './options.ts'
+import { bootstrapSize, type MembershipSettings } from './options.ts'
 import { majorityOf, mayHoldData, OwnStake, type Quorum, type Stake } from './stake.ts'
 import { Votes } from './votes.ts'
 
@@ -409,7 +409,7 @@ class Promotion {
     if (nominated > 0) return true
     const candidates = members.listed().filter(({ state, opinion }) => state === JOINING && opinion === ALIVE)
     if (candidates.length === 0) return false
-    if (oldest === undefined && (!this.#isFounder(candidates, nowMs) || candidates.length < settings.minMembers))
+    if (oldest === undefined && (!this.#isFounder(candidates, nowMs) || candidates.length < bootstrapSize(settings)))
       return false
     this.#nominate(candidates, oldest === undefined, nowMs)
     return true
@@ -432,7 +432,7 @@ class Promotion {
       a.info.uid === uid || (b.info.uid !== uid && a.info.uid < b.info.uid)
     const order = [...candidates].sort((a, b) => (isBefore(a, b) ? -1 : 1))
     // The cluster may double each time, so n nodes are up after log n agreements.
-    const max = Math.max(PAGE_RECORDS, electorate.length, isFounding ? settings.minMembers : 0)
+    const max = Math.max(PAGE_RECORDS, electorate.length, isFounding ? bootstrapSize(settings) : 0)
     const nominated = order.slice(0, max)
     for (const record of nominated) this.#view.change({ ...record, upNumber: ++last }, nowMs)
     this.#votes.reserve(nominated, nowMs)

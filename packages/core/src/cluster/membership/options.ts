@@ -23,7 +23,10 @@ export interface MembershipOptions {
   readonly removeAfterMs?: number
   /** How often a node compares its member list with that of another one, in ms. Default 10,000. */
   readonly syncPeriodMs?: number
-  /** How many nodes must be there before the first one is up. Set a majority of all nodes. Default 1. */
+  /**
+   * How many nodes must be there before the first one is up. Set a majority of all nodes. Default: a majority of the listed `seeds`
+   * with `defaults`, and otherwise 1.
+   */
   readonly minMembers?: number
   /** How long a node waits for an answer of its seeds before it begins a cluster of its own, in ms. Default 5,000. */
   readonly aloneAfterMs?: number
@@ -51,6 +54,11 @@ export interface TableMembershipOptions extends MembershipOptions {
 /** The options with all defaults. */
 export interface MembershipSettings extends Required<Omit<TableMembershipOptions, 'foundAfterMs' | 'table'>> {
   readonly table?: MemberTable
+  /**
+   * Replaces a `minMembers` that is not set when this node bootstraps a cluster; null for none. Members need not agree on it, because
+   * it only makes a node wait for more others. Unlike `minMembers`, it never lowers the quorum to rejoin.
+   */
+  readonly seedMajority: number | null
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
   /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */
@@ -58,7 +66,10 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */
-export function checkMembershipOptions(options: TableMembershipOptions | true): MembershipSettings {
+export function checkMembershipOptions(
+  options: TableMembershipOptions | true,
+  seedMajority: number | null = null,
+): MembershipSettings {
   const chosen = options === true ? {} : options
   checkOptions('membership', chosen, {
     roles: (value) =>
@@ -107,7 +118,17 @@ export function checkMembershipOptions(options: TableMembershipOptions | true): 
     splitBrain: keepMajority(),
     ...defined(chosen),
     probePeriodMs,
+    seedMajority: chosen.minMembers === undefined ? seedMajority : null,
   }
+}
+
+export function majorityOfSeeds(seeds: readonly string[]): number {
+  return Math.floor(new Set(seeds).size / 2) + 1
+}
+
+/** The number of connected nodes with which this node may bootstrap a cluster. */
+export function bootstrapSize({ seedMajority, minMembers }: MembershipSettings): number {
+  return seedMajority ?? minMembers
 }
 
 /**

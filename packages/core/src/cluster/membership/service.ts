@@ -14,7 +14,7 @@ import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
 import { Membership } from './membership.ts'
-import type { MembershipSettings } from './options.ts'
+import { bootstrapSize, type MembershipSettings } from './options.ts'
 import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
 import { Rejoining } from './rejoining.ts'
 import { type Quorum, stakeFor } from './stake.ts'
@@ -319,7 +319,7 @@ export class MembershipService {
   #warn(): void {
     this.#warnAtMs = Number.POSITIVE_INFINITY
     const { length } = this.members
-    const { minMembers } = this.#settings
+    const minMembers = bootstrapSize(this.#settings)
     if (this.members.some(({ state }) => state !== 'joining')) return
     if (this.#rejoining.isUnderWay)
       this.#log.warn(

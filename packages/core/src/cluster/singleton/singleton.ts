@@ -2,6 +2,7 @@ import type { Ref } from '../../actor/ref.ts'
 import { InvalidOptionError } from '../../errors.ts'
 import { alwaysRestart } from '../../supervision/strategies.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
+import { checkSystem } from '../../system/awaited.ts'
 import { LocalSystem } from '../../system/local-system.ts'
 import { singletonManager } from './manager.ts'
 import type { SingletonManager } from './messages.ts'
@@ -24,6 +25,7 @@ import { SingletonRoute, singletonProxy } from './proxy.ts'
  * @throws {NameTakenError} when this node has called it with that name before
  */
 export function singleton<P>(system: ActorSystem, options: SingletonOptions<P>): Ref<P> {
+  checkSystem('singleton', system)
   const settings = checkSingletonOptions(options)
   if (!(system instanceof LocalSystem) || system.members.length === 0)
     throw new InvalidOptionError('singleton', 'system', 'a system with the "membership" option', system)

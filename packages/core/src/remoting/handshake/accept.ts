@@ -287,7 +287,7 @@ export class Acceptor {
 
   /** The reason to reject a hello. Null to accept it. */
   #refusalFor(hello: Hello, connection: Connection, caller?: Caller): Refusal | null {
-    const { cluster, rules, dialect } = this.#settings
+    const { cluster, dialect } = this.#settings
     const { uid, name, address } = this.#remoting.introductions.self
     if (commonVersion(hello, dialect.versions) === null) {
       const ours = versionRange(dialect.versions)
@@ -313,9 +313,9 @@ export class Acceptor {
     if (hello.cluster !== cluster) {
       return this.#refusal('cluster', `${name} belongs to cluster "${cluster}", not "${hello.cluster}"`)
     }
-    if (rules !== null && hello.rules !== undefined && hello.rules !== rules) {
-      const own = differingRules(rules, hello.rules)
-      const other = differingRules(hello.rules, rules)
+    const conflict = this.#remoting.introductions.rules.conflictWith(hello)
+    if (conflict !== null) {
+      const { own, other } = conflict
       const why = `${name} has different membership options (${own}) than ${hello.name} (${other})`
       return this.#refusal('membership', `${why}; set the same values in \`membership\` on both`)
     }
@@ -361,11 +361,4 @@ function canReturn({ role, down }: Hello): boolean {
 /** The host that a link comes from. Each link has its own port. */
 function hostOf(peer: string): string {
   return peer.replace(/:\d+$/, '')
-}
-
-/** The entries of a list of membership rules that `others` lacks, or the whole list if there are none. */
-function differingRules(rules: string, others: string): string {
-  const shared = new Set(others.split(', '))
-  const differing = rules.split(', ').filter((rule) => !shared.has(rule))
-  return differing.length === 0 ? rules : differing.join(', ')
 }

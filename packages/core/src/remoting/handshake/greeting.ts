@@ -15,6 +15,7 @@ import {
   type WireLimits,
 } from '../wire/dialect.ts'
 import { seal, unseal } from '../wire/seal.ts'
+import { MemberRules } from './member-rules.ts'
 
 /** The first frame of each side, if nodes have secrets. The proofs of a link cover both challenges. */
 export interface Challenge {
@@ -65,6 +66,8 @@ export interface Hello {
   readonly seeks?: string
   /** Set for a member: the settings that all members must have in common, as a text. */
   readonly rules?: string
+  /** Set for a member that works with any `minMembers` in those rules. */
+  readonly anyMinMembers?: true
   /** Set if the link needs no checksums: the dialler's name of its wire. */
   readonly wire?: string
   /** Number of links to this peer that the dialler knows. It tells a lost link from two simultaneous dials. */
@@ -216,6 +219,7 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       seeks: textOrNone,
       callerHash: textOrNone,
       rules: textOrNone,
+      anyMinMembers: (value) => value === undefined || value === true,
       wire: textOrNone,
       epoch: count,
     },
@@ -259,6 +263,7 @@ export function challenge(nonce: string, { min, max }: VersionRange): Challenge 
 /** Introduces this node to others, and checks their versions. */
 export class Introductions {
   readonly dialect: Dialect
+  readonly rules: MemberRules
   /** Its address is known once it listens. */
   readonly #node: RemotingHost
   readonly #settings: RemotingSettings
@@ -267,6 +272,7 @@ export class Introductions {
     this.#node = node
     this.#settings = settings
     this.dialect = settings.dialect
+    this.rules = new MemberRules(settings.rules, settings.anyMinMembers === true)
   }
 
   /** This node as others see it. A client has no address, because only it makes its links. */
@@ -286,7 +292,7 @@ export class Introductions {
     const { clientKey } = this.#node
     const { cluster } = this.#settings
     const key = clientKey === null ? {} : { key: clientKey, ...(token !== undefined && { token }) }
-    const rules = this.#settings.rules === null ? {} : { rules: this.#settings.rules }
+    const rules = this.rules.announced
     const wire = sureWire === null ? {} : { wire: sureWire }
     return { troupe: 'hello', ...speaks, cluster, ...this.self, ...key, ...rules, ...wire, epoch }
   }

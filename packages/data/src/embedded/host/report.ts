@@ -92,7 +92,13 @@ export class HostReport {
     const status = statusOf(map, replicate, present, new Map(map?.names), waitingFor)
     // Replicas move only after these splits, and an operator must not take the rebalancing for finished before.
     const splitting = latest !== null && isGettingShards(latest, this.#options) ? 1 : 0
-    return { ...status, isReady: hasShards, moving: status.moving + replicas.leftBy(latest) + splitting }
+    const { holdsCopies, disk } = this.#options
+    return {
+      ...status,
+      ...(holdsCopies && { storage: disk === null ? 'memory' : 'disk' }),
+      isReady: hasShards,
+      moving: status.moving + replicas.leftBy(latest) + splitting,
+    }
   }
 
   get health(): HostHealth {

@@ -37,6 +37,7 @@ export function engineStatus(lease: Lease, { id, shardCount, shards, problem, is
   }
   return {
     isReady: problem === null && !isWaiting,
+    storage: 'engine',
     shards: shardCount,
     missing: 0,
     waitingFor: [],

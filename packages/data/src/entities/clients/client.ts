@@ -14,6 +14,7 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
+import { checkSystem } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
@@ -60,6 +61,7 @@ export function entities<P>(
   protocol: Protocol<P>,
   options: { readonly name?: string } = {},
 ): ClientEntities<P> {
+  checkSystem('entities', system)
   checkOptions('entities', options, { name: is.string })
   const gates = new Gates(system, options.name ?? protocol.id)
   return {

@@ -1,0 +1,51 @@
+/**
+ * Every default that has changed, by release. To change another one, add its field here with both values, read it where its option
+ * is read, and add its row to docs/defaults.md. Nodes with both values must work in one cluster. A published set never changes.
+ */
+import { alwaysRestart } from '../supervision/strategies.ts'
+import type { Supervision } from '../supervision/supervision.ts'
+
+/** The releases that have changed defaults: the values of the option `defaults`. */
+export type DefaultsRelease = '0.3'
+
+export interface Defaults {
+  /** The value of the option `defaults`. */
+  readonly release: DefaultsRelease | undefined
+  readonly supervise: Supervision | undefined
+  readonly clientErrors: 'replied' | undefined
+  readonly blockOnErrors: boolean
+  readonly minMembers: 'one' | 'majority-of-seeds'
+  /** For a type that has no disk, no engine and no `inMemory`. */
+  readonly memoryInProduction: 'allowed' | 'refused'
+}
+
+const ORIGINAL: Defaults = {
+  release: undefined,
+  supervise: undefined,
+  clientErrors: undefined,
+  blockOnErrors: false,
+  minMembers: 'one',
+  memoryInProduction: 'allowed',
+}
+
+const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = {
+  '0.3': {
+    release: '0.3',
+    supervise: alwaysRestart,
+    clientErrors: 'replied',
+    blockOnErrors: true,
+    minMembers: 'majority-of-seeds',
+    memoryInProduction: 'refused',
+  },
+}
+
+export function defaultsOf(release: DefaultsRelease | undefined): Defaults {
+  return release === undefined ? ORIGINAL : BY_RELEASE[release]
+}
+
+/** Checks the option `defaults`. */
+export function isDefaultsRelease(value: unknown): string | null {
+  if (typeof value === 'string' && Object.hasOwn(BY_RELEASE, value)) return null
+  const known = Object.keys(BY_RELEASE).map((release) => `'${release}'`)
+  return `the string ${known.join(' or ')} in this version of Troupe, or omitted for the defaults of earlier releases`
+}

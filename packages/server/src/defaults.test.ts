@@ -1,0 +1,288 @@
+// The option `defaults`, and the first mistakes of a program. They concern all packages below this one.
+import { getEventListeners } from 'node:events'
+import { parseEnv } from 'node:util'
+import { appearInConsole, serveConsole } from '@troupe/console'
+import { actor, createSystem, protocol, sharedSystem, stopOnFailure, traceWith } from '@troupe/core'
+import { reachableServices, singleton, topics, watchServices } from '@troupe/core/cluster'
+import { events, observe, peers, systemScheduler, untilStopped } from '@troupe/core/rx'
+import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
+import * as dataClient from '@troupe/data/client'
+import { behave, manualRuntime, probe, World, within } from '@troupe/testkit'
+import { queue, workflow, workflows } from '@troupe/workflows'
+import * as workClient from '@troupe/workflows/client'
+import test from 'ava'
+import { httpClient } from './http-client/client.ts'
+import { httpHandler, startNode } from './index.ts'
+import { settingWarnings } from './setting-warnings.ts'
+
+const defaults = '0.3'
+const Parser = protocol('parser')
+const parser = actor(Parser, () => ({ parse: (text) => JSON.parse(text) }))
+const cart = entity(protocol('cart'), () => ({}))
+const logTo = (warnings) => (level, _path, line) => level === 'warn' && warnings.push(line)
+
+async function started(options = {}, isProduction = false) {
+  const runtime = Object.assign(manualRuntime(), { isProduction })
+  const warnings = []
+  return { runtime, warnings, system: await createSystem({ name: 'a', runtime, log: logTo(warnings), ...options }) }
+}
+
+test('an unknown value of defaults is rejected with the known ones', async (t) => {
+  for (const defaults of ['0.4', '0.3.0', 0.3, 'toString', null])
+    await t.throwsAsync(started({ defaults }), {
+      code: 'INVALID_OPTION',
+      message: /"defaults" must be the string '0.3'/,
+    })
+})
+
+test('a failed actor restarts only with defaults, unless supervise is explicit', async (t) => {
+  const survives = async (options) => {
+    const alone = await behave(parser, options)
+    await alone.handle('parse', '{')
+    return alone.handle('parse', '7').then(
+      ({ reply }) => reply === 7,
+      () => false,
+    )
+  }
+  t.true(await survives({ defaults }))
+  t.false(await survives({}))
+  t.false(await survives({ defaults, supervise: stopOnFailure }))
+})
+
+test('defaults hide a thrown error from a client, unless clientErrors is explicit', async (t) => {
+  const isShown = async (options) => {
+    const world = new World()
+    let failure: Error | undefined
+    world.add('a', async (node) => {
+      const system = await node.createSystem({ expose: [Parser], ...options })
+      system.register(Parser, system.spawn(parser))
+    })
+    world.add('page', async (node) => {
+      const page = await node.createClient({ seeds: node.others })
+      failure = await (await page.find(Parser)).ask('parse', '{').catch((error) => error)
+    })
+    await world.start()
+    return /JSON/.test(`${failure.message} ${failure.cause?.message}`)
+  }
+  t.false(await isShown({ defaults }))
+  t.true(await isShown({}))
+  t.true(await isShown({ defaults, clientErrors: 'all' }))
+})
+
+test('a bug blocks a run with defaults, and otherwise the warning advises blockOnErrors', async (t) => {
+  const deploy = async (options, own) => {
+    const { system, runtime, warnings } = await started(options)
+    const orders = workflows(
+      system,
+      workflow(protocol('order'), async (_, order) => order.address.street, own),
+      { shards: 1 },
+    )
+    await within(runtime, orders.start('1', {}))
+    await runtime.advance(100)
+    return `${(await within(runtime, orders.get('1').status())).status} ${warnings}`
+  }
+  t.regex(await deploy({ defaults }), /^blocked/)
+  t.regex(await deploy({}), /^failed .*blockOnErrors: true/)
+  t.regex(await deploy({ defaults }, { blockOnErrors: false }), /^failed/)
+})
+
+function clusterOf(optionsOf) {
+  const world = new World()
+  const warnings = []
+  for (const name of 'abc')
+    world.add(name, (node) =>
+      node.createSystem({
+        seeds: [node.address, ...node.others],
+        membership: true,
+        log: logTo(warnings),
+        ...optionsOf(node),
+      }),
+    )
+  const up = (name) => world.nodes.get(name).system.members.filter(({ state }) => state === 'up').length
+  return { world, warnings, up }
+}
+
+test('with defaults, a cluster starts only with a majority of its seeds', async (t) => {
+  const { world, up } = clusterOf(() => ({ defaults }))
+  await world.during(world.boot('a'))
+  await world.advance(20_000)
+  t.is(up('a'), 0)
+  await world.during(world.boot('b'))
+  await world.until('two members', () => up('a') === 2)
+})
+
+for (const minMembers of [1, 3])
+  test(`a rolling update replaces minMembers ${minMembers} by defaults, and back, in one cluster`, async (t) => {
+    const { world, warnings, up } = clusterOf(({ version }) =>
+      version === 'new' ? { defaults } : { membership: { minMembers } },
+    )
+    const whole = () => world.until('three members', () => [...'abc'].every((name) => up(name) === 3))
+    await world.start()
+    await whole()
+    for (const version of ['new', 'old'])
+      for (const name of 'abc') {
+        await world.during(world.stop(name))
+        await world.during(world.boot(name, version))
+        await whole()
+      }
+    t.notRegex(warnings.join(), /refused \(membership/)
+  })
+
+test('production with defaults refuses each kind of type in memory, until memory is chosen', async (t) => {
+  const { system } = await started({ defaults }, true)
+  const joins = [
+    (options) => keyspace(system, 'seats', options),
+    (options) => entities(system, cart, options),
+    (options) => queue(system, 'mails', options),
+    (options) =>
+      workflows(
+        system,
+        workflow(protocol('order'), async () => 1),
+        options,
+      ),
+  ]
+  for (const join of joins) {
+    t.throws(() => join({}), { code: 'INVALID_OPTION', message: /would lose its data.*inMemory: true/ })
+    join({ inMemory: true })
+  }
+  keyspace(system, 'of-others', { holdsCopies: false })
+  keyspace((await started({}, true)).system, 'without-defaults')
+  const chosen = (await started({ defaults }, true)).system
+  store(chosen, { inMemory: true })
+  keyspace(chosen, 'seats')
+})
+
+/** Writes a row of each keyspace that `join` returns. */
+async function storageAfter(join) {
+  const world = new World()
+  const warnings = []
+  const storage = {}
+  world.add('a', async (node) => {
+    const system = await node.createSystem({ membership: true, log: logTo(warnings) })
+    for (const rows of join(system, node)) await rows.put('key', 1)
+    for (const [name, status] of Object.entries((await store(system).status()).keyspaces))
+      storage[name] = status.storage
+  })
+  await world.start()
+  return { storage, warned: warnings.map((line) => /^"(\w+)" is only in memory/.exec(line)?.[1] ?? line) }
+}
+
+test('a type in memory beside one on disk is logged once, in either order', async (t) => {
+  const join = (system, { disk }) =>
+    Object.entries({ before: {}, saved: { disk }, after: {}, chosen: { inMemory: true } }).map(([name, options]) =>
+      keyspace(system, name, { shards: 1, ...options }),
+    )
+  t.deepEqual(await storageAfter(join), {
+    storage: { before: 'memory', saved: 'disk', after: 'memory', chosen: 'memory' },
+    warned: ['before', 'after'],
+  })
+})
+
+test('a type has the storage of its store, unless it chooses memory', async (t) => {
+  const onDisk = await storageAfter((system, { disk }) => {
+    t.throws(() => store(system, { disk, inMemory: true }), { code: 'INVALID_OPTION' })
+    store(system, { disk })
+    return [keyspace(system, 'saved', { shards: 1 }), keyspace(system, 'chosen', { shards: 1, inMemory: true })]
+  })
+  t.deepEqual(onDisk, { storage: { saved: 'disk', chosen: 'memory' }, warned: [] })
+  const inEngine = await storageAfter((system, node) => {
+    store(system, { engine: node.outside(memoryEngine) })
+    return [keyspace(system, 'saved')]
+  })
+  t.deepEqual(inEngine.storage, { saved: 'engine' })
+})
+
+test('a mailbox that keeps growing is logged, and a burst is not', async (t) => {
+  const { system, runtime, warnings } = await started()
+  const ref = system.spawn(actor('slow', (ctx) => ({ wait: (ms) => ctx.sleep(ms), work() {} })))
+  const flood = async (busyMs) => {
+    ref.tell('wait', busyMs)
+    await runtime.advance(1)
+    for (let i = 0; i < 5_000; i++) ref.tell('work')
+    await runtime.advance(2_000)
+  }
+  await flood(100)
+  t.deepEqual(warnings, [])
+  await flood(10_000)
+  t.regex(warnings.join(), /^its mailbox has grown to 5000 messages/)
+})
+
+test('each function that takes a system names a missing await', async (t) => {
+  const starting = createSystem({ name: 'a', runtime: manualRuntime() })
+  const ofCore = [
+    traceWith,
+    reachableServices,
+    singleton,
+    topics,
+    watchServices,
+    events,
+    observe,
+    peers,
+    systemScheduler,
+    untilStopped,
+  ]
+  const ofData = [
+    store,
+    keyspace,
+    entities,
+    queue,
+    workflows,
+    dataClient.entities,
+    workClient.queue,
+    workClient.workflows,
+  ]
+  for (const call of [...ofCore, ...ofData, httpHandler, serveConsole, appearInConsole, probe])
+    for (const system of [starting, undefined, cart])
+      await t.throwsAsync(async () => call(system), {
+        code: 'INVALID_OPTION',
+        message: new RegExp(`^${call.name}: .*await createSystem`),
+      })
+  t.throws(() => starting.spawn(parser), { message: /await createSystem/ })
+  t.throws(() => sharedSystem('unawaited', () => starting).find(Parser), { message: /await sharedSystem/ })
+})
+
+test('calls of the HTTP client share one listener of a signal, which aborts them all', async (t) => {
+  const fetch = (_url, { signal }) =>
+    new Promise((_, reject) => {
+      signal.throwIfAborted()
+      signal.onabort = reject
+    })
+  const carts = httpClient('http://localhost/troupe', { fetch }).entities(protocol('cart'))
+  const abort = new AbortController()
+  const calls = Array.from({ length: 20 }, (_, i) =>
+    carts.get(`${i}`).ask('count', undefined, { signal: abort.signal }),
+  )
+  t.is(getEventListeners(abort.signal, 'abort').length, 1)
+  abort.abort('enough')
+  t.deepEqual(new Set((await Promise.allSettled(calls)).map(({ reason }) => reason)), new Set(['enough']))
+  t.is(getEventListeners(abort.signal, 'abort').length, 0)
+})
+
+test('a setting of a .env file takes effect, or one warning names it and the cause', (t) => {
+  const causes = {
+    '\uFEFF': /byte-order mark/,
+    '\uFEFFexport ': /byte-order mark/,
+    '\uFEFF# a comment\r\n': /byte-order mark/,
+    'A=1\n  \n': /line of spaces/,
+    'A=1\n  # a comment\n': /indented comment/,
+    'A=1\n\t': /a tab/,
+    'ZONE= \n': /only spaces/,
+    'ZONE=a\r': /LF or CRLF/,
+    'A=1\n  \n# PORT=1\n': /never lost/,
+  }
+  for (const [before, cause] of Object.entries(causes)) {
+    const env = parseEnv(`${before}DATA_FOLDER=private\n`)
+    const warnings = settingWarnings(env)
+    t.is(warnings.length, env.DATA_FOLDER === undefined ? 1 : 0, JSON.stringify(before))
+    for (const line of warnings)
+      t.true(line.startsWith('DATA_FOLDER') && cause.test(line) && !line.includes('private'), line)
+  }
+})
+
+test('a start that fails names the setting that was lost', async (t) => {
+  const env = { '\uFEFFTROUPE_TLS_KEY': 'key.pem', TROUPE_TLS_CERT: 'cert.pem' }
+  await t.throwsAsync(startNode({ env }), {
+    code: 'INVALID_OPTION',
+    message: /TROUPE_TLS_KEY in the .env file .* byte-order mark/,
+  })
+})
