@@ -98,7 +98,7 @@ slowTest('the AVA tests of the guides pass with the configuration of the guide',
 })
 
 slowTest('the crash test of the tutorial passes, and fails without disks', async (t) => {
-  const withoutDisks = tutorial.files['seat.test.ts']!.replace(', { disk: node.disk }', '')
+  const withoutDisks = tutorial.files['seat.test.ts']!.replace('store(system, { disk: node.disk })', '')
   const cwd = projectOf(t, { ...tutorial.files, 'diskless.test.ts': withoutDisks })
   const imports = "await import('./seat.test.ts'); await import('./diskless.test.ts')"
   const args = [...nodeOptions, '--test-reporter=tap', '--input-type=module', '--eval', imports]

@@ -1,7 +1,7 @@
 import { Chat } from '@ai-sdk/react'
 import { isToolUIPart } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { entities } from 'troupe/data'
+import { entities, store } from 'troupe/data'
 import { entities as entitiesFrom } from 'troupe/data/client'
 import { type Checker, operations, type Scenario, type SimulatedNode, scenario } from 'troupe/testkit'
 import { Conversation, type Message } from '../shared/protocol.ts'
@@ -72,13 +72,15 @@ export const answers: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 5 },
   async start(node) {
     const system = await node.createSystem({
+      defaults: '0.3',
       seeds: node.others,
-      membership: { minMembers: 2 },
+      membership: true,
       admit: ({ token }) => (token ? { id: token } : null),
       expose: [rules],
     })
     const refund = async (_: unknown, id: string) => void node.outside(refundIds).add(id)
-    entities(system, conversation({ model: modelOf(node), refund }), { disk: node.disk, shards: 2 })
+    store(system, { disk: node.disk })
+    entities(system, conversation({ model: modelOf(node), refund }), { shards: 2 })
   },
   async client(client) {
     const key = `ada/${client.unique()}`

@@ -4,7 +4,7 @@ import type { LanguageModelV4CallOptions, LanguageModelV4StreamResult } from '@a
 import { Chat } from '@ai-sdk/react'
 import { isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { type Entities, entities } from 'troupe/data'
+import { type Entities, entities, store } from 'troupe/data'
 import { type ClientEntities, entities as entitiesFrom } from 'troupe/data/client'
 import { World } from 'troupe/testkit'
 import { Conversation, type Message } from '../shared/protocol.ts'
@@ -34,8 +34,14 @@ async function start(misbehave?: () => Promise<LanguageModelV4StreamResult>) {
   let all!: Entities<Conversation>
   let page!: ClientEntities<Conversation>
   world.add('server', async (node) => {
-    const system = await node.createSystem({ membership: true, admit: () => ({ id: 'ada' }), expose: [rules] })
-    all = entities(system, conversation({ model, refund }), { disk: node.disk, shards: 1 })
+    const system = await node.createSystem({
+      defaults: '0.3',
+      membership: true,
+      admit: () => ({ id: 'ada' }),
+      expose: [rules],
+    })
+    store(system, { disk: node.disk })
+    all = entities(system, conversation({ model, refund }), { shards: 1 })
   })
   world.add('page', async (node) => {
     page = entitiesFrom(await node.createClient({ seeds: node.others }), Conversation)

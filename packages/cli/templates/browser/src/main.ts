@@ -20,7 +20,7 @@ const system = await startServer({
   server: createServer(route),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose,
-  clientErrors: 'replied',
+  defaults: '0.3',
 })
 entities(system, board)
 

@@ -1,4 +1,4 @@
-import { entities } from 'troupe/data'
+import { entities, store } from 'troupe/data'
 import { entities as entitiesFrom } from 'troupe/data/client'
 import { type Scenario, scenario, setFull } from 'troupe/testkit'
 import { expose } from '../src/access.ts'
@@ -16,11 +16,13 @@ export const pages: Scenario = scenario({
   faults: { kinds: ['crash', 'partition'], maxDown: 1 },
   async start(node) {
     const system = await node.createSystem({
+      defaults: '0.3',
       membership: true,
       admit: ({ token }) => (token ? { id: token } : null),
       expose,
     })
-    entities(system, board, { disk: node.disk })
+    store(system, { disk: node.disk })
+    entities(system, board)
   },
   async client(client) {
     const own = entitiesFrom(client.system, Board).get('ada')

@@ -1,4 +1,4 @@
-import { entities } from 'troupe/data'
+import { entities, store } from 'troupe/data'
 import { entities as clientEntities } from 'troupe/data/client'
 import { type Checker, operations, type Scenario, scenario } from 'troupe/testkit'
 import { retried } from '../page/outbox.ts'
@@ -39,13 +39,15 @@ export const chat: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 10 },
   async start(node) {
     const system = await node.createSystem({
+      defaults: '0.3',
       seeds: node.others,
-      membership: { minMembers: 2 },
+      membership: true,
       admit: ({ token }) => (token ? { id: token } : null),
       expose: rules((caller, key): Promise<boolean> => users.get(caller.id).ask('isIn', key)),
     })
-    const users = entities(system, user, { disk: node.disk, shards: 1 })
-    entities(system, room, { disk: node.disk, shards: 1 })
+    store(system, { disk: node.disk })
+    const users = entities(system, user, { shards: 1 })
+    entities(system, room, { shards: 1 })
   },
   async client(client) {
     const { system } = client

@@ -1,4 +1,4 @@
-import { entities, entitiesOf } from 'troupe/data'
+import { entities, entitiesOf, store } from 'troupe/data'
 import { entities as clientEntities } from 'troupe/data/client'
 import { type Checker, operations, type Scenario, scenario } from 'troupe/testkit'
 import { Account, account, OPENING_CENTS, type Transfer } from '../src/account.ts'
@@ -45,11 +45,13 @@ export const bank: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 10 },
   async start(node) {
     const system = await node.createSystem({
+      defaults: '0.3',
       seeds: node.others,
-      membership: { minMembers: 2 },
+      membership: true,
       expose: [entitiesOf(Account, { messages: ['transfer'] })], // not `credit`, which would create money
     })
-    entities(system, account, { disk: node.disk })
+    store(system, { disk: node.disk })
+    entities(system, account)
   },
   async client(client) {
     const anyOwner = (): string => OWNERS[client.random.below(OWNERS.length)]!

@@ -41,6 +41,5 @@ export function subscription(tenants: Entities<Tenant>, mails: Queue<Mail>): Wor
       if (hasEnded) await mail('farewell', 'Your pro plan has ended', `${team} is back on the free plan.`)
     },
     // An unexpected error blocks the run until you deploy a fix. Without this option, the run would fail.
-    { blockOnErrors: true },
   )
 }

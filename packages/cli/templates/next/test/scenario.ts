@@ -36,8 +36,9 @@ export const payments: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 5 },
   async start(node) {
     const system = await node.createSystem({
+      defaults: '0.3',
       seeds: node.others,
-      membership: { minMembers: 2 },
+      membership: true,
       // The clients stand in for the routes of Next.js, so they may do more than pages.
       expose: [entitiesOf(Tenants, { messages: ['enter'] }), workflowsOf(Subscriptions, { start: true })],
     })
