@@ -1,6 +1,5 @@
 #!/usr/bin/env node
 // The program `troupe` of the package of that name: the command, and the demonstration that `npm start` shows in a checkout.
-import { fileURLToPath } from 'node:url'
 import { main } from '@troupe/cli'
 import { DEMO_OPTIONS, demo, statusOf } from './main.ts'
 
@@ -13,15 +12,13 @@ ${DEMO_OPTIONS}
 
 Exit status: 0 success, 1 failure, 2 usage error, 128 and above interrupted by a signal
 `
-/** The built package: its files are what the demonstration stores unless it is given a folder. */
-const PACKAGE = fileURLToPath(new URL('../', import.meta.url))
 
 const demonstration = {
   name: 'demo',
   about: 'store files on five processes, kill one, and show that nothing was lost',
   run: (args: readonly string[]): Promise<number> =>
     statusOf(USAGE, process.stderr, async () => {
-      if (!args.includes('--help')) return demo([...args], process.stdout, PACKAGE)
+      if (!args.includes('--help')) return demo([...args], process.stdout)
       process.stdout.write(USAGE)
       return 0
     }),
