@@ -6,10 +6,12 @@ packages:
   - scripts
   - docs/api
 
+# Packages that test with each other would build the same project at the same time. The compiler and the test runner use all cores.
+workspaceConcurrency: 1
+
 # Tools of all members. They are dependencies of scripts/, because npm installs those of the root, tools included, each time
 # that somebody installs the root from git.
 publicHoistPattern:
-  - '@arethetypeswrong/cli'
   - '@biomejs/biome'
   - '@changesets/cli'
   - '@types/dns-packet'

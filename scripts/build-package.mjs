@@ -15,9 +15,8 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join, posix, sep } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bundlePackage } from './bundle-package.mjs'
 import { embedConsole } from './embed-console.mjs'
 import { llmsTxt } from './manual.mjs'
 
@@ -32,18 +31,18 @@ const FOLDERS = new Map(
 )
 /** These have no bundles, because they find their programs and pages by relative paths. They import the bundles of the others. */
 const PROGRAMS = ['cli', 'demo']
-/** Copied as they are. The demonstration reads its page from there; the console contains its own. */
-const PAGES = new Map([
-  [join('packages', 'console', 'page'), 'page'],
-  [join('packages', 'demo', 'src', 'page'), join('demo', 'page')],
-])
+/** The demonstration reads its page from a copy of this. */
+const DEMO_PAGE = join('packages', 'demo', 'src', 'page')
+const CONSOLE_PAGE = join('packages', 'console', 'page')
 /** Projects begin as copies of these. */
 const TEMPLATES = join('packages', 'cli', 'templates')
 
+const { bin, devDependencies, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 // `npm install ../troupe` links a checkout in which nothing may be installed yet.
-if (!existsSync(compiler) || !existsSync(join(root, 'node_modules', 'rollup'))) await import('./bootstrap.mjs')
+if (!Object.keys(devDependencies).every((name) => existsSync(join(root, 'node_modules', name))))
+  await import('./bootstrap.mjs')
+const { compact } = await import('./compact-code.mjs')
 
-const { bin, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const dist = join(root, 'dist')
 const program = join(root, bin.troupe)
 // For a git dependency, npm runs this twice: when it installs the clone's dependencies, and before it packs the clone.
@@ -51,24 +50,25 @@ if (!existsSync(program) || statSync(program).mtimeMs < lastChangeMs()) await bu
 writeFileSync(join(root, 'llms.txt'), llmsTxt('docs/'))
 
 async function build() {
+  const { bundleCode, bundleTypes } = await import('./bundle-package.mjs')
   mkdirSync(dist, { recursive: true })
   // The folder is below the root, so that tsc finds the types of Node.
   const staging = mkdtempSync(join(dist, '.staging-'))
   try {
     compile(entries(), staging)
-    // An interrupted build must not look complete.
+    const modules = join(staging, 'modules')
+    for (const [folder, name] of FOLDERS) place(join(staging, folder), join(modules, name))
+    embedConsole(join(modules, 'console'))
+
+    // The program is removed first and written last, because an interrupted build must not look complete.
     rmSync(program, { force: true })
-    for (const [folder, name] of FOLDERS) if (!PROGRAMS.includes(name)) place(join(staging, folder), name)
-    embedConsole(join(dist, 'console'))
-    await bundlePackage(bundledModules(), join(dist, 'node'))
-    for (const [folder, name] of FOLDERS) if (PROGRAMS.includes(name)) place(join(staging, folder), name)
-    for (const [page, target] of PAGES)
-      cpSync(join(root, page), join(dist, target), {
-        recursive: true,
-        filter: (file) => !/\.ts$|tsconfig\.json$/.test(file),
-      })
-    rmSync(join(dist, 'templates'), { recursive: true, force: true })
+    for (const name of readdirSync(dist)) if (!name.startsWith('.')) rmSync(join(dist, name), { recursive: true })
+    await bundleCode(exports, modules, dist)
+    await bundleTypes(exports, modules, dist)
     cpSync(join(root, TEMPLATES), join(dist, 'templates'), { recursive: true })
+    const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
+    cpSync(join(root, DEMO_PAGE), join(dist, 'demo', 'page'), withoutTypes)
+    for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)
     chmodSync(program, 0o755)
   } finally {
     rmSync(staging, { recursive: true, force: true })
@@ -77,7 +77,7 @@ async function build() {
 
 /** Folders count too: they change when a file is removed. */
 function lastChangeMs() {
-  const files = [...FOLDERS.keys(), ...PAGES.keys(), TEMPLATES].flatMap((folder) => [
+  const files = [...FOLDERS.keys(), CONSOLE_PAGE, TEMPLATES].flatMap((folder) => [
     folder,
     ...readdirSync(join(root, folder), { recursive: true }).map((file) => join(folder, file)),
   ])
@@ -86,6 +86,7 @@ function lastChangeMs() {
     'tsconfig.base.json',
     'scripts/build-package.mjs',
     'scripts/bundle-package.mjs',
+    'scripts/compact-code.mjs',
     'scripts/embed-console.mjs',
     'docs/errors.md',
   ]
@@ -101,12 +102,6 @@ function entries() {
     'packages/cli/src/dev/standby.ts',
   ]
   return [...modules, ...programs].map((file) => join(root, file))
-}
-
-/** The module of each entry point that has a bundle for Node, by the name of that bundle. */
-function bundledModules() {
-  const bundled = Object.values(exports).filter(({ node }) => node !== undefined)
-  return Object.fromEntries(bundled.map((entry) => [posix.basename(entry.node, '.js'), join(root, entry.default)]))
 }
 
 function compile(files, staging) {
@@ -126,27 +121,16 @@ function compile(files, staging) {
   if (status !== 0) throw new Error(`tsc failed with status ${status}`)
 }
 
-function place(from, name) {
-  rmSync(join(dist, name), { recursive: true, force: true })
+function place(from, to) {
   for (const file of readdirSync(from, { recursive: true })) {
-    // Nobody imports the demonstration.
-    if (!/\.(js|d\.ts)$/.test(file) || (name === 'demo' && file.endsWith('.d.ts'))) continue
-    const target = join(dist, name, file)
+    if (!/\.(js|d\.ts)$/.test(file)) continue
+    const target = join(to, file)
     mkdirSync(dirname(target), { recursive: true })
     const text = renamed(readFileSync(join(from, file), 'utf8'))
     for (const [, entry] of text.matchAll(/(?:from|import) ?\(?['"]troupe(\/[^'"]*)['"]/g))
       if (!(`.${entry}` in exports)) throw new Error(`${target} imports troupe${entry}, which is not in "exports"`)
-    const isModule = file.endsWith('.js') && !PROGRAMS.includes(name)
-    writeFileSync(target, isModule ? withRelativeImports(text, posix.join('dist', name, ...file.split(sep))) : text)
+    writeFileSync(target, file.endsWith('.js') ? compact(text) : text)
   }
-}
-
-/** Node would resolve `troupe` to a bundle, and a program that has loaded a module would get each class twice. */
-function withRelativeImports(text, path) {
-  return text.replace(/^((?:import|export) .*from )['"]troupe(\/[^'"]*)?['"]/gm, (_, start, entry = '') => {
-    const target = posix.relative(posix.dirname(path), exports[`.${entry}`].default)
-    return `${start}'${target.startsWith('.') ? '' : './'}${target}'`
-  })
 }
 
 /** Rewrites `@troupe/*` to entry points of `troupe`. Node lets a package import itself by its name. */

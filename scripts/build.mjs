@@ -1,4 +1,5 @@
-// `npm run build`: tsc -b over the packages, incremental; a dist that holds output of a deleted source starts afresh.
+// `npm run build` of the root and of each package: `tsc -b`, with the same arguments. It also removes the output of deleted sources,
+// and embeds the files of the console.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -14,8 +15,7 @@ for (const name of readdirSync(join(root, 'packages'))) {
   rmSync(dist, { recursive: true })
 }
 const tsc = join(dirname(fileURLToPath(import.meta.resolve('typescript/package.json'))), 'bin', 'tsc')
-const options = { cwd: root, stdio: 'inherit' }
-const { status } = spawnSync(process.execPath, [tsc, '-b', 'tsconfig.build.json', ...process.argv.slice(2)], options)
+const { status } = spawnSync(process.execPath, [tsc, '-b', ...process.argv.slice(2)], { stdio: 'inherit' })
 for (const name of readdirSync(join(root, 'packages'))) {
   const dist = join(root, 'packages', name, 'dist')
   // tsc keeps its build info in dist, so that deleting dist deletes it too. Users do not need it.

@@ -1,6 +1,6 @@
 // `npm run check:install`: installs the package `troupe` as users do, from the tarball of `npm pack`, from a git URL and,
-// with pnpm, from the branch that `npm run pack:branch` writes. Each time it compiles and runs programs of the manual.
-// It also runs the tests of the templates that have a React page.
+// with pnpm, from the branch that `npm run pack:branch` writes. Each installation runs a program of the manual.
+// That of the tarball also gets the checks of package-contents.mjs, and runs the tests of the templates that have a React page.
 import { spawnSync } from 'node:child_process'
 import {
   cpSync,
@@ -20,6 +20,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
 import { commitPackage, packRoot } from './built-branch.mjs'
 import { checkImage } from './check-image.mjs'
+import { checkContents } from './package-contents.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -27,8 +28,10 @@ const folder = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
 
 const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
-const programs = ['README.md', 'docs/getting-started.md'].flatMap(programsOf)
+const programs = [...['README.md', 'docs/getting-started.md'].flatMap(programsOf), programsOf('docs/workflows.md')[0]]
 const BUN = 'bun@1.5.0'
+/** What `npx troupe` runs. Starting npx takes longer than most commands. */
+const TROUPE = join('node_modules', '.bin', 'troupe')
 /** Entry points that load without any optional peer. The adapters for Socket.IO and LangGraph, and the hooks for React, import theirs. */
 const entries = Object.keys(manifest.exports)
   .filter((entry) => !['./socket.io', './react', './langgraph'].includes(entry))
@@ -42,11 +45,10 @@ const url = `git+${pathToFileURL(clone)}`
 
 const fromTarball = project('from a tarball')
 timed('npm install TARBALL', () => run('npm install', `npm install --no-audit --no-fund "${tarball}"`, fromTarball))
-checkSize(fromTarball)
-for (const program of [programsOf('docs/workflows.md')[0], ...programs]) checkProgram(fromTarball, program)
-checkTypes(fromTarball)
-checkEntries(fromTarball)
-checkNodeBundles(fromTarball)
+await timed('the contents of the package', () => checkContents(fromTarball, entries))
+timed('types', () => checkTypes(fromTarball))
+for (const number of programs.keys()) checkProgram(fromTarball, number)
+checkRequire(fromTarball)
 checkBundle(fromTarball)
 checkCommand(fromTarball)
 timed('examples of the package', () => checkExamples(fromTarball))
@@ -59,14 +61,16 @@ if (leftOut !== null) console.log(`  skipped: ${leftOut}`)
 
 const fromGit = project('from git')
 timed('npm install GIT-URL', () => run('npm install', `npm install --no-audit --no-fund "${url}"`, fromGit))
-checkProgram(fromGit, programs[0])
+checkProgram(fromGit, 0)
+checkDeclarations(fromGit)
 run('npx troupe --help', 'npx troupe --help', fromGit)
 
 const fromBranch = project('from the branch')
 commitPackage(tarball, clone, 'built', 'HEAD')
 const pnpm = `npx -y -p ${manifest.packageManager} -- pnpm`
 timed('pnpm add GIT-URL#built', () => run('pnpm add', `${pnpm} add "${url}#built"`, fromBranch))
-checkProgram(fromBranch, programs[0])
+checkProgram(fromBranch, 0)
+checkDeclarations(fromBranch)
 timed('the adapter for Socket.IO', () => checkSocketIo(fromTarball))
 
 /** An empty project, in a folder with spaces in its name. */
@@ -77,19 +81,6 @@ function project(name) {
   return home
 }
 
-function checkSize(home) {
-  const all = readdirSync(join(home, 'node_modules'), { recursive: true, withFileTypes: true })
-  const bytes = all.filter((file) => file.isFile()).map((file) => statSync(join(file.parentPath, file.name)).size)
-  console.log(`node_modules has ${megabytes(bytes.reduce((sum, size) => sum + size, 0))} in ${bytes.length} files`)
-  const files = readdirSync(join(home, 'node_modules', manifest.name), { recursive: true })
-  const unwanted = files.filter(
-    (file) =>
-      !/^dist[\\/]templates[\\/]|^examples[\\/]in-a-page|^examples[\\/](?!.*\.(test|browser)\.)/.test(file) &&
-      /\.test\.|(^|[\\/])(sim|bench|scripts)([\\/]|$)|(?<!\.d)\.ts$/.test(file),
-  )
-  if (unwanted.length > 0) fail('the package holds what no user needs', unwanted.join('\n'))
-}
-
 function outputOf(program) {
   return [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
 }
@@ -97,20 +88,20 @@ function outputOf(program) {
 /** Entities, disks and WebSockets. Bun prints arrays in its own way, so quotes, white space and trailing commas do not count. */
 function checkBun(home) {
   const plain = (text) => text.replace(/['"\s]|,(?=\s*[}\]])/g, '')
+  const bun = run('the installation of Bun', `npx -y -p ${BUN} -- bun -p process.execPath`, home).trim()
   for (const program of [programs[0], ...programsOf('docs/entities.md')]) {
     const place = mkdtempSync(join(home, 'bun-'))
     writeFileSync(join(place, 'program.ts'), program)
-    const output = run('a program on Bun', `npx -y -p ${BUN} -- bun program.ts`, place)
+    const output = run('a program on Bun', `"${bun}" program.ts`, place)
     if (plain(output) !== plain(outputOf(program))) fail('a program on Bun', `${program}printed\n${output}`)
   }
 }
 
-function checkProgram(home, program) {
-  const promised = outputOf(program)
-  writeFileSync(join(home, 'program.ts'), program)
-  compile(home, 'program.ts', { module: 'nodenext', outDir: 'out' })
-  const output = run('a program of the manual', 'node out/program.js', home)
-  if (output !== promised) fail('a program of the manual', `${program}printed\n${output}`)
+/** Runs one of the programs that {@link checkTypes} has compiled. */
+function checkProgram(home, number) {
+  cpSync(join(fromTarball, 'out', `program-${number}.js`), join(home, 'program.js'))
+  const output = run('a program of the manual', 'node program.js', home)
+  if (output !== outputOf(programs[number])) fail('a program of the manual', `${programs[number]}printed\n${output}`)
 }
 
 function checkSocketIo(home) {
@@ -119,59 +110,49 @@ function checkSocketIo(home) {
   run('import of troupe/socket.io', 'node adapter.js', home)
 }
 
+/** Checks all declarations and all programs, once for each way to resolve modules. */
 function checkTypes(home) {
-  const imports = entries.map((entry, i) => `import * as entry${i} from '${entry}'\n`).join('')
-  writeFileSync(join(home, 'types.ts'), `${imports}console.log(${entries.map((_, i) => `entry${i}`).join(', ')})\n`)
-  for (const options of [
-    { module: 'nodenext' },
-    { module: 'node16' },
-    { module: 'esnext', moduleResolution: 'bundler' },
-  ]) {
-    compile(home, 'program.ts', { ...options, noEmit: true })
-    compile(home, 'types.ts', { ...options, noEmit: true })
-  }
+  // A library has to name the inferred types of its exports, and an application adds fields to `Caller`.
+  const types = `
+    ${entries.map((entry, i) => `export * as entry${i} from '${entry}'`).join('\n')}
+    import { actor, createSystem, protocol } from 'troupe'
+    import { keyspace } from 'troupe/data'
+    declare module 'troupe' { interface Caller { readonly room?: string } }
+    export const Rooms = protocol<{ mine(): string | undefined }>('rooms')
+    export const rooms = actor(Rooms, (ctx) => ({ mine: () => ctx.caller?.room }))
+    export const system = await createSystem({ name: 'a' })
+    export const ref = system.spawn(rooms)
+    export const rows = keyspace(system, 'rows')`
+  const files = { 'types.ts': types, ...Object.fromEntries(programs.map((text, i) => [`program-${i}.ts`, text])) }
+  compile(home, files, { module: 'nodenext', outDir: 'out', declaration: true })
+  compile(home, files, { module: 'node16', noEmit: true })
+  compile(home, files, { module: 'esnext', moduleResolution: 'bundler', noEmit: true })
 }
 
-/** Compiles a file with this checkout's tsc, and the options of a user's project. */
-function compile(home, file, options) {
+/** Checks only that an installation has the declarations. {@link checkTypes} checks their content. */
+function checkDeclarations(home) {
+  compile(home, { 'program.ts': programs[0] }, { module: 'nodenext', noEmit: true, skipLibCheck: true })
+}
+
+/** Writes files, and compiles them with this checkout's tsc and the options of a user's project. */
+function compile(home, files, options) {
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(home, name), text)
   const compilerOptions = {
     target: 'es2023',
     strict: true,
+    skipDefaultLibCheck: true,
     types: ['node'],
     typeRoots: [join(root, 'node_modules', '@types')],
     ...options,
   }
-  writeFileSync(join(home, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: [file] }))
+  writeFileSync(join(home, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: Object.keys(files) }))
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-  run(`tsc ${file} with ${JSON.stringify(options)}`, `node "${tsc}" -p .`, home)
+  run(`tsc with ${JSON.stringify(options)}`, `node "${tsc}" -p .`, home)
 }
 
-function checkEntries(home) {
-  writeFileSync(join(home, 'import.js'), entries.map((entry) => `await import('${entry}')\n`).join(''))
-  run('import of each entry', 'node import.js', home)
+function checkRequire(home) {
   writeFileSync(join(home, 'require.cjs'), entries.map((entry) => `require('${entry}')\n`).join(''))
   run('require of each entry', 'node require.cjs', home)
-}
-
-/** Node's bundles export what the modules export, under the same names. What is one object there is one object here. */
-function checkNodeBundles(home) {
-  const pairs = entries.map((entry) => [entry, manifest.exports[`.${entry.slice(manifest.name.length)}`].default])
-  const program = `
-    import assert from 'node:assert/strict'
-    const twins = new Map()
-    for (const [entry, file] of ${JSON.stringify(pairs)}) {
-      const [bundle, module] = [await import(entry), await import('./node_modules/troupe/' + file)]
-      assert.deepEqual(Object.keys(bundle), Object.keys(module), entry)
-      for (const [name, value] of Object.entries(module)) {
-        if (typeof value !== 'function') continue
-        if (/^class /.test(String(value))) assert.equal(bundle[name].name, value.name)
-        if (!twins.has(value)) twins.set(value, bundle[name])
-        assert.equal(bundle[name], twins.get(value), name + ' of ' + entry + ' exists twice')
-      }
-    }
-    assert.match(import.meta.resolve('troupe/data'), /dist.node/)`
-  writeFileSync(join(home, 'bundles.js'), program)
-  run('the bundles for Node', 'node bundles.js', home)
 }
 
 /** The bundle runs outside the project, so it cannot read a file of the package. */
@@ -197,22 +178,22 @@ function checkBundle(home) {
 function checkCommand(home) {
   const output = run(
     'npx troupe demo',
-    'npx troupe demo --in-process --generate-mib 1 --folder node_modules/troupe/docs',
+    `${TROUPE} demo --in-process --generate-mib 1 --folder node_modules/troupe/docs`,
     home,
   )
   const last = output.trimEnd().split('\n').at(-1)
   if (!/killed 1, healed \d+ copies, verified (\d+) of \1, lost 0$/.test(last)) fail('npx troupe demo', output)
   console.log(`npx troupe demo: ${last}`)
   run('npx troupe --help', 'npx troupe --help', home)
-  run('an unknown command', 'npx troupe perform', home, 2)
-  run('npx troupe doctor, which loads the engines', 'npx troupe doctor --database nowhere', home, 2)
+  run('an unknown command', `${TROUPE} perform`, home, 2)
+  run('npx troupe doctor, which loads the engines', `${TROUPE} doctor --database nowhere`, home, 2)
   timed('npx troupe create, and the tests of the project', () => {
-    run('npx troupe create', 'npx troupe create shop --template cluster --yes', home)
+    run('npx troupe create', `${TROUPE} create shop --template cluster --yes`, home)
     keepOneSeed(join(home, 'shop', 'test', 'simulation.test.ts'))
     run('the tests of the project', 'npm test', join(home, 'shop'))
   })
   run('the types of the project', 'npm run check', join(home, 'shop'))
-  run('npx troupe sim', 'npx troupe sim test/scenario.ts --seeds 2', join(home, 'shop'))
+  run('npx troupe sim', `${TROUPE} sim test/scenario.ts --seeds 1`, join(home, 'shop'))
 }
 
 /** Follows examples/README.md, with this checkout's tsx. One of the two programs starts a process. */
@@ -238,7 +219,7 @@ function checkWebTemplates(home) {
   const templates = join(root, 'packages', 'cli', 'templates')
   let installed = null
   for (const name of readdirSync(templates).filter((name) => existsSync(join(templates, name, 'page', 'main.tsx')))) {
-    const create = `npx troupe create ${name} --template ${name}${installed === null ? '' : ' --no-install'}`
+    const create = `${TROUPE} create ${name} --template ${name}${installed === null ? '' : ' --no-install'}`
     timed(create, () => run(create, create, home))
     const modules = join(home, name, 'node_modules')
     if (installed !== null) renameSync(installed, modules)

@@ -31,10 +31,10 @@ const packages = readdirSync(join(root, 'packages'))
   .filter((name) => name !== 'demo')
   .map((name) => install(join(root, 'packages', name)))
 for (const { name, tarball, manifest, files } of packages) {
-  const faults = faultsOf(tarball, join(folder, 'node_modules', name))
+  const faults = await faultsOf(tarball, join(folder, 'node_modules', name))
   if (faults.length > 0) fail(name, faults.join('\n'))
   checkContents(name, manifest, files)
-  for (const entry of Object.keys(manifest.exports)) importEntry(`${name}${entry.slice(1)}`)
+  importEntries(name, Object.keys(manifest.exports))
   console.log(`${name}: good to publish: ${Object.keys(manifest.exports).join(' ')}`)
 }
 
@@ -77,15 +77,16 @@ function checkContents(name, manifest, files) {
   if (faults.length > 0) fail(`${name}: contents`, faults.join('\n'))
 }
 
-function importEntry(entry) {
-  const script = `await import(${JSON.stringify(entry)})`
-  node(`import '${entry}'`, ['--input-type=module', '--eval', script], folder)
-}
-
-function node(what, args, cwd = root) {
+function importEntries(name, entries) {
+  const script = entries.map((entry) => `await import('${name}${entry.slice(1)}')`).join('\n')
+  const args = ['--input-type=module', '--eval', script]
   // NODE_OPTIONS may carry a source condition or a loader, which would hide a broken dist.
-  const result = spawnSync(process.execPath, args, { cwd, encoding: 'utf8', env: { ...process.env, NODE_OPTIONS: '' } })
-  if (result.status !== 0) fail(what, `${result.stdout}${result.stderr}`)
+  const result = spawnSync(process.execPath, args, {
+    cwd: folder,
+    encoding: 'utf8',
+    env: { ...process.env, NODE_OPTIONS: '' },
+  })
+  if (result.status !== 0) fail(`${name}: import`, `${result.stdout}${result.stderr}`)
 }
 
 function command(what, line, cwd = root) {

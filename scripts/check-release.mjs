@@ -18,11 +18,12 @@ process.on('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetr
 rmSync(release, { recursive: true, force: true })
 mkdirSync(release)
 const unpacked = packPublicRoot()
-const faults = faultsOf(tarball, unpacked)
+const faults = await faultsOf(tarball, unpacked)
 if (faults.length > 0) fail(faults.join('\n'))
 console.log(`${name}: publint, are-the-types-wrong and the links pass`)
 checkVersions()
 
+run('npm run build', root)
 process.stdout.write(run('node scripts/check-packages.mjs', root))
 const failure = pack(release)
 if (failure !== null) fail(failure)

@@ -1,31 +1,35 @@
 // Checks a tarball before it is published: its manifest with publint, its types with are-the-types-wrong, and the links of its pages.
-import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
+import { publint } from 'publint'
+import { formatMessage } from 'publint/utils'
 import { linksOf } from './shipped-pages.mjs'
 
-const publint = join(dirname(fileURLToPath(import.meta.resolve('publint'))), 'cli.js')
-const attw = join(dirname(fileURLToPath(import.meta.resolve('@arethetypeswrong/cli/package.json'))), 'dist', 'index.js')
+/** The packages have only ES modules. These are the exceptions of the profile `esm-only`. */
+const IGNORED_RESOLUTIONS = ['node10', 'node16-cjs']
 
 /**
+ * Both checkers run in this process, because starting them takes longer than checking most packages.
+ *
  * @param home the unpacked tarball
  * @returns a message for each fault
  */
-export function faultsOf(tarball, home) {
-  return [
-    ...failuresOf([publint, tarball, '--strict']),
-    ...failuresOf([attw, tarball, '--profile', 'esm-only', '--format', 'ascii', '--no-emoji']),
-    ...deadLinks(home),
-  ]
+export async function faultsOf(tarball, home) {
+  return [...(await manifestFaults(home)), ...(await typeFaults(tarball)), ...deadLinks(home)]
 }
 
-/** @returns the output of a checker that fails; nothing if it passes */
-function failuresOf(args) {
-  // NODE_OPTIONS may carry a source condition or a loader, which would hide a broken dist.
-  const env = { ...process.env, NODE_OPTIONS: '' }
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env })
-  return status === 0 ? [] : [`${stdout}${stderr}`]
+async function manifestFaults(home) {
+  const { messages, pkg } = await publint({ pkgDir: home, pack: false, level: 'warning' })
+  return messages.map((message) => formatMessage(message, pkg))
+}
+
+async function typeFaults(tarball) {
+  const { types, problems } = await checkPackage(createPackageFromTarballData(new Uint8Array(readFileSync(tarball))))
+  if (types === false) return ['the tarball has no types']
+  return problems
+    .filter(({ resolutionKind }) => !IGNORED_RESOLUTIONS.includes(resolutionKind))
+    .map(({ trace: _, ...problem }) => `are-the-types-wrong: ${JSON.stringify(problem)}`)
 }
 
 /** A page may link only files of its tarball, because an installed package has no repository beside it. */
