@@ -15,12 +15,12 @@ export async function serve(): Promise<void> {
   const { BANK_DATABASE_URL: connectionString, BANK_NATS_URL: servers } = process.env
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'bank' })
   const seeds = SEEDS.split(',')
-  const minMembers = Math.floor(seeds.length / 2) + 1
   const system = await createSystem({
     name,
+    defaults: '0.3',
     transport:
       servers === undefined ? webSocketTransport({ port: Number(NODE_PORT) }) : natsTransport({ servers, name }),
-    ...(engine === null ? { seeds, membership: { minMembers } } : { membership: engine.membership }),
+    ...(engine === null ? { seeds, membership: true } : { membership: engine.membership }),
     expose: [entitiesOf(Account, { messages: ['transfer', 'statement'] })],
     stopOnSignals: true,
     log: false,

@@ -56,34 +56,30 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
   mails.work((mail, { id, signal }) => cards.mail(id, mail, signal), { concurrency: 8, leaseMs: 3_000 })
 
   const retries = { attempts: 8, backoff: { minMs: 50, maxMs: 1_000 } }
-  const checkout = workflow(
-    protocol<Checkout>('checkout'),
-    async (ctx, { tea, card, cents }) => {
-      const shelf = stock.get(tea)
-      const undo = ({ id }: { id: string }) => shelf.ask('release', id)
-      if (!(await ctx.step('reserve', ({ id }) => shelf.ask('reserve', id), { ...retries, undo })))
-        throw new FinalError('sold out')
-      if (release >= 2)
-        await ctx.step('verify', ({ signal }) => cards.verify(card, signal), { ...retries, attempts: 20, added: true })
-      const charge = await ctx.step(
-        'charge',
-        ({ id, signal }) => cards.charge(id, { card, cents }, signal).then(() => id),
-        {
-          ...retries,
-          timeoutMs: 1_000,
-          retryIf: isTransient,
-          undo: ({ id, signal }) => cards.refund(id, signal),
-        },
-      )
-      if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY })))
-        throw new FinalError('not approved')
-      // The id prevents a second mail, and the group keeps the mails of an order in sequence.
-      const mail = (subject: Mail['subject'], id: string) =>
-        mails.add({ order: ctx.key, subject }, { id: `${id}/${subject}`, group: ctx.key })
-      await ctx.step('mail', ({ id }) => mail('receipt', id), { ...retries, undo: ({ id }) => mail('refund', id) })
-      return charge
-    },
-    { blockOnErrors: true },
-  )
+  const checkout = workflow(protocol<Checkout>('checkout'), async (ctx, { tea, card, cents }) => {
+    const shelf = stock.get(tea)
+    const undo = ({ id }: { id: string }) => shelf.ask('release', id)
+    if (!(await ctx.step('reserve', ({ id }) => shelf.ask('reserve', id), { ...retries, undo })))
+      throw new FinalError('sold out')
+    if (release >= 2)
+      await ctx.step('verify', ({ signal }) => cards.verify(card, signal), { ...retries, attempts: 20, added: true })
+    const charge = await ctx.step(
+      'charge',
+      ({ id, signal }) => cards.charge(id, { card, cents }, signal).then(() => id),
+      {
+        ...retries,
+        timeoutMs: 1_000,
+        retryIf: isTransient,
+        undo: ({ id, signal }) => cards.refund(id, signal),
+      },
+    )
+    if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY })))
+      throw new FinalError('not approved')
+    // The id prevents a second mail, and the group keeps the mails of an order in sequence.
+    const mail = (subject: Mail['subject'], id: string) =>
+      mails.add({ order: ctx.key, subject }, { id: `${id}/${subject}`, group: ctx.key })
+    await ctx.step('mail', ({ id }) => mail('receipt', id), { ...retries, undo: ({ id }) => mail('refund', id) })
+    return charge
+  })
   return { stock, mails, runs: workflows(system, checkout, { shards: 3 }) }
 }

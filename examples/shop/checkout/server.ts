@@ -19,10 +19,9 @@ export async function serveCheckouts(): Promise<void> {
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'shop' })
   const system = await createSystem({
     name,
+    defaults: '0.3',
     transport: webSocketTransport({ port: Number(NODE_PORT) }),
-    ...(engine === null
-      ? { seeds: SEEDS.split(','), membership: { minMembers: 2 } }
-      : { membership: engine.membership }),
+    ...(engine === null ? { seeds: SEEDS.split(','), membership: true } : { membership: engine.membership }),
     stopOnSignals: true,
     log: false,
   })
