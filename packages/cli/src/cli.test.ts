@@ -739,11 +739,11 @@ for (const [name, settings] of Object.entries(READ_BY_TROUPE))
     t.deepEqual(listed.sort(), [...new Set([...settings, ...own])].sort())
   })
 
-test('each template hides thrown errors from its clients, and each of its workflows blocks on errors', (t) => {
+test('each template sets the newest defaults, instead of their single options', (t) => {
   for (const name of Object.keys(READ_BY_TROUPE)) {
     const source = sourceOf(name)
-    t.regex(source, /clientErrors: 'replied'/, name)
-    t.is(source.match(/blockOnErrors: true/g)?.length, source.match(/\bworkflow\(/g)?.length, name)
+    t.regex(source, /defaults: '0.3'/, name)
+    t.notRegex(source, /clientErrors|blockOn/, name)
   }
 })
 

@@ -223,9 +223,9 @@ const REQUIRED = { name: is.string }
 /** Made once, because a process may have thousands of systems. */
 const KNOWN = {
   ...REQUIRED,
-  defaults: isDefaultsRelease,
   transport: is.objectWith('a transport', 'listen', 'dial', 'close'),
   cluster: is.string,
+  defaults: isDefaultsRelease,
   // Checked in `secretsOf`: a message of `checkOptions` would show the value.
   secret: is.anything,
   clientSecret: is.anything,

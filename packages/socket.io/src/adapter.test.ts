@@ -249,7 +249,7 @@ test('createAdapter rejects a promise of a system, unknown options and connectio
   const system = await starting
   t.teardown(() => system.stop())
 
-  t.throws(() => createAdapter(starting as never), { message: /awaited result of createSystem/ })
+  t.throws(() => createAdapter(starting as never), { message: /await createSystem/ })
   t.throws(() => createAdapter(system, { key: 'x' } as never), { code: 'UNKNOWN_OPTION' })
   t.throws(() => new Server({ adapter: createAdapter(system), connectionStateRecovery: {} }), {
     message: /"connectionStateRecovery" must be omitted/,

@@ -414,3 +414,8 @@ slowTest('a handler may block for longer than the limits of heartbeats and overd
   await ref.ask('block', 35_000)
   t.deepEqual([await ref.ask('where'), failures()], [first, []])
 })
+
+test.serial('a thread inherits the defaults of its system', async (t) => {
+  const { system } = await start(t, { defaults: '0.3' })
+  t.true(await system.spawn(worker).ask('childRestarts'))
+})

@@ -50,11 +50,11 @@ test('with blockOnBugs, only bugs block a run, and a cancel undoes it (W7)', asy
   t.is(undone.length, 8)
 })
 
-test('without blockOnBugs, a bug undoes the run, and a warning names the option', async (t) => {
+test('without blockOnErrors, a bug undoes the run, and a warning names the option', async (t) => {
   const stage = await begun(async () => undefined.field)
 
   t.is(await status(stage), 'failed')
-  t.regex(stage.log.join(), /pass \{ blockOnBugs: true \}/)
+  t.regex(stage.log.join(), /pass \{ blockOnErrors: true \}/)
 })
 
 slowTest('retry repeats a step whose result has exceeded a limit, under its id (W7)', async (t) => {

@@ -20,6 +20,11 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
         where: () => (isMainThread ? 0 : threadId),
         echo: (value) => value,
         args: () => args,
+        async childRestarts() {
+          const child = ctx.spawn(actor('child', () => ({ parse: (text: string): boolean => JSON.parse(text) })))
+          child.tell('parse', '{')
+          return child.ask('parse', 'true').catch(() => false)
+        },
         nest(depth) {
           let value = {}
           for (let i = 0; i < depth!; i++) value = { value }
