@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 import { fillCache } from './packages/test-tools/strip-types.mjs'
 import { filesOf, suites } from './scripts/suites/suites.mjs'
+import { isInScope, testFilesIn } from './scripts/suites/test-files.mjs'
 import { selectsFiles } from './scripts/test-arguments.mjs'
 
 // Node 22.18 and later strip types by themselves, and warn about it.
@@ -22,50 +23,46 @@ const ORDER = [
 ]
 const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(file))
 
-// Each file runs in a new thread, whose functions V8 optimizes anew, and most end soon after. V8 waits ten times longer here,
-// which saves 20 % of the CPU time of `time npx ava packages/core/src/client`. Threads accept no V8 options of their own.
-// The slow suite runs long enough to gain from earlier optimization: 10 % for simulated keyspaces.
-setFlagsFromString(`--interrupt-budget=${process.env.TROUPE_TEST_SLOW === '1' ? 130_000 : 700_000}`)
+const isSlow = process.env.TROUPE_TEST_SLOW === '1'
+
+// V8 optimizes the functions of each thread anew, which takes a third of the CPU time with its defaults. Here it starts later, and
+// inlines less. It also trades memory for fewer collections. Threads accept no V8 options of their own.
+setFlagsFromString(`--interrupt-budget=${isSlow ? 200_000 : 700_000}`)
+setFlagsFromString(isSlow ? '--max-inlined-bytecode-size-cumulative=120' : '--no-turbo-inlining')
+setFlagsFromString('--min-semi-space-size=32')
+setFlagsFromString('--max-semi-space-size=32')
+setFlagsFromString('--heap-growing-percent=200')
+// All cores are busy with tests, so the threads of a parallel collection would only wait for each other.
+setFlagsFromString('--no-parallel-scavenge')
 
 const argv = process.argv.slice(2)
+const scope = {
+  folder: process.env.TROUPE_TEST_FOLDER ?? '',
+  isQuick: !isSlow && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one)),
+}
+const outOfScope = ['packages', 'examples', 'bench', 'sim', 'scripts']
+  .flatMap(testFilesIn)
+  .filter((file) => !isInScope(file, scope))
+
 const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
 /** AVA finds the files to rerun by their static imports, and a suite has none. */
 const isWatching = argv.includes('--watch') || argv.includes('-w')
-/** Their files run with them, and not alone. A run of all tests uses all suites; `.ci/run` and `--retry` name them. */
-const usedSuites = suites.filter((suite) => (selectsFiles(argv) ? argv.includes(pathOf(suite)) : !isWatching))
+/** Their files run with them, and not alone. A run that selects files uses only the suites that it names, as `--retry` does. */
+const usedSuites = suites
+  .filter((suite) => (selectsFiles(argv) ? argv.includes(pathOf(suite)) : !isWatching))
+  .filter((suite) => filesOf(suite).some((file) => isInScope(file, scope)))
 
-/** `npm test` leaves these to the slow suite, unless they are selected. */
-const SLOW_ONLY = [
-  'examples/**',
-  'packages/demo/**',
-  'bench/**',
-  'sim/**',
-  'scripts/{docs,guides,test-runner}.test.ts',
-  // Nearly all their tests are slow ones, and start processes or servers.
-  'packages/cli/src/{backup,postgres}.test.ts',
-  'packages/data/src/engine/postgres/*.test.ts',
-  'packages/transport-ws/src/processes.test.ts',
-  // It starts NATS servers.
-  'packages/transport-nats/src/nats-transport.test.ts',
-]
-const isQuickRun =
-  process.env.TROUPE_TEST_SLOW !== '1' && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one))
-
-const runsMostFiles = isQuickRun || usedSuites.length === suites.length
-if (runsMostFiles && !stripsTypes) await fillCache(import.meta.dirname)
+if (!selectsFiles(argv) && !stripsTypes) await fillCache(import.meta.dirname)
 
 export default {
   files: [
     'packages/*/src/**/*.test.ts',
-    'examples/**/*.test.ts',
-    'bench/**/*.test.ts',
-    'sim/**/*.test.ts',
-    'scripts/*.test.ts',
+    '{examples,bench,sim}/**/*.test.ts',
+    '{scripts,packages/test-tools}/*.test.ts',
     // Tests of types, which `npm run typecheck` runs.
     '!**/*.types.test.ts',
     ...usedSuites.map(pathOf),
-    ...usedSuites.flatMap(filesOf).map((file) => `!${file}`),
-    ...(isQuickRun ? SLOW_ONLY.map((pattern) => `!${pattern}`) : []),
+    ...[...usedSuites.flatMap(filesOf), ...outOfScope].map((file) => `!${file}`),
   ],
   extensions: { ts: 'module', mjs: true },
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
@@ -73,8 +70,8 @@ export default {
   concurrency: availableParallelism() + 2,
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
-  // Read by packages/test-tools/node-options.mjs.
-  environmentVariables: { TROUPE_STRIP_TYPES: '1' },
+  // Read by packages/test-tools/node-options.mjs and scripts/suites/suites.mjs.
+  environmentVariables: { TROUPE_STRIP_TYPES: '1', TROUPE_TEST_SCOPE: JSON.stringify(scope) },
   // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
   require: ['scripts/test-setup.mjs', ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs'])].map(
     (file) => fileURLToPath(new URL(file, import.meta.url)),

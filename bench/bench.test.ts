@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,11 +12,10 @@ import { noPostgres } from '@troupe/test-tools/postgres-server'
 import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { passes } from './actors/sample.ts'
-import { type Figure, summarize } from './actors/summary.ts'
+import type { Figure } from './actors/summary.ts'
 import { WORKLOADS, workload } from './actors/workloads.ts'
 import { runActors } from './balance/actors.ts'
 import { runFarm } from './balance/farm.ts'
-import { rowsOf } from './bench.ts'
 import { type AnchoredTrace, readAnchors, traceOf } from './cache/anchors.ts'
 import { misses, type Replayed } from './cache/replay.ts'
 import { replayCommand } from './cache/replay-command.ts'
@@ -168,31 +167,6 @@ test('a bench fails if a message is lost', async (t) => {
   t.is(error.message, 'pingpong: 9999 of 10000 operations were counted')
 })
 
-test('a comparison is the geometric mean over the common workloads, with the worst of them', (t) => {
-  const figure = (opsPerCpuSecond: number): Figure => ({ opsPerCpuSecond, spread: 0, opsPerSecond: 0, samples: [] })
-
-  const summary = summarize({
-    ring: { troupe: figure(8), bare: figure(4), nact: figure(2), xstate: figure(4) },
-    bank: { troupe: figure(8), bare: figure(16), erlang: figure(2) },
-    bounded: { bare: figure(1) },
-  })
-
-  t.deepEqual(summary, {
-    vsBefore: null,
-    worstVsBefore: null,
-    worstVsBeforeWorkload: null,
-    vsBare: 1,
-    worstVsBare: 0.5,
-    worstVsBareWorkload: 'bank',
-    vsErlang: 4,
-    worstVsErlang: 4,
-    worstVsErlangWorkload: 'bank',
-    vsBestPeer: 2,
-    worstVsBestPeer: 2,
-    worstVsBestPeerWorkload: 'ring',
-  })
-})
-
 slowTest('the bench of fairness measures the delay of timers and sockets during a flood, and its cost', async (t) => {
   const { status, out, err } = await called('fairness', '--quick', '--rounds=1', '--json')
 
@@ -266,21 +240,6 @@ test('an unknown bench or option prints the list with status 2', async (t) => {
     [wrong, odd, foreign, none].map(({ status }) => status),
     [2, 2, 2, 0],
   )
-})
-
-test('figures are medians of rounds, with ratios to the first row', (t) => {
-  const rows = rowsOf(
-    ['a', 'b'],
-    [
-      [3, 1, 2],
-      [8, 4],
-    ],
-  )
-
-  t.deepEqual(rows, [
-    { name: 'a', median: 2, min: 1, max: 3, ratio: 1 },
-    { name: 'b', median: 6, min: 4, max: 8, ratio: 3 },
-  ])
 })
 
 slowTest('the bench of connections compares idle and new connections with bare sockets', async (t) => {

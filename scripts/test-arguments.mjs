@@ -1,25 +1,25 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { join, relative, resolve, sep } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { posix, relative, resolve, sep } from 'node:path'
 
 const WITH_VALUE = new Set(['--match', '-m', '--timeout', '-T', '--concurrency', '-c'])
-/** Calls that make a file do more in the slow suite: `times`, `slowTest`, or properties, whose runs it multiplies. */
-const DOES_MORE_WHEN_SLOW = /slow-suite|fast-check|\.contract\.ts/
 
-/** @param argv of AVA */
+/** @param argv of AVA. A pattern that only excludes files is no selection */
 export function selectsFiles(argv) {
-  return argv.some((argument, i) => !argument.startsWith('-') && !WITH_VALUE.has(argv[i - 1]))
+  return argv.some((argument, i) => !/^[-!]/.test(argument) && !WITH_VALUE.has(argv[i - 1]))
 }
 
 /**
  * Parses the arguments of `npm test`.
  *
  * @param argv without node and the script
- * @returns root: folder with AVA's configuration; patterns: of test files, as AVA takes them; problem: why nothing can be
- *   run, or null
+ * @returns root: folder with AVA's configuration; folder: the current one from there, such as `packages/core/`, which limits the
+ *   run; patterns: of test files, as AVA takes them; problem: why nothing can be run, or null
  */
 export function readArguments(argv) {
+  const root = resolve(import.meta.dirname, '..')
   const found = {
-    root: resolve(import.meta.dirname, '..'),
+    root,
+    folder: process.cwd().startsWith(root + sep) ? `${relative(root, process.cwd()).replaceAll(sep, '/')}/` : '',
     verbose: false,
     slow: false,
     timings: false,
@@ -37,6 +37,8 @@ export function readArguments(argv) {
     else if (name === '--retry') found.retry = true
     else if (name === '--isolate')
       continue // Each file has a thread of its own.
+    else if (name === '--')
+      continue // npm removes it, and pnpm passes it on.
     else if (name === '--watch' || name === '-w')
       found.problem = 'this runner ends with a verdict; to watch, run: npx ava --watch'
     else if (value !== undefined) found.avaFlags.push(name, value)
@@ -45,9 +47,11 @@ export function readArguments(argv) {
   }
   if (found.slow && !found.avaFlags.some((flag) => /^(--timeout|-T)$/.test(flag)))
     found.avaFlags.push('--timeout', '15m')
-  if (found.slow && found.patterns.length === 0) found.patterns = slowFiles(found.root)
   if (found.timings) found.avaFlags.push('--serial')
-  found.patterns = found.patterns.flatMap((pattern) => {
+  found.patterns = found.patterns.flatMap((given) => {
+    const exists = (path) => existsSync(resolve(root, path.replace(/:[\d,-]+$/, '')))
+    const fromFolder = posix.join(found.folder, given)
+    const pattern = exists(fromFolder) ? fromFolder : given
     // AVA selects by line in JavaScript only: here the line becomes the title of the test around it.
     const [, file, line] = /^(.+\.ts):(\d+)$/.exec(pattern) ?? []
     if (file !== undefined && existsSync(resolve(found.root, file))) {
@@ -57,7 +61,7 @@ export function readArguments(argv) {
       return [file]
     }
     // A word that is neither a path nor a glob selects the files whose path contains it.
-    const isLiteral = /[*?{}[\]!]/.test(pattern) || existsSync(resolve(found.root, pattern.replace(/:[\d,-]+$/, '')))
+    const isLiteral = /[*?{}[\]!]/.test(pattern) || exists(pattern)
     return isLiteral ? [pattern] : [`**/*${pattern}*`, `**/*${pattern}*/**`]
   })
   return found
@@ -72,19 +76,4 @@ function titleAt(file, line) {
   const starts = [...text.matchAll(/^(?:test(?:\.\w+)*|slowTest)\(\s*(['"`])(.+?)\1/gm)]
   const above = starts.filter(({ index }) => text.slice(0, index).split('\n').length <= line)
   return above.at(-1)?.[2] ?? null
-}
-
-/** Test files that have more to do in the slow suite, as paths from `root`: the quick one has run the others already. */
-function slowFiles(root) {
-  return testFiles(root)
-    .filter((file) => DOES_MORE_WHEN_SLOW.test(readFileSync(file, 'utf8')))
-    .map((file) => relative(root, file).replaceAll(sep, '/'))
-}
-
-function testFiles(folder) {
-  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name)
-    if (entry.isDirectory()) return /^(\.|node_modules$|dist$)/.test(entry.name) ? [] : testFiles(path)
-    return /(?<!\.types)\.test\.ts$/.test(entry.name) ? [path] : []
-  })
 }

@@ -1,11 +1,20 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import { isInScope, ROOT, testFilesIn } from './suites/test-files.mjs'
 
 /** A test that fails in its first run only. */
 const flaky = (title) => `
@@ -60,20 +69,33 @@ test('skipped tests are summed up by reason, with the command that installs the 
     '1 skipped, not available here: IPv6',
     '1 skipped, variables not set: TRACES',
     '1 skipped for other reasons, which --verbose lists',
-    '1 more tests, more seeds, and the examples: npm run test:slow',
+    'for the slow tests and more seeds: npm run test:slow',
     'real-time tests repeated: 0, of which 0 passed',
     '1 passed, 0 failed, 8 skipped',
   ])
 })
 
-test('anyOf passes at the first measurement below the limit, and fails after five', async (t) => {
-  const measurements = [9, 9, 1, 9]
-  await anyOf(t, 5, () => measurements.shift())
-  const attempt = await t.try((t) => anyOf(t, 5, () => 5))
-  attempt.discard()
+test('each member of the workspace that has tests runs them with its script, and has quick ones', (t) => {
+  const files = ['packages', 'examples', 'bench', 'sim', 'scripts'].flatMap(testFilesIn)
 
-  t.deepEqual(measurements, [9])
-  t.is(attempt.errors[0].message, 'no measurement is below 5: 5, 5, 5, 5, 5')
+  for (const folder of new Set(files.map((file) => /^(packages\/)?[^/]+\//.exec(file)![0]))) {
+    const home = new URL(folder, ROOT)
+    const { scripts } = JSON.parse(readFileSync(new URL('package.json', home), 'utf8'))
+    t.is(new URL(scripts.test.replace('node ', ''), home).href, new URL('test.mjs', import.meta.url).href)
+    t.true(
+      files.some((file) => isInScope(file, { folder, isQuick: true })),
+      folder,
+    )
+  }
+})
+
+test('in the folder of a package, the runner runs only its tests, and takes paths from there', async (t) => {
+  const cwd = new URL('packages/test-tools', ROOT)
+
+  for (const args of [[], ['--', './any-of.test.ts']]) {
+    const { status, lines } = await outcomeOf(['../../scripts/test.mjs', ...args], { cwd })
+    t.deepEqual([status, lines.at(-1)], [0, '1 passed, 0 failed'])
+  }
 })
 
 test('task.mjs installs, builds, and runs a program as the main module, with its arguments and status', async (t) => {
@@ -105,8 +127,9 @@ async function runTask(t, build, args) {
 async function run(t, files, env = process.env) {
   const root = mkdtempSync(join(tmpdir(), 'troupe-runner-'))
   t.teardown(() => rmSync(root, { recursive: true }))
-  mkdirSync(join(root, 'scripts'))
-  for (const file of ['test.mjs', 'test-arguments.mjs'])
+  mkdirSync(join(root, 'scripts/suites'), { recursive: true })
+  writeFileSync(join(root, 'scripts/bootstrap.mjs'), '')
+  for (const file of ['test.mjs', 'test-arguments.mjs', 'suites/test-files.mjs'])
     copyFileSync(new URL(file, import.meta.url), join(root, 'scripts', file))
   symlinkSync(new URL('node_modules', import.meta.url), join(root, 'node_modules'), 'junction')
   writeFileSync(join(root, 'package.json'), JSON.stringify({ ava: { files: ['*.test.mjs'] } }))

@@ -2,7 +2,7 @@
 // `N passed, N failed[, N skipped]`, alone on the last line. Failures, crashes, hangs, `process.exit` and files without tests fail
 // the run. A test that passes only on a retry is reported as `flaky`. `npx ava` runs the same tests with AVA's full output.
 //
-//   npm test                                 everything
+//   npm test                                 the quick suite; in the folder of a package, its part of it
 //   npm test -- packages/core                a folder, a file (`x.test.ts:12` for the test at line 12) or a glob
 //   npm test -- mailbox                      every test file with the word in its path
 //   npm test -- --match '*dead letter*'      tests by title
@@ -13,13 +13,15 @@
 //   npm run test:slow -- ...                 the same, with the seeds, runs and programs that take minutes
 //
 // Other options go to AVA: --serial, --fail-fast, --timeout=2m, --update-snapshots.
+import './bootstrap.mjs'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
+import { hasMark } from './suites/test-files.mjs'
 import { readArguments } from './test-arguments.mjs'
 
 // How AVA begins its lines; the second character stands where a terminal has no Unicode. Its TAP output has no place for
@@ -63,7 +65,9 @@ const LONGEST_LISTED = 30
 /** More failures than this are no accident. */
 const MAX_REPEATED = 3
 
-const { root, verbose, slow, timings, retry, patterns, avaFlags, problem } = readArguments(process.argv.slice(2))
+const { root, folder, verbose, slow, timings, retry, patterns, avaFlags, problem } = readArguments(
+  process.argv.slice(2),
+)
 if (problem !== null) {
   console.error(problem)
   process.exit(2)
@@ -93,8 +97,8 @@ function start(args, stdout) {
   return spawn(process.execPath, [cli, isTerminal ? '--color' : '--no-color', ...args], {
     cwd: root,
     stdio: ['inherit', stdout, 'inherit'],
-    // Read by packages/test-tools/slow-suite.ts and scripts/test-setup.mjs.
-    env: slow ? { ...process.env, TROUPE_TEST_SLOW: '1' } : process.env,
+    // Read by ava.config.mjs, packages/test-tools/slow-suite.ts and scripts/test-setup.mjs.
+    env: { ...process.env, TROUPE_TEST_FOLDER: folder, ...(slow && { TROUPE_TEST_SLOW: '1' }) },
   })
 }
 
@@ -150,7 +154,7 @@ async function retryFailed() {
   for (const name of failedTitles) {
     const { file, title } = locate(name)
     if (file === undefined) continue
-    if (!title.includes(REAL_TIME) && !readFileSync(join(root, file), 'utf8').startsWith(`// ${REAL_TIME}\n`)) {
+    if (!title.includes(REAL_TIME) && !hasMark(file, 'real time')) {
       show(`\nnot repeated, because it is not marked ${REAL_TIME}: ${name}`)
       continue
     }
@@ -190,7 +194,7 @@ function conclude(status) {
   if (failed === 0 && status !== 0 && counts.flaky === 0) failed = 1
   if (timings) showDurations()
   showSkipped()
-  if (counts.slow > 0) show(`${counts.slow} more tests, more seeds, and the examples: npm run test:slow`)
+  if (counts.slow > 0) show('for the slow tests and more seeds: npm run test:slow')
   if (retry) show(`real-time tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
   const skipped = skippedTitles.length > 0 ? `, ${skippedTitles.length} skipped` : ''
   show(`${counts.passed} passed, ${failed} failed${skipped}`)

@@ -1,3 +1,4 @@
+// [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { scenarioNames } from './scenario-files.ts'
 import { isOfKeyspaces, passes, seedsOf } from './scenario-test.ts'

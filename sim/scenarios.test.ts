@@ -1,8 +1,6 @@
-import { SeededRandom } from '@troupe/core'
+// [slow]
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import { drawProgram } from './entity-programs/generator.ts'
-import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
 import { isOfKeyspaces, passes, seedsOf } from './scenario-test.ts'
 
@@ -115,13 +113,3 @@ for (const name of scenarioNames()) {
   if (isOfKeyspaces(name) || laws.some(([, scenario]) => scenario === name)) continue
   slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, seedsOf(name)))
 }
-
-test('generated programs use each member of ctx, hanging handlers, the page and a new type', (t) => {
-  const parts = Array.from({ length: 300 }, (_, seed) => partsOf(drawProgram(new SeededRandom(seed), 3))).flat()
-  const drawn = new Set(parts.flatMap(({ op, node, to }) => [op, node, to]))
-
-  t.deepEqual(
-    [...Object.values(MEMBERS), 'hang', 'page', ADDED].filter((each) => !drawn.has(each)),
-    [],
-  )
-})

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 
 import { noPostgres } from '@troupe/test-tools/postgres-server'
 import { slowTest } from '@troupe/test-tools/slow-suite'

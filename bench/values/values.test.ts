@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { main } from '../command.ts'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

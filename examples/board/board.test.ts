@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { type ActorSystem, createSystem } from '@troupe/core'
 import { type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { type Entities, entities, entitiesOf, type FollowedRef, type Live } from '@troupe/data'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { slowTest } from '@troupe/test-tools/slow-suite'

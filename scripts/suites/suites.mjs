@@ -2,15 +2,9 @@
 // test files below the folders of a suite share one thread, which halves their CPU time. AVA starts that thread for the file
 // `SUITE.test.mjs` in this folder. Any other test file gets a thread of its own, and `npm test -- FILE` always runs a file alone.
 //
-// A file leaves its suite by its first line:
-//
-//   // [real time]            it waits for real processes, sockets or timers, and would starve beside tests that compute
-//   // [own thread] REASON    any other reason: it changes a global, or its top-level `await` would let AVA start too early
-//
+// A file leaves its suite by the mark `[real time]` or `[own thread]`: see test-files.mjs.
 // The titles in a suite must be unique. Keep related tests in one file, up to about 1,000 lines.
-import { readdirSync, readFileSync } from 'node:fs'
-
-const ROOT = new URL('../../', import.meta.url)
+import { hasMark, isInScope, ROOT, testFilesIn } from './test-files.mjs'
 
 /** The folders of each suite, from `packages/`. A file belongs to the first suite that has one of its folders. */
 const FOLDERS = {
@@ -21,7 +15,6 @@ const FOLDERS = {
   data: ['data/src', 'console/src/health'],
   workflows: ['workflows/src'],
 }
-const RUNS_ALONE = /^\/\/ \[(real time|own thread)\]/
 
 export const suites = Object.keys(FOLDERS)
 
@@ -29,22 +22,19 @@ export const suites = Object.keys(FOLDERS)
 export function filesOf(suite) {
   return FOLDERS[suite]
     .flatMap((folder) => testFilesIn(`packages/${folder}`))
-    .filter((file) => suiteOf(file) === suite && !RUNS_ALONE.test(readFileSync(new URL(file, ROOT), 'utf8')))
+    .filter((file) => suiteOf(file) === suite && !hasMark(file, 'real time') && !hasMark(file, 'own thread'))
     .sort()
 }
 
 /** Imports all files as one module, because AVA starts the tests after the first import, and accepts no later ones. */
 export async function importSuite(suite) {
-  const imports = filesOf(suite).map((file) => `import ${JSON.stringify(new URL(file, ROOT))}`)
+  const scope = JSON.parse(process.env.TROUPE_TEST_SCOPE)
+  const imports = filesOf(suite)
+    .filter((file) => isInScope(file, scope))
+    .map((file) => `import ${JSON.stringify(new URL(file, ROOT))}`)
   await import(`data:text/javascript,${encodeURIComponent(imports.join('\n'))}`)
 }
 
 function suiteOf(file) {
   return suites.find((suite) => FOLDERS[suite].some((folder) => file.startsWith(`packages/${folder}/`)))
-}
-
-function testFilesIn(folder) {
-  return readdirSync(new URL(folder, ROOT), { recursive: true })
-    .filter((file) => /(?<!\.types)\.test\.ts$/.test(file))
-    .map((file) => `${folder}/${file.replaceAll('\\', '/')}`)
 }

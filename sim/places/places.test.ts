@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 // The same programs, with the receiver in each place. Each branch on `kind` is a row of the table in docs/places.md.
 import { MessageChannel } from 'node:worker_threads'
 import { actor, bounded, createSystem, protocol } from '@troupe/core'

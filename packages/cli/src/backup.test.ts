@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type RequestListener, validateHeaderValue } from 'node:http'

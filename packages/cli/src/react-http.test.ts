@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 // The hooks over the typed client, as the template `next` uses them. Only this package can import both, and React.
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'

@@ -1,3 +1,4 @@
+// [slow]
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'

@@ -256,7 +256,7 @@ else
     t.is(status, 0, `${stdout}${stderr}`)
   })
 
-test('/statusz shows each node that appears in consoles, and a node that blocks as the busiest', async (t) => {
+slowTest('/statusz shows each node that appears in consoles, and a node that blocks as the busiest', async (t) => {
   const network = memoryNetwork()
   const start = async (name: string): Promise<ActorSystem> => {
     const system = await createSystem({
@@ -887,41 +887,44 @@ slowTest('/part has the status of a queue, and /metrics has its jobs and attempt
   t.regex(metrics, /^troupe_queue_workers\{queue="mails"\} 0$/m)
 })
 
-test('/entities/saved lists by prefix and index, and /entity shows rows and alarms, without starting an entity', async (t) => {
-  const { a, b, get, url } = await cluster(t)
-  let starts = 0
-  const order = entity(
-    protocol<{ set: (n: number) => void }>('order'),
-    (ctx) => {
-      const state = ctx.state({ n: 0 })
-      starts++
-      return {
-        set: (n) => {
-          state.n = n
-          for (let i = 0; i < 25; i++) ctx.rows('lines').append(i)
-          ctx.rows('tags').put('new', true)
-          ctx.alarm('set', { at: 2 ** 50, id: 'later' }, 0)
-        },
-      }
-    },
-    { index: { n: (state: { n: number }) => state.n } },
-  )
-  const [orders] = [a, b].map(({ system }) => entities(system, order, { idleMs: 1, shards: 2 }))
-  for (const [key, n] of Object.entries({ a1: 1, a2: 2, b1: 1 })) await orders!.get(key).ask('set', n, ASK)
-  while ((await get<readonly EntityRow[]>('/entities?name=order&prefix=')).length > 0) await sleep(20)
-  const before = starts
+slowTest(
+  '/entities/saved lists by prefix and index, and /entity shows rows and alarms, without starting an entity',
+  async (t) => {
+    const { a, b, get, url } = await cluster(t)
+    let starts = 0
+    const order = entity(
+      protocol<{ set: (n: number) => void }>('order'),
+      (ctx) => {
+        const state = ctx.state({ n: 0 })
+        starts++
+        return {
+          set: (n) => {
+            state.n = n
+            for (let i = 0; i < 25; i++) ctx.rows('lines').append(i)
+            ctx.rows('tags').put('new', true)
+            ctx.alarm('set', { at: 2 ** 50, id: 'later' }, 0)
+          },
+        }
+      },
+      { index: { n: (state: { n: number }) => state.n } },
+    )
+    const [orders] = [a, b].map(({ system }) => entities(system, order, { idleMs: 1, shards: 2 }))
+    for (const [key, n] of Object.entries({ a1: 1, a2: 2, b1: 1 })) await orders!.get(key).ask('set', n, ASK)
+    while ((await get<readonly EntityRow[]>('/entities?name=order&prefix=')).length > 0) await sleep(20)
+    const before = starts
 
-  t.deepEqual(await get('/entities/saved?name=order&prefix=a'), { indexes: ['n'], keys: ['a1', 'a2'] })
-  t.like(await get('/entities/saved?name=order&index=n&value=1'), { keys: ['a1', 'b1'] })
-  t.is((await fetch(`${url}/entities/saved?name=order&index=none`)).status, 404)
-  const { alarms, collections } = await get<EntityView>('/entity?name=order&key=a1')
-  t.like(alarms, [{ name: 'set', id: 'later', atMs: 2 ** 50, payload: 0 }])
-  t.deepEqual(
-    collections?.map(({ name, rows }) => [name, rows.length, rows[0]]),
-    [
-      ['tags', 1, { key: 'new', value: true }],
-      ['lines', 20, { key: 25, value: 24 }],
-    ],
-  )
-  t.is(starts, before)
-})
+    t.deepEqual(await get('/entities/saved?name=order&prefix=a'), { indexes: ['n'], keys: ['a1', 'a2'] })
+    t.like(await get('/entities/saved?name=order&index=n&value=1'), { keys: ['a1', 'b1'] })
+    t.is((await fetch(`${url}/entities/saved?name=order&index=none`)).status, 404)
+    const { alarms, collections } = await get<EntityView>('/entity?name=order&key=a1')
+    t.like(alarms, [{ name: 'set', id: 'later', atMs: 2 ** 50, payload: 0 }])
+    t.deepEqual(
+      collections?.map(({ name, rows }) => [name, rows.length, rows[0]]),
+      [
+        ['tags', 1, { key: 'new', value: true }],
+        ['lines', 20, { key: 25, value: 24 }],
+      ],
+    )
+    t.is(starts, before)
+  },
+)

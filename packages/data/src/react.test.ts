@@ -1,4 +1,4 @@
-// [own thread] It defines the global `window`.
+// [slow] [own thread] It defines the global `window`.
 import { setImmediate as turn } from 'node:timers/promises'
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'

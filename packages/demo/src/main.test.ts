@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'

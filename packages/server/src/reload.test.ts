@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 // The option `expose` of `sharedSystem`, as clients see it.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'

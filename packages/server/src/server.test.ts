@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'

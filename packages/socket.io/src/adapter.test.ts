@@ -78,7 +78,7 @@ async function trio(t: ExecutionContext) {
   return { a, b, c, nodes, received }
 }
 
-test('a broadcast reaches the selected clients of all nodes once', async (t) => {
+slowTest('a broadcast reaches the selected clients of all nodes once', async (t) => {
   const { a, b, c, received } = await trio(t)
   for (const { io } of [b, c]) io.local.socketsJoin('room')
 

@@ -1,3 +1,4 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { RoundRobin } from './balancing/index.ts'
 import { evictionPolicies, MemoryStore } from './caching/index.ts'
@@ -118,7 +119,7 @@ for (const [fault, rule, suite, make, ...options] of PLANTED)
     t.regex((await failuresOf(suite, make, ...options)).join('\n'), rule)
   })
 
-test('a suite throws at a broken rule, and only then, if its runner passes no assertions', async (t) => {
+slowTest('a suite throws at a broken rule, and only then, if its runner passes no assertions', async (t) => {
   const thrownBy = async (suite, make, ...options) => {
     const runs = []
     suite(

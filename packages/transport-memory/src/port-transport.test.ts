@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { Worker } from 'node:worker_threads'
 import { createSystem, protocol } from '@troupe/core'
 import { behaviourContract, patient, transportContract } from '@troupe/core/testing'

@@ -1,4 +1,4 @@
-// [own thread] Its contract waits in real time, and starves beside other files.
+// [slow] [own thread] Its contract waits in real time, and starves beside other files.
 import {
   AddressInUseError,
   type Cancellable,

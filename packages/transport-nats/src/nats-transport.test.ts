@@ -59,7 +59,7 @@ transportContract(test, 'nats', () => {
   }
 })
 
-behaviourContract(test, 'nats', async () => {
+behaviourContract(slowTest, 'nats', async () => {
   const options = apart()
   const there = await createSystem({ ...patient, name: 'there', transport: natsTransport(options) })
   const here = await createSystem({ ...patient, name: 'here', transport: natsTransport(options) })

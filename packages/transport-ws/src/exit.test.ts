@@ -1,3 +1,4 @@
+// [slow]
 import { fork } from 'node:child_process'
 import { actor, createSystem, protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { setImmediate as nextCallback } from 'node:timers/promises'
 import { actor, createSystem, protocol } from '@troupe/core'
 import test from 'ava'

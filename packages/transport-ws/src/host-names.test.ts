@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import dns from 'node:dns'
 import { setImmediate as turn } from 'node:timers/promises'
 import { DialError } from '@troupe/core'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'

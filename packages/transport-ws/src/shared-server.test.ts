@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 // Tests of clients that connect through an application's HTTP server.
 import { once } from 'node:events'
 import { createServer, request as httpRequest } from 'node:http'

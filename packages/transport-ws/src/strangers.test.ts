@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { once } from 'node:events'
 import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'

@@ -1,4 +1,4 @@
-// [own thread] `AsyncLocalStorage` slows down each promise of its thread.
+// [slow] [own thread] `AsyncLocalStorage` slows down each promise of its thread.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'

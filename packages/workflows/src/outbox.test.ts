@@ -1,3 +1,4 @@
+// [slow]
 import { type Clock, protocol } from '@troupe/core'
 import { type MemoryEngine, memoryEngine, type Outbox } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,3 +1,4 @@
+// [slow]
 // The rules of docs/poison.md, on virtual time.
 
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, DataCodec, protocol } from '@troupe/core'

@@ -1,4 +1,4 @@
-// [own thread] It changes the global registry of shared systems.
+// [slow] [own thread] It changes the global registry of shared systems.
 // The section "Modules that run again" of docs/getting-started.md.
 import { createSystem, protocol, sharedSystem } from '@troupe/core'
 import { entities, entity, job, keyspace } from '@troupe/data'

@@ -1,3 +1,4 @@
+// [slow]
 // The section "Graceful stop" of docs/operate/update.md, and the leases of docs/queues.md, on virtual time.
 import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'

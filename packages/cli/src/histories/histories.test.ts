@@ -237,7 +237,7 @@ function ednOf(value: unknown, gap: string): string {
 const FRAGMENTS = [...'[](){}"\\;#_: ,\n\r1Né\u2028', '#{', '#_', '#a', '\\u', ':ok ', ' :invoke :read ', 'nil']
 const noise = fc.array(fc.constantFrom(...FRAGMENTS), { maxLength: 8 }).map((parts) => parts.join(''))
 
-test('fuzz: the EDN reader returns what was written, and rejects each truncation of it', (t) => {
+slowTest('fuzz: the EDN reader returns what was written, and rejects each truncation of it', (t) => {
   const large = fc.bigInt(2n ** 53n, 2n ** 62n).map((n) => 10n * n + 1n)
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { fileURLToPath } from 'node:url'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { Worker, WorkerLostError } from './worker-process.ts'

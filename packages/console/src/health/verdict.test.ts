@@ -1,3 +1,4 @@
+// [slow]
 import { protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'

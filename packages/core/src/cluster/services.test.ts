@@ -186,7 +186,7 @@ test('failing requests neither end nor move a singleton by default', async (t) =
   await cluster.world.stop()
 })
 
-test('a singleton that cannot start moves to the next oldest member by default', async (t) => {
+slowTest('a singleton that cannot start moves to the next oldest member by default', async (t) => {
   const cluster = new Cluster()
   const failing = (): Actor<Desk> =>
     actor(Desk, () => {

@@ -49,7 +49,7 @@ const leaf = fc.oneof(
 )
 const value = anyValue(leaf)
 
-test('another implementation of CBOR reads the same values, and writes readable ones', (t) => {
+slowTest('another implementation of CBOR reads the same values, and writes readable ones', (t) => {
   const other = new Encoder({ useRecords: false, mapsAsObjects: true, tagUint8Array: false })
   const everything = { depth: Number.POSITIVE_INFINITY, maxArrayLength: null, maxStringLength: null }
   // It cannot encode halves of surrogate pairs and `__proto__`, and cuts off parts of milliseconds.

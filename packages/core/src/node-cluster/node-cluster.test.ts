@@ -1,4 +1,4 @@
-// [own thread] Its tests of DNS wait for a real name server.
+// [slow] [own thread] Its tests of DNS wait for a real name server.
 import { Resolver } from 'node:dns/promises'
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -285,7 +285,7 @@ slowTest('a corrupted frame ends its link and is reported, and other links stay 
   t.false(outcomes.some(({ spread }) => spread))
 })
 
-test('a corrupted frame never arrives as another value', async (t) => {
+slowTest('a corrupted frame never arrives as another value', async (t) => {
   const outcomes = await corruptEach()
 
   t.deepEqual(

@@ -1,3 +1,4 @@
+// [slow]
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'

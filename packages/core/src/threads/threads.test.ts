@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'

@@ -240,7 +240,7 @@ slowTest(
   },
 )
 
-test('a node that reaches none of its neighbours gives its shards away', async (t) => {
+slowTest('a node that reaches none of its neighbours gives its shards away', async (t) => {
   const nodes = await cluster(8)
   const { world, systems, far } = nodes
   const add = countersOn(nodes)

@@ -391,7 +391,7 @@ test.serial('clear refuses a store that cannot tell the namespace of their Keyv 
   t.deepEqual([await first!.get('a'), await second!.get('a')], [1, 2])
 })
 
-test.serial('keyv reports a value that is too large, and set resolves to false', async (t) => {
+slowTest('keyv reports a value that is too large, and set resolves to false', async (t) => {
   const keyv = new Keyv({ store: store() })
   const errors: Error[] = []
   keyv.on('error', (error: Error) => errors.push(error))

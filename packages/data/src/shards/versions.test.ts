@@ -1,3 +1,4 @@
+// [slow]
 import { actor, protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'

@@ -1,3 +1,4 @@
+// [slow]
 import { isDeepStrictEqual } from 'node:util'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'

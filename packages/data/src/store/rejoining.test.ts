@@ -325,7 +325,7 @@ for (const storage of ['disks', 'engine']) {
     await world.during(Promise.all([before, during]))
   })
 
-  test(`a blocked node exits with exitWhenDown, and one without a store stops (${storage})`, async (t) => {
+  slowTest(`a blocked node exits with exitWhenDown, and one without a store stops (${storage})`, async (t) => {
     const cluster = await start('abcp', { storage, options: ({ name }) => ({ exitWhenDown: name === 'a' }) })
 
     await block(cluster, 'a', 10_000)

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { createSystem } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'

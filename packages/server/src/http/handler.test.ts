@@ -3,6 +3,7 @@ import { inspect } from 'node:util'
 import { actor, createSystem, protocol, relayed } from '@troupe/core'
 import { entities, entitiesOf, entity, query } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import { queue, queueOf, workflowsOf } from '@troupe/workflows'
 import { queue as clientQueue, workflows as clientWorkflows } from '@troupe/workflows/client'
@@ -95,7 +96,7 @@ const RUN = 'workflows/refund/ada-1'
 
 // Asks
 
-test('a POST asks an entity as its caller, and the handler gets the output of the schema', async (t) => {
+slowTest('a POST asks an entity as its caller, and the handler gets the output of the schema', async (t) => {
   const { post, boards, during } = await setUp()
   t.like(await post(`${BOARD}/write`, ' tea '), { status: 200, text: '1', headers: { 'cache-control': 'no-store' } })
   t.like(await post(`${BOARD}/whoami`), { status: 200, body: 'ada' })
@@ -247,7 +248,7 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
     }
 })
 
-test('a key is free again only if its request changed nothing, and only then has Retry-After', async (t) => {
+slowTest('a key is free again only if its request changed nothing, and only then has Retry-After', async (t) => {
   const Till = protocol('till')
   const { post, system, world, during } = await setUp({ expose: [entitiesOf(Till, { messages: ['pay'] })] })
   const busy = (fields = { retryable: true }) => Object.assign(new Error('busy'), fields)
@@ -335,53 +336,56 @@ test('a key is free again only if its request changed nothing, and only then has
 })
 
 for (const owner of ['a', 'b']) {
-  test(`a query leaves a key free, and a spent key leaves no mark in the log, with the entity on node ${owner}`, async (t) => {
-    const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, trap: false })
-    const Till = protocol('till')
-    const Stock = protocol('stock')
-    const stock = entity(Stock, () => ({ sizes: query(() => [1, 2]) }))
-    let runs = 0
-    const till = entity(Till, (ctx) => ({
-      charge: () => {},
-      pay: async () => {
-        t.deepEqual(await ctx.ask(ctx.entity(Stock, '1'), 'sizes'), [1, 2])
-        if (++runs === 1) return ctx.replyError(Object.assign(new Error('closed'), { retryable: true }))
-        await ctx.ask(ctx.entity(Till, 'bank'), 'charge')
-        await ctx.sleep(500)
-        throw Object.assign(new RangeError('busy'), { retryable: true })
-      },
-    }))
-    const seen = []
-    const options = {
-      admit: () => ({ id: 'ada' }),
-      expose: [entitiesOf(Till, { messages: ['pay'] })],
-      log: (...line) => seen.push(line),
-    }
-    for (const name of ['a', 'b'])
-      world.add(name, async (node) => {
-        const system = await node.createSystem({ seeds: node.others, membership: true, ...options })
-        entities(system, till, { shards: 1, runsEntities: name === owner })
-        entities(system, stock, { shards: 1, runsEntities: name === 'a' })
-      })
-    await world.start()
-    await world.advance(10_000)
-    const handler = httpHandler(world.nodes.get('a').system)
-    const pay = async (retryAfter = null) => {
-      const init = { method: 'POST', headers: { ...JSON_TYPE, 'idempotency-key': 'k' } }
-      const response = await handler.fetch(new Request(`${APP}/troupe/entities/till/1/pay`, init))
-      t.deepEqual([response.status, response.headers.get('retry-after')], [503, retryAfter])
-      seen.push(await response.text())
-    }
-    await world.during(pay('1'))
-    await world.during(Promise.all([pay(), pay()]).then(() => pay()))
-    t.is(runs, 2)
-    const text = inspect(seen, { depth: 6 })
-    t.regex(text, /RangeError: busy/)
-    t.notRegex(text, /\(final\)/)
-  })
+  slowTest(
+    `a query leaves a key free, and a spent key leaves no mark in the log, with the entity on node ${owner}`,
+    async (t) => {
+      const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, trap: false })
+      const Till = protocol('till')
+      const Stock = protocol('stock')
+      const stock = entity(Stock, () => ({ sizes: query(() => [1, 2]) }))
+      let runs = 0
+      const till = entity(Till, (ctx) => ({
+        charge: () => {},
+        pay: async () => {
+          t.deepEqual(await ctx.ask(ctx.entity(Stock, '1'), 'sizes'), [1, 2])
+          if (++runs === 1) return ctx.replyError(Object.assign(new Error('closed'), { retryable: true }))
+          await ctx.ask(ctx.entity(Till, 'bank'), 'charge')
+          await ctx.sleep(500)
+          throw Object.assign(new RangeError('busy'), { retryable: true })
+        },
+      }))
+      const seen = []
+      const options = {
+        admit: () => ({ id: 'ada' }),
+        expose: [entitiesOf(Till, { messages: ['pay'] })],
+        log: (...line) => seen.push(line),
+      }
+      for (const name of ['a', 'b'])
+        world.add(name, async (node) => {
+          const system = await node.createSystem({ seeds: node.others, membership: true, ...options })
+          entities(system, till, { shards: 1, runsEntities: name === owner })
+          entities(system, stock, { shards: 1, runsEntities: name === 'a' })
+        })
+      await world.start()
+      await world.advance(10_000)
+      const handler = httpHandler(world.nodes.get('a').system)
+      const pay = async (retryAfter = null) => {
+        const init = { method: 'POST', headers: { ...JSON_TYPE, 'idempotency-key': 'k' } }
+        const response = await handler.fetch(new Request(`${APP}/troupe/entities/till/1/pay`, init))
+        t.deepEqual([response.status, response.headers.get('retry-after')], [503, retryAfter])
+        seen.push(await response.text())
+      }
+      await world.during(pay('1'))
+      await world.during(Promise.all([pay(), pay()]).then(() => pay()))
+      t.is(runs, 2)
+      const text = inspect(seen, { depth: 6 })
+      t.regex(text, /RangeError: busy/)
+      t.notRegex(text, /\(final\)/)
+    },
+  )
 }
 
-test('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {
+slowTest('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {
   const { post, world, shop } = await setUp()
   const count = async () => (await post(`${BOARD}/count`, undefined, keyed('troupe-auto-1'))).body
   const write = async () => (await post(`${BOARD}/write`, 'x', keyed('troupe-auto-2'))).body
@@ -514,7 +518,7 @@ test('a replied error reaches the client, and any other one only as an id that t
   t.like(await post(`${BOARD}/self`), problem(500, 'INTERNAL', { outcome: 'unknown' }))
 })
 
-test('the log line of an error id has the stack of a handler that ran on another node', async (t) => {
+slowTest('the log line of an error id has the stack of a handler that ran on another node', async (t) => {
   const { world, during, system, post, logged } = await setUp()
   const shop = new Shop()
   let handler = null
@@ -617,7 +621,7 @@ test('a stream starts and resumes after any key that a row can have', async (t) 
   t.like(await get(`${BOARD}/lines/stream?after=${key + 1}`), problem(400, 'MALFORMED_REQUEST'))
 })
 
-test('a stream ends when allow refuses its caller, at a revocation, at its expiry and at a stop', async (t) => {
+slowTest('a stream ends when allow refuses its caller, at a revocation, at its expiry and at a stop', async (t) => {
   let clock = null
   const admit = ({ token }) => ({ id: token, ...(token === 'cy' && { expiresAtMs: clock.wall() + 5_000 }) })
   const { listen, write, shop, system, world, during, get } = await setUp({ admit })
@@ -648,7 +652,7 @@ test('a revocation refuses a request whose admit is still running', async (t) =>
   t.is((await during(response)).status, 401)
 })
 
-test('a reader that stalls holds one chunk, delays no other reader, and is dropped after a minute', async (t) => {
+slowTest('a reader that stalls holds one chunk, delays no other reader, and is dropped after a minute', async (t) => {
   const { send, listen, write, during, world, post } = await setUp()
   const [slow, stalled] = [await during(send(`${BOARD}/count/follow`)), await during(send(`${BOARD}/count/follow`))]
   const quick = await listen(`${BOARD}/count/follow`)
@@ -674,7 +678,7 @@ test('above clientMemoryBytes, the caller with the most unread events loses its 
   t.deepEqual([quick.isOver, quick.values()], [false, [0, 1]])
 })
 
-test('a caller has at most 256 streams of one entity', async (t) => {
+slowTest('a caller has at most 256 streams of one entity', async (t) => {
   const { send, get, during } = await setUp()
   const open = await during(Promise.all(Array.from({ length: 256 }, () => send(`${BOARD}/count/follow`))))
   t.like(await get(`${BOARD}/count/follow`), problem(429, 'TOO_MANY_STREAMS'))
@@ -768,43 +772,46 @@ test('the subscriptions of a shared response wait for the rate limit', async (t)
 
 // Workflows and queues
 
-test('a producer sets the options that the rules list, adds a batch, and gets the results of its own jobs', async (t) => {
-  const expose = [queueOf('sums', { add: true, options: ['delayMs', 'at', 'group'], result: true })]
-  const { post, get, system, during, handler } = await setUp({ expose })
-  const sums = queue(system, 'sums', { shards: 1, keepMs: 600_000, attempts: 1 })
-  sums.work(([a, b]) => (b === null ? Promise.reject(new Error(SECRET)) : a + b))
-  const fetch = (url, init) => handler.fetch(new Request(url, init))
-  const remote = httpClient(`${APP}/troupe`, { token: 'ada', fetch }).queue('sums')
+slowTest(
+  'a producer sets the options that the rules list, adds a batch, and gets the results of its own jobs',
+  async (t) => {
+    const expose = [queueOf('sums', { add: true, options: ['delayMs', 'at', 'group'], result: true })]
+    const { post, get, system, during, handler } = await setUp({ expose })
+    const sums = queue(system, 'sums', { shards: 1, keepMs: 600_000, attempts: 1 })
+    sums.work(([a, b]) => (b === null ? Promise.reject(new Error(SECRET)) : a + b))
+    const fetch = (url, init) => handler.fetch(new Request(url, init))
+    const remote = httpClient(`${APP}/troupe`, { token: 'ada', fetch }).queue('sums')
 
-  const job = await during(remote.add([1, 2], { delayMs: 40_000, group: 'a b' }))
-  t.like(await during(sums.get(job)), { status: 'delayed', group: 'a b' })
-  const path = `queues/sums/${job.key}/result?group=a+b`
-  t.like(await get(path), { status: 202, headers: { 'retry-after': '1' } })
-  t.like(await get(path, { as: 'eve' }), problem(404, 'JOB_NOT_FOUND'))
-  t.is(await during(remote.result(job)), 3)
+    const job = await during(remote.add([1, 2], { delayMs: 40_000, group: 'a b' }))
+    t.like(await during(sums.get(job)), { status: 'delayed', group: 'a b' })
+    const path = `queues/sums/${job.key}/result?group=a+b`
+    t.like(await get(path), { status: 202, headers: { 'retry-after': '1' } })
+    t.like(await get(path, { as: 'eve' }), problem(404, 'JOB_NOT_FOUND'))
+    t.is(await during(remote.result(job)), 3)
 
-  const batch = [{ payload: [1, 1] }, { payload: [2, null], id: 'own' }, { payload: [3, 3], at: new Date(0) }]
-  const jobs = await during(remote.addMany(batch, { id: 'k' }))
-  t.deepEqual(
-    jobs.map(({ key }) => key),
-    ['k/0', 'own', 'k/2'],
-  )
-  t.is(await during(remote.result(jobs[2])), 6)
-  const failure = await t.throwsAsync(during(remote.result({ key: 'own' })), { code: 'JOB_FAILED' })
-  t.false(failure.message.includes(SECRET))
-  t.false((await during(remote.addMany(batch, { id: 'k' }))).some(({ isNew }) => isNew))
-  await t.throwsAsync(during(remote.addMany([...batch, ...batch], { id: 'k' })), { code: 'IDEMPOTENCY_KEY_REUSED' })
+    const batch = [{ payload: [1, 1] }, { payload: [2, null], id: 'own' }, { payload: [3, 3], at: new Date(0) }]
+    const jobs = await during(remote.addMany(batch, { id: 'k' }))
+    t.deepEqual(
+      jobs.map(({ key }) => key),
+      ['k/0', 'own', 'k/2'],
+    )
+    t.is(await during(remote.result(jobs[2])), 6)
+    const failure = await t.throwsAsync(during(remote.result({ key: 'own' })), { code: 'JOB_FAILED' })
+    t.false(failure.message.includes(SECRET))
+    t.false((await during(remote.addMany(batch, { id: 'k' }))).some(({ isNew }) => isNew))
+    await t.throwsAsync(during(remote.addMany([...batch, ...batch], { id: 'k' })), { code: 'IDEMPOTENCY_KEY_REUSED' })
 
-  for (const [bad, status] of [
-    [{ priority: 1 }, 400],
-    [{ delay: 1 }, 400],
-    [{ delayMs: -1 }, 422],
-    [{ at: 'soon' }, 422],
-  ])
-    t.is((await post('queues/sums/batch', [{ payload: [0, 0] }, { payload: [0, 0], ...bad }])).status, status)
-  t.is((await post('queues/sums/batch', Array(1_001).fill({ payload: [0, 0] }))).status, 400)
-  t.deepEqual((await during(sums.status())).counts, { waiting: 0, delayed: 0, active: 0, dead: 1, completed: 3 })
-})
+    for (const [bad, status] of [
+      [{ priority: 1 }, 400],
+      [{ delay: 1 }, 400],
+      [{ delayMs: -1 }, 422],
+      [{ at: 'soon' }, 422],
+    ])
+      t.is((await post('queues/sums/batch', [{ payload: [0, 0] }, { payload: [0, 0], ...bad }])).status, status)
+    t.is((await post('queues/sums/batch', Array(1_001).fill({ payload: [0, 0] }))).status, 400)
+    t.deepEqual((await during(sums.status())).counts, { waiting: 0, delayed: 0, active: 0, dead: 1, completed: 3 })
+  },
+)
 
 test('a client starts, follows, signals and awaits a run, and another caller can do none of it', async (t) => {
   const { post, get, send, listen, world, during, refunds } = await setUp()
@@ -896,7 +903,7 @@ test('a client adds a job once for each Idempotency-Key, which no other caller c
   t.deepEqual([(await add('a', 'ada')).status, (await add('b', 'ada')).status], [200, 422], 'also once it is completed')
 })
 
-test('a WebSocket client gets the result of a run, although it went offline as the run ended', async (t) => {
+slowTest('a WebSocket client gets the result of a run, although it went offline as the run ended', async (t) => {
   const { page, during, world } = await setUp()
   const refunds = clientWorkflows(await page('ada'), Refund)
   const run = refunds.get('ada-1')
@@ -911,7 +918,7 @@ test('a WebSocket client gets the result of a run, although it went offline as t
   t.is(await during(result), 'refunded 5')
 })
 
-test('a WebSocket client uses workflows and queues under the same rules', async (t) => {
+slowTest('a WebSocket client uses workflows and queues under the same rules', async (t) => {
   const { page, during, shop, world } = await setUp()
   const [ada, eve] = [await page('ada'), await page('eve')]
   const codeOf = (work) => during(work.then(null, (error) => error.cause.causeCode))

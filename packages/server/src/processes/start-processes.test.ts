@@ -43,7 +43,7 @@ async function untilEnded(pids) {
   while (pids.some(isRunning)) await sleep(20)
 }
 
-slowTest('nodes have joined at the start, and keep their data through kills, restarts and a new node', async (t) => {
+test('nodes have joined at the start, and keep their data through kills, restarts and a new node', async (t) => {
   t.timeout(240_000)
   const programs = await bundlePrograms([fileURLToPath(new URL('../testing/counter-main.ts', import.meta.url))])
   t.teardown(() => programs.remove())
@@ -65,7 +65,7 @@ slowTest('nodes have joined at the start, and keep their data through kills, res
   t.false(existsSync(cluster.folder))
 })
 
-test('a process has started when its module has ended, and the module runs once', async (t) => {
+slowTest('a process has started when its module has ended, and the module runs once', async (t) => {
   const module = moduleOf(
     t,
     `await new Promise((go) => setTimeout(go, 200)); console.log('loaded', process.argv[2]); ${STAYS}`,
@@ -78,7 +78,7 @@ test('a process has started when its module has ended, and the module runs once'
   t.like(one, { output: 'loaded a b\n', pid: null })
 })
 
-test('a restart keeps the ports and the folder, and changes the given variables', async (t) => {
+slowTest('a restart keeps the ports and the folder, and changes the given variables', async (t) => {
   const code = `const { NAME, PORT, NODE_PORT, DATA_FOLDER, SEEDS, RELEASE } = process.env
     console.error(JSON.stringify([RELEASE, NAME, 'http://127.0.0.1:' + PORT, 'ws://127.0.0.1:' + NODE_PORT, DATA_FOLDER, SEEDS])); ${STAYS}`
   const [a, b] = (await started(t, moduleOf(t, code), ['a', 'b'], { env: { RELEASE: '1' } })).processes
@@ -92,7 +92,7 @@ test('a restart keeps the ports and the folder, and changes the given variables'
   t.false(isRunning(pid))
 })
 
-test.serial('a process does not inherit the backups of its parent', async (t) => {
+slowTest('a process does not inherit the backups of its parent', async (t) => {
   process.env.BACKUP_TO = 'production'
   t.teardown(() => delete process.env.BACKUP_TO)
   const cluster = await started(t, moduleOf(t, `console.log('to', process.env.BACKUP_TO); ${STAYS}`), 1)
@@ -100,7 +100,7 @@ test.serial('a process does not inherit the backups of its parent', async (t) =>
   t.is((await cluster.get('n1').waitFor(/to (.*)/))[1], 'undefined')
 })
 
-test('a process that fails at its start is reported with its output, and the others are killed', async (t) => {
+slowTest('a process that fails at its start is reported with its output, and the others are killed', async (t) => {
   const code = `import { existsSync, readFileSync, writeFileSync } from 'node:fs'
     const file = new URL('pid', import.meta.url)
     ${STAYS}
@@ -118,7 +118,7 @@ test('a process that fails at its start is reported with its output, and the oth
   t.false(existsSync(join(/Error: no licence in (.*)/.exec(output)[1], '..')))
 })
 
-test('a wait ends with an error at the timeout, or when the process ends', async (t) => {
+slowTest('a wait ends with an error at the timeout, or when the process ends', async (t) => {
   const endless = moduleOf(t, `${STAYS}; await new Promise(() => {})`)
   await t.throwsAsync(started(t, endless, 1, { timeoutMs: 300 }), {
     message: /has not started: its module has not reached its end.*timeoutMs is 300/,
@@ -132,7 +132,7 @@ test('a wait ends with an error at the timeout, or when the process ends', async
   await t.throwsAsync(cluster.add('late'), { message: /its cluster has stopped/ })
 })
 
-test('a paused process handles its signal, and its own children end with it', async (t) => {
+slowTest('a paused process handles its signal, and its own children end with it', async (t) => {
   const code = `import { spawn } from 'node:child_process'
     console.log('child', spawn(process.execPath, [...process.execArgv, '-e', '${STAYS}']).pid)
     process.on('SIGTERM', () => process.exit(7))`
@@ -172,7 +172,7 @@ for (const ending of ["process.kill(process.pid, 'SIGKILL')", 'process.exit()'])
     t.false(existsSync(folder))
   })
 
-test('a process that fails by itself is among the crashes, and a killed one is not', async (t) => {
+slowTest('a process that fails by itself is among the crashes, and a killed one is not', async (t) => {
   const reported = []
   const module = moduleOf(t, `process.on('SIGUSR2', () => process.exit(3)); ${STAYS}`)
   const cluster = await started(t, module, 2, { onCrash: (error) => reported.push(error) })
@@ -189,7 +189,7 @@ test('a process that fails by itself is among the crashes, and a killed one is n
   t.deepEqual(reported, cluster.crashes)
 })
 
-test('a wait finds a prompt without a line end, and the end of megabytes of output', async (t) => {
+slowTest('a wait finds a prompt without a line end, and the end of megabytes of output', async (t) => {
   const code = `process.stdout.write('line of a chatty process, as a debug log has them\\n'.repeat(100_000) + 'ready> '); ${STAYS}`
   const one = (await started(t, moduleOf(t, code), 1, { timeoutMs: 20_000 })).get('n1')
 
@@ -197,7 +197,7 @@ test('a wait finds a prompt without a line end, and the end of megabytes of outp
   await t.throwsAsync(one.waitFor('ready ('), { message: /pattern.*a regular expression/ })
 })
 
-test('a name that is taken is refused with the way to start its process again', async (t) => {
+slowTest('a name that is taken is refused with the way to start its process again', async (t) => {
   const cluster = await started(t, moduleOf(t, `if (process.env.NAME === 'bad') process.exit(1); ${STAYS}`), 1)
 
   await t.throwsAsync(cluster.add('bad'), { message: /exited with code 1/ })
@@ -225,7 +225,7 @@ slowTest('the temporary folder goes when the parent is killed after its processe
   t.false(existsSync(folder))
 })
 
-test('a folder that the caller names is kept', async (t) => {
+slowTest('a folder that the caller names is kept', async (t) => {
   const module = moduleOf(t, STAYS)
   const cluster = await started(t, module, ['a'], { folder: join(module, '../data') })
   await cluster.stop()

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import test from 'ava'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'

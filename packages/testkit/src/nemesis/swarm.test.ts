@@ -50,7 +50,7 @@ slowTest('drawNemesis returns one list for a seed, ordered by time, and another 
   )
 })
 
-test('each lasting fault ends, unless the run ends first', (t) => {
+slowTest('each lasting fault ends, unless the run ends first', (t) => {
   fc.assert(
     fc.property(seeds, (seed) => {
       const list = draw(seed, { kinds: FAULT_KINDS, versions: ['2'] })

@@ -1,3 +1,4 @@
+// [slow]
 import { actor, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -170,7 +170,7 @@ slowTest('the lists of faults of a run replay it without random numbers', async 
   }
 })
 
-test('removing a fault from the list leaves the others unchanged', async (t) => {
+slowTest('removing a fault from the list leaves the others unchanged', async (t) => {
   const run = await counted(2)
   const nemesis = run.nemesis.filter((_, i) => i !== 1)
 
@@ -226,7 +226,7 @@ test('in fifo mode events due at the same time happen in the order in which they
   )
 })
 
-test('a recorded run has all events, and any other only the hash', async (t) => {
+slowTest('a recorded run has all events, and any other only the hash', async (t) => {
   const recorded = await counted(1, { record: true })
   const bare = await counted(1)
 
@@ -774,7 +774,7 @@ test('dates with arguments and promise jobs are allowed', async (t) => {
   t.is(order, 'ab')
 })
 
-test('a host function taken before the run works, and its callback may not enter the run', async (t) => {
+slowTest('a host function taken before the run works, and its callback may not enter the run', async (t) => {
   const later = setImmediate
   const digest = crypto.subtle.digest.bind(crypto.subtle)
   const bytes = new Uint8Array(1)

@@ -161,7 +161,7 @@ test('purge keeps the jobs that its process adds after the call', async (t) => {
   t.is((await done(jobs.status())).counts.waiting, 20)
 })
 
-test('purge removes a backlog in batches at its rate, and spares an active job', async (t) => {
+slowTest('purge removes a backlog in batches at its rate, and spares an active job', async (t) => {
   const { runtime, jobs, done, sleep, addAll } = await start()
   await addAll(1_201, 'job', () => ({ group: 'g' }))
   jobs.work(() => sleep(60_000))

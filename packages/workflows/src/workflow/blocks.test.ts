@@ -1,3 +1,4 @@
+// [slow]
 import test from 'ava'
 import { FinalError } from '../index.ts'
 import { Child, DAY, fail, ONCE, recorder, Stage } from '../testing/stage.ts'

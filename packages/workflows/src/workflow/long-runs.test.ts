@@ -1,3 +1,4 @@
+// [slow]
 import { createSystem } from '@troupe/core'
 import { memoryEngine, store } from '@troupe/data'
 import { manualRuntime, within } from '@troupe/testkit'

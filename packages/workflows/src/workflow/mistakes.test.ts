@@ -1,3 +1,4 @@
+// [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { begun, Child, DAY, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'

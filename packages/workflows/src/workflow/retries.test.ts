@@ -1,4 +1,4 @@
-// [own thread] One of its tests runs 240 steps in real time, and would starve beside other files.
+// [slow] [own thread] One of its tests runs 240 steps in real time, and would starve beside other files.
 import { createSystem } from '@troupe/core'
 import test from 'ava'
 import { workflow, workflows } from '../index.ts'

@@ -1,3 +1,4 @@
+// [slow]
 import { statusParts } from '@troupe/core/internal'
 import test from 'ava'
 import { fail, never, Stage } from '../testing/stage.ts'

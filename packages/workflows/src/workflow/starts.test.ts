@@ -1,3 +1,4 @@
+// [slow]
 import test from 'ava'
 import { Child, Flow, Stage } from '../testing/stage.ts'
 

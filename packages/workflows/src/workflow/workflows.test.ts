@@ -829,7 +829,7 @@ test('a step accepts Infinity for its attempts and its timeout', async (t) => {
   t.is(await stage.result(), 7)
 })
 
-test('a mistake fails its own run with a clear error, after the undo', async (t) => {
+slowTest('a mistake fails its own run with a clear error, after the undo', async (t) => {
   const large = new Uint8Array(16_000_000)
   const mistakes: [RegExp, Code][] = [
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],

@@ -399,7 +399,7 @@ test('the defaults find a crash in a cluster of five within 5 s', (t) => {
   t.deepEqual(late, [])
 })
 
-test('no healthy member is down with 5 % loss and stalls of 200 ms', (t) => {
+slowTest('no healthy member is down with 5 % loss and stalls of 200 ms', (t) => {
   const loop = settled(5, { seed: 9 })
   loop.lossPerMille = 50
   for (let s = 0; s < 600; s++) {
@@ -409,7 +409,7 @@ test('no healthy member is down with 5 % loss and stalls of 200 ms', (t) => {
   t.false(anyoneDown(loop))
 })
 
-test('the 8 oldest members of a side decide for it', (t) => {
+slowTest('the 8 oldest members of a side decide for it', (t) => {
   const loop = settled(13, { seed: 10, membership: QUICK })
   const side = (uid: string): boolean => Number(uid.slice(1)) >= 9
   const decided = (): string[] => {

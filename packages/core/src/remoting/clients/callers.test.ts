@@ -412,21 +412,24 @@ slowTest('a flood reaches no mailbox beyond the default burst, and its sender ha
   t.deepEqual(await eve.ask('who', 2), ['eve', 2])
 })
 
-test('a client that spreads a flood over many receivers is marked as down, and its caller is kept out for 10 s', async (t) => {
-  const { world, server, open, visit } = await setUp(t)
-  const link = await (await world.raw('raw')).join(server.system.address, { ...clientOf('key'), token: 'eve' })
-  await world.time.advance(1)
-  const payload = cbor(null)
-  link.batch(...Array.from({ length: 17_000 }, (_, i) => [Kind.tell, 1_000 + (i % 10), 'say', payload]))
-  await world.time.advance(1)
-  t.regex(link.ended.reason, /exceeded its rate limit/)
-  t.is(eventsOf(server, 'peer-down').length, 1)
-  const again = (await open('eve')).system.connect(server.system.address, { timeoutMs: 100 })
-  await t.throwsAsync(world.during(again), { message: /\(busy\).*rate limit/ })
-  await visit('bob')
-  await world.time.advance(10_000)
-  t.deepEqual(await (await visit('eve')).ask('who', 1), ['eve', 1])
-})
+slowTest(
+  'a client that spreads a flood over many receivers is marked as down, and its caller is kept out for 10 s',
+  async (t) => {
+    const { world, server, open, visit } = await setUp(t)
+    const link = await (await world.raw('raw')).join(server.system.address, { ...clientOf('key'), token: 'eve' })
+    await world.time.advance(1)
+    const payload = cbor(null)
+    link.batch(...Array.from({ length: 17_000 }, (_, i) => [Kind.tell, 1_000 + (i % 10), 'say', payload]))
+    await world.time.advance(1)
+    t.regex(link.ended.reason, /exceeded its rate limit/)
+    t.is(eventsOf(server, 'peer-down').length, 1)
+    const again = (await open('eve')).system.connect(server.system.address, { timeoutMs: 100 })
+    await t.throwsAsync(world.during(again), { message: /\(busy\).*rate limit/ })
+    await visit('bob')
+    await world.time.advance(10_000)
+    t.deepEqual(await (await visit('eve')).ask('who', 1), ['eve', 1])
+  },
+)
 
 // Revocation
 

@@ -721,7 +721,7 @@ slowTest('at most 256 links without an introduction are kept; then the oldest is
   await world.stop()
 })
 
-test('a flood of links from one host closes only links of that host', async (t) => {
+slowTest('a flood of links from one host closes only links of that host', async (t) => {
   const world = new World()
   const a = await world.node('a', { secret: SECRET })
   const slow = await world.raw('slow')

@@ -367,7 +367,7 @@ slowTest('instanceof recognises an error of another copy by its class', async (t
   t.false(new Error('other') instanceof TroupeError)
 })
 
-test('instanceof works as usual for a class that an application derives', async (t) => {
+slowTest('instanceof works as usual for a class that an application derives', async (t) => {
   const copy = await anotherCopy()
   class OwnError extends TroupeError {
     readonly code = 'OWN'

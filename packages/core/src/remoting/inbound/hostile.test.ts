@@ -423,7 +423,7 @@ async function flood(world: World, link: RawLink, count: number, envelope: (n: n
   await world.time.advance(1_100)
 }
 
-test('messages without a receiver give no credit for waiting ones', async (t) => {
+slowTest('messages without a receiver give no credit for waiting ones', async (t) => {
   const { world, a, uids, link } = await nodeWithStuckActors(1)
   await flood(world, link, 3 * WINDOW, (n) => [
     Kind.tell,
@@ -730,29 +730,32 @@ async function attackedShop(handle: (text: string) => Promise<void> | void) {
   return { world, buyerAt, stranger }
 }
 
-test('messages that wait in a consumer are limited in bytes, however many producers a client claims to be', async (t) => {
-  let open = (): void => {}
-  const opened = new Promise<void>((resolve) => {
-    open = resolve
-  })
-  let handledBytes = 0
-  const { world, stranger } = await attackedShop((text) => {
-    handledBytes += 2 * text.length
-    return opened
-  })
-  const { hello, deliver } = await stranger('stranger')
-  for (let id = 0; id < 50; id++) {
-    hello(`${id}`)
-    for (let seq = 1; seq <= 10; seq++) deliver(`${id}`, seq, LARGE)
-    await world.time.advance(5)
-  }
-  open()
-  await world.time.advance(1_000)
+slowTest(
+  'messages that wait in a consumer are limited in bytes, however many producers a client claims to be',
+  async (t) => {
+    let open = (): void => {}
+    const opened = new Promise<void>((resolve) => {
+      open = resolve
+    })
+    let handledBytes = 0
+    const { world, stranger } = await attackedShop((text) => {
+      handledBytes += 2 * text.length
+      return opened
+    })
+    const { hello, deliver } = await stranger('stranger')
+    for (let id = 0; id < 50; id++) {
+      hello(`${id}`)
+      for (let seq = 1; seq <= 10; seq++) deliver(`${id}`, seq, LARGE)
+      await world.time.advance(5)
+    }
+    open()
+    await world.time.advance(1_000)
 
-  t.true(handledBytes > BUFFER_BYTES / 4, `${handledBytes} bytes were kept`)
-  t.true(handledBytes <= BUFFER_BYTES, `${handledBytes} bytes were kept`)
-  await world.stop()
-})
+    t.true(handledBytes > BUFFER_BYTES / 4, `${handledBytes} bytes were kept`)
+    t.true(handledBytes <= BUFFER_BYTES, `${handledBytes} bytes were kept`)
+    await world.stop()
+  },
+)
 
 slowTest('the messages of a producer are handled in order and once while clients fill the consumer', async (t) => {
   const handled: string[] = []

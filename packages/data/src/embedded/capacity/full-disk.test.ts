@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

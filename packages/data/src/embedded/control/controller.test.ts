@@ -1,3 +1,4 @@
+// [slow]
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { firstMap, leaving, type ShardMap } from '../../shards/shard-map.ts'

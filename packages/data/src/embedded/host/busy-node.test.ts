@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { actor, createSystem } from '@troupe/core'
 import { raft, raftGroup } from '@troupe/strategies/consensus'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -383,7 +383,7 @@ for (const names of [ABC, ['a', 'b']])
     },
   )
 
-test('shards have no majority in the status while two of three nodes are paused', async (t) => {
+slowTest('shards have no majority in the status while two of three nodes are paused', async (t) => {
   const { world, on, during } = await simulated<number>(ABC, () => ({}), true, { stableAfterMs: 60_000 })
   await world.advance(5_000)
   for (const name of ['b', 'c']) world.pause(name)

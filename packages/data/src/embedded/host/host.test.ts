@@ -1,3 +1,4 @@
+// [slow]
 import { isDeepStrictEqual } from 'node:util'
 import { actor, createSystem, type Disk, InvalidOptionError, type LogSink, protocol } from '@troupe/core'
 import { raftGroup } from '@troupe/strategies/consensus'

@@ -1,3 +1,4 @@
+// [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { StoreCluster } from '../../testing/store-cluster.ts'

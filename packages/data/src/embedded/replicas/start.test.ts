@@ -1,3 +1,4 @@
+// [slow]
 import type { Disk } from '@troupe/core'
 import { type RaftStatus, raftGroup } from '@troupe/strategies/consensus'
 import test from 'ava'

@@ -1,3 +1,4 @@
+// [slow]
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { asynchronous, consensus, counters, multiWriter, primaryBackup, synchronous, voting } from '../../index.ts'

@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'

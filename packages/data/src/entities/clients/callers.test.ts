@@ -191,17 +191,20 @@ test('a client reaches no job and no $ handler that another node lists, and no l
     t.regex(await errorOf(...alarm), /a message that "expose" does not list/)
 })
 
-test('without rules a client reaches no job and no $ handler, and any other alarm handler is reported', async (t) => {
-  const { cluster, errorOf, send } = await setUpAlarms({ expose: [entitiesOf(Room)] })
-  for (const name of ['work', '$due']) {
-    t.is(await errorOf(name, { attempts: 1, onGiveUp: '$due' }), undefined)
-    t.deepEqual(await send(name), ['rejected'])
-  }
-  t.is(await errorOf('due'), undefined)
-  t.is(cluster.log.filter((line) => /clients can call the alarm handler "due"/.test(line)).length, 1)
-  t.regex(await errorOf('due', { id: '1' }), /start its name with \$/)
-  t.regex(await errorOf('work', { attempts: 1, onGiveUp: 'due' }), /start its name with \$/)
-})
+slowTest(
+  'without rules a client reaches no job and no $ handler, and any other alarm handler is reported',
+  async (t) => {
+    const { cluster, errorOf, send } = await setUpAlarms({ expose: [entitiesOf(Room)] })
+    for (const name of ['work', '$due']) {
+      t.is(await errorOf(name, { attempts: 1, onGiveUp: '$due' }), undefined)
+      t.deepEqual(await send(name), ['rejected'])
+    }
+    t.is(await errorOf('due'), undefined)
+    t.is(cluster.log.filter((line) => /clients can call the alarm handler "due"/.test(line)).length, 1)
+    t.regex(await errorOf('due', { id: '1' }), /start its name with \$/)
+    t.regex(await errorOf('work', { attempts: 1, onGiveUp: 'due' }), /start its name with \$/)
+  },
+)
 
 const SCHEMAS = {
   zod: z.object({ text: z.string().trim().max(5) }),

@@ -1,3 +1,4 @@
+// [slow]
 // Tests of the option `clientErrors`, with entities and actors on other nodes than the client's server.
 import { actor, protocol, relayed } from '@troupe/core'
 import test from 'ava'

@@ -355,7 +355,7 @@ test('a throwing onFollow fails its turn only, and onFollow belongs in the setup
   t.regex((await ask('late')).message, /passed in the setup function/)
 })
 
-test('notifyFollowers shows followers on all nodes a value that is not saved (E11)', async (t) => {
+slowTest('notifyFollowers shows followers on all nodes a value that is not saved (E11)', async (t) => {
   const { cluster, advance, ask } = await setUp({ nodes: THREE, hears: false })
   const followers = THREE.map((node) => collect(cluster.ref('tea', node).follow('typing')))
   await advance(1_000)

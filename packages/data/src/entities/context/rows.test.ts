@@ -77,43 +77,46 @@ test('collections survive a write of preview 2, and end with its forget', async 
 })
 
 for (const idleMs of [1, 3_600_000])
-  test(`reads of rows agree with a sorted map, within a turn and before its save, with an idleMs of ${idleMs}`, async (t) => {
-    const cluster = await EntityCluster.start({ puppet }, { idleMs })
-    const random = new SeededRandom(idleMs)
-    const pick = (values) => values[random.below(values.length)]
-    const KEYS = [0, 1, 2, 20_000, '', '\0', '\0\0', '\x01', 'a', 'a\0', 'a\0b', 'ab', 'b', '\ud800', '\uffff']
-    const model = new Map()
-    const step = async (rows) => {
-      const [key, value] = [pick(KEYS), { n: random.below(1_000) }]
-      if (random.below(3) === 0) {
-        model.delete(key)
-        rows.delete(key)
-      } else {
-        model.set(key, { ...value })
-        rows.put(key, value)
-        value.n = -1
+  slowTest(
+    `reads of rows agree with a sorted map, within a turn and before its save, with an idleMs of ${idleMs}`,
+    async (t) => {
+      const cluster = await EntityCluster.start({ puppet }, { idleMs })
+      const random = new SeededRandom(idleMs)
+      const pick = (values) => values[random.below(values.length)]
+      const KEYS = [0, 1, 2, 20_000, '', '\0', '\0\0', '\x01', 'a', 'a\0', 'a\0b', 'ab', 'b', '\ud800', '\uffff']
+      const model = new Map()
+      const step = async (rows) => {
+        const [key, value] = [pick(KEYS), { n: random.below(1_000) }]
+        if (random.below(3) === 0) {
+          model.delete(key)
+          rows.delete(key)
+        } else {
+          model.set(key, { ...value })
+          rows.put(key, value)
+          value.n = -1
+        }
+        const bounds = pick([{}, { prefix: pick(['a', 'a\0', '\uffff']) }, { start: pick(KEYS), end: pick(KEYS) }])
+        const range = { ...bounds, reverse: pick([true, false]), limit: pick([undefined, 0, 1, 3]) }
+        const inRange = KEYS.slice(KEYS.indexOf(range.start ?? 0), 'end' in range ? KEYS.indexOf(range.end) : undefined)
+          .filter((one) => model.has(one) && (!range.prefix || one.startsWith?.(range.prefix)))
+          .map((one) => ({ key: one, value: model.get(one) }))
+        t.deepEqual(await rows.list(range), (range.reverse ? inRange.reverse() : inRange).slice(0, range.limit))
+        const other = pick(KEYS)
+        t.deepEqual(await rows.get(other), model.get(other))
       }
-      const bounds = pick([{}, { prefix: pick(['a', 'a\0', '\uffff']) }, { start: pick(KEYS), end: pick(KEYS) }])
-      const range = { ...bounds, reverse: pick([true, false]), limit: pick([undefined, 0, 1, 3]) }
-      const inRange = KEYS.slice(KEYS.indexOf(range.start ?? 0), 'end' in range ? KEYS.indexOf(range.end) : undefined)
-        .filter((one) => model.has(one) && (!range.prefix || one.startsWith?.(range.prefix)))
-        .map((one) => ({ key: one, value: model.get(one) }))
-      t.deepEqual(await rows.list(range), (range.reverse ? inRange.reverse() : inRange).slice(0, range.limit))
-      const other = pick(KEYS)
-      t.deepEqual(await rows.get(other), model.get(other))
-    }
-    for (let round = 0; round < 15; round++) {
-      const turns = [1, 2, 3].map(() =>
-        cluster.send(
-          'x',
-          'run',
-          sent((rows) => step(rows).then(() => step(rows))),
-        ),
-      )
-      t.deepEqual(await cluster.during(Promise.all(turns)), [undefined, undefined, undefined])
-      await cluster.world.advance(20)
-    }
-  })
+      for (let round = 0; round < 15; round++) {
+        const turns = [1, 2, 3].map(() =>
+          cluster.send(
+            'x',
+            'run',
+            sent((rows) => step(rows).then(() => step(rows))),
+          ),
+        )
+        t.deepEqual(await cluster.during(Promise.all(turns)), [undefined, undefined, undefined])
+        await cluster.world.advance(20)
+      }
+    },
+  )
 
 test('append never reuses a number, and collections and entities share no rows', async (t) => {
   const cluster = await EntityCluster.start({ puppet })
@@ -126,7 +129,7 @@ test('append never reuses a number, and collections and entities share no rows',
   t.deepEqual(await run(async (rows) => (await rows.list({ start: -5 })).map(({ value }) => value)), ['a', 'b', 'd'])
 })
 
-test('a turn that throws or exceeds a limit saves none of its rows (E2, E9)', async (t) => {
+slowTest('a turn that throws or exceeds a limit saves none of its rows (E2, E9)', async (t) => {
   const cluster = await EntityCluster.start({ puppet })
   const failure = async (work) => {
     const error = await cluster.ask(

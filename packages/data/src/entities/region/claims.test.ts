@@ -1,3 +1,4 @@
+// [slow]
 import { protocol } from '@troupe/core'
 import test from 'ava'
 import { entity } from '../../index.ts'

@@ -1,3 +1,4 @@
+// [slow]
 // The section "New and changed indexes" of docs/entities.md.
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'

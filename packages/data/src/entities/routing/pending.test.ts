@@ -1,3 +1,4 @@
+// [slow]
 import test from 'ava'
 import fc from 'fast-check'
 import { EntityCluster } from '../../testing/entity-cluster.ts'

@@ -60,7 +60,7 @@ slowTest('list yields saved entities in the order of their keys, from any node, 
   await cluster.during(Promise.all([cluster.system.stop(), stopped]))
 })
 
-test('an index changes with the turn, and leaves no row behind', async (t) => {
+slowTest('an index changes with the turn, and leaves no row behind', async (t) => {
   const cluster = await EntityCluster.start({ run }, { shards: 2, idleMs: 1, ...INDEXED })
   const where = (status, more) => keysOf(cluster, { where: { status }, ...more })
   for (const [key, status] of Object.entries({ 'a\0': 'on', a: 'on', b: 'on', c: 1, d: '1', e: false, f: 'once' }))
@@ -174,7 +174,7 @@ test('the rows of a sorted index compare like their values, and then like their 
   t.notThrows(() => fc.assert(fc.property(entry, entry, holds), { numRuns: 1_000, examples: [zeros] }))
 })
 
-test('a sorted index lists and counts ranges in the order of its values', async (t) => {
+slowTest('a sorted index lists and counts ranges in the order of its values', async (t) => {
   const cluster = await EntityCluster.start({ run }, { shards: 3, ...SORTED })
   await setAll(cluster, { a: 10, b: 9, c: -0.5, d: 10, e: 'ab', f: 'b', g: 'a', h: true, omitted: null })
   await setAll(cluster, { i: ['open', 2], j: ['open', 1], k: ['paid', 0], l: ['opened', 5], partial: ['open', null] })

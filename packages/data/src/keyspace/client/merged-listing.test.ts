@@ -1,3 +1,4 @@
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { MemoryBudget } from '../../rows/files/memory-budget.ts'
 import { bytesOfListed } from '../../rows/row.ts'
@@ -62,7 +63,7 @@ for (const [kind, rows, options] of [
   ['small and huge', 3_000, { sizeOf: (i) => (i % 200 === 0 ? 15 * MIB : 10) }],
   ['skewed', 5_000, { hash: (i) => (i % 50 === 0 ? hashOf(i) : 0) }],
 ])
-  test(`a listing of ${kind} rows reads each once and in order, whatever the number of shards`, async (t) => {
+  slowTest(`a listing of ${kind} rows reads each once and in order, whatever the number of shards`, async (t) => {
     for (const count of [1, 4, 128])
       for (const reverse of [false, true]) {
         const shards = shardsOf(count, rows, options)
@@ -74,7 +75,7 @@ for (const [kind, rows, options] of [
       }
   })
 
-test('a listing holds at most 8 MiB and one row beyond what it has returned', async (t) => {
+slowTest('a listing holds at most 8 MiB and one row beyond what it has returned', async (t) => {
   for (const size of [1_000, 20_000, 100_000, 5 * MIB]) {
     // The first rows are no guide to the size of the others.
     const sizeOf = (i) => (i < 2 ? 40_000 : size)

@@ -115,7 +115,7 @@ test('a batch changes rows that keep their column, and refuses others [real time
   t.is((await rows.get('a'))?.value.name, 'A')
 })
 
-test('a row without a usable column, or that is too large, is refused with a way out [real time]', async (t) => {
+slowTest('a row without a usable column, or that is too large, is refused with a way out [real time]', async (t) => {
   const rows = await guests(t)
   await t.throwsAsync(rows.put('a', { city: {} as never, name: '' }), {
     message: 'the value of "a" must be an object whose column "city" is a string, a number, a boolean or null',

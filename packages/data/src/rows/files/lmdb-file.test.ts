@@ -1,4 +1,4 @@
-// [own thread] It replaces functions of `fs.promises`.
+// [slow] [own thread] It replaces functions of `fs.promises`.
 import { execFileSync } from 'node:child_process'
 import fs, { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,5 +1,6 @@
 import { createSystem, protocol, SeededRandom } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
 import { cache, distributedCache, Loaded, MemoryStore, WriteBehind } from '../index.ts'
@@ -105,7 +106,7 @@ for (const [name, options] of [
     t.deepEqual(rows(), all(3))
   })
 
-  test(`${name}: writes that nobody awaits keep their order through a change of owners (C1)`, async (t) => {
+  slowTest(`${name}: writes that nobody awaits keep their order through a change of owners (C1)`, async (t) => {
     const { runtime, done, reader, rows, source } = await stage(options)
     const front = await reader('front')
     source.saveMs.red = 200
@@ -144,30 +145,33 @@ test('write-through fails over while an owner is isolated', async (t) => {
   t.deepEqual(await other.read(), all(2))
 })
 
-test('write-behind refuses the keys of an isolated owner, also after its node is marked as down (C1)', async (t) => {
-  const { runtime, reader, cut, rows, load } = await stage(behind)
-  const front = await reader('front', { load })
-  await front.write(2)
-  cut('red', 'front', 'green')
-  t.deepEqual(new Set(await front.read()), new Set([2, 'not-sent']))
-  await runtime.advance(40_000)
-  const outcomes = await front.write(3)
-  t.deepEqual(new Set(outcomes), new Set(['ok', 'not-sent']))
-  await runtime.advance(61_000)
-  t.deepEqual(
-    rows(),
-    outcomes.map((outcome) => (outcome === 'ok' ? 3 : 2)),
-  )
-  front.names.shift()
-  t.deepEqual(await front.write(4), all('ok'))
-})
+slowTest(
+  'write-behind refuses the keys of an isolated owner, also after its node is marked as down (C1)',
+  async (t) => {
+    const { runtime, reader, cut, rows, load } = await stage(behind)
+    const front = await reader('front', { load })
+    await front.write(2)
+    cut('red', 'front', 'green')
+    t.deepEqual(new Set(await front.read()), new Set([2, 'not-sent']))
+    await runtime.advance(40_000)
+    const outcomes = await front.write(3)
+    t.deepEqual(new Set(outcomes), new Set(['ok', 'not-sent']))
+    await runtime.advance(61_000)
+    t.deepEqual(
+      rows(),
+      outcomes.map((outcome) => (outcome === 'ok' ? 3 : 2)),
+    )
+    front.names.shift()
+    t.deepEqual(await front.write(4), all('ok'))
+  },
+)
 
 for (const [what, names] of [
   ['joins', OWNERS],
   ['leaves', ['green']],
   ['is replaced', ['green', 'blue']],
 ])
-  test(`readers with different lists see each other's unsaved writes when an owner ${what} (C1)`, async (t) => {
+  slowTest(`readers with different lists see each other's unsaved writes when an owner ${what} (C1)`, async (t) => {
     const { runtime, reader, rows } = await stage(behind)
     const before = await reader('before')
     await before.write(2)
@@ -179,7 +183,7 @@ for (const [what, names] of [
     t.deepEqual(rows(), all(4))
   })
 
-test('owners that cannot reach each other hand keys over through a reader (C1)', async (t) => {
+slowTest('owners that cannot reach each other hand keys over through a reader (C1)', async (t) => {
   const { runtime, reader, cut } = await stage(behind)
   cut('red', 'green')
   const front = await reader('front')
@@ -357,7 +361,7 @@ test('a new owner learns from its peers that a listed owner has stopped', async 
   t.deepEqual(await (await reader('second', {}, OWNERS)).write(2), all('ok'))
 })
 
-test('write-behind takes no write while a listed owner is unknown, and names it (C1)', async (t) => {
+slowTest('write-behind takes no write while a listed owner is unknown, and names it (C1)', async (t) => {
   const { done, reader } = await stage(behind)
   const { ref, write, names } = await reader('front', {}, ['red', 'misspelled'])
   t.deepEqual(await write(2), all('not-sent'))

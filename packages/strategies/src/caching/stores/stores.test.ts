@@ -1,4 +1,4 @@
-// [own thread] It loads `lmdb` with top-level `await`.
+// [slow] [own thread] It loads `lmdb` with top-level `await`.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'

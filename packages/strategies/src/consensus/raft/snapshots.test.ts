@@ -391,38 +391,41 @@ test('other work goes on while a member that starts applies a long log, and its 
   await within(runtime, system.stop())
 })
 
-test('a member catches up although its storage kept the first piece of a snapshot waiting for a long time', async (t) => {
-  const runtime = manualRuntime()
-  const system = await createSystem({ name: 'a', runtime, log: false })
-  const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
-  const inner = memoryRaftStorage()
-  let isBusy = true
-  const storage: RaftStorage = {
-    load: () => inner.load(),
-    write: (persist) => inner.write(persist),
-    async writeSnapshot(id, state) {
-      while (isBusy && id.index > 0) await new Promise<void>((resolve) => system.after(1_000, resolve))
-      return inner.writeSnapshot(id, state)
-    },
-    readSnapshot: () => inner.readSnapshot(),
-    compact: (index) => inner.compact(index),
-    close: () => inner.close(),
-  }
-  const first = system.spawn(
-    raft(Rows, table, { id: 'a', members: ['a'], storage: memoryRaftStorage(), snapshotEvery: 10 }),
-  )
-  for (let i = 0; i < 40; i++) await within(runtime, first.ask('write', [[`${i}`, new Uint8Array(100_000)]]))
-  await runtime.advance(100)
-  const second = system.spawn(raft(Rows, table, { id: 'b', storage }))
-  await within(runtime, first.ask('change', { steps: [{ to: 'learner', id: 'b' }], transition: 'auto' }))
-  await runtime.advance(45_000)
-  isBusy = false
-  await runtime.advance(25_000)
+slowTest(
+  'a member catches up although its storage kept the first piece of a snapshot waiting for a long time',
+  async (t) => {
+    const runtime = manualRuntime()
+    const system = await createSystem({ name: 'a', runtime, log: false })
+    const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
+    const inner = memoryRaftStorage()
+    let isBusy = true
+    const storage: RaftStorage = {
+      load: () => inner.load(),
+      write: (persist) => inner.write(persist),
+      async writeSnapshot(id, state) {
+        while (isBusy && id.index > 0) await new Promise<void>((resolve) => system.after(1_000, resolve))
+        return inner.writeSnapshot(id, state)
+      },
+      readSnapshot: () => inner.readSnapshot(),
+      compact: (index) => inner.compact(index),
+      close: () => inner.close(),
+    }
+    const first = system.spawn(
+      raft(Rows, table, { id: 'a', members: ['a'], storage: memoryRaftStorage(), snapshotEvery: 10 }),
+    )
+    for (let i = 0; i < 40; i++) await within(runtime, first.ask('write', [[`${i}`, new Uint8Array(100_000)]]))
+    await runtime.advance(100)
+    const second = system.spawn(raft(Rows, table, { id: 'b', storage }))
+    await within(runtime, first.ask('change', { steps: [{ to: 'learner', id: 'b' }], transition: 'auto' }))
+    await runtime.advance(45_000)
+    isBusy = false
+    await runtime.advance(25_000)
 
-  t.is(await within(runtime, second.ask('staleRead', 'size')), 40)
-})
+    t.is(await within(runtime, second.ask('staleRead', 'size')), 40)
+  },
+)
 
-test('a member gets its snapshot although the leader loses and regains its role during the transfer', async (t) => {
+slowTest('a member gets its snapshot although the leader loses and regains its role during the transfer', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false })
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')

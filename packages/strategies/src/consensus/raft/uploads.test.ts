@@ -94,7 +94,7 @@ slowTest('the members drop the parts of a silent client, which starts again when
   t.is(await during(large), 2)
 })
 
-test('a client rejects an operation above 64 MiB', async (t) => {
+slowTest('a client rejects an operation above 64 MiB', async (t) => {
   const { during, write } = await start()
   await t.throwsAsync(during(write(64 * MIB)), { message: /64 MiB in parts/ })
 })

@@ -1,3 +1,4 @@
+// [slow]
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'

@@ -87,7 +87,7 @@ async function isFoundDamaged({ start, settle }: RaftStorageStage, count: number
   }
 }
 
-test('a flipped bit or a misplaced write never removes an entry without an error', async (t) => {
+slowTest('a flipped bit or a misplaced write never removes an entry without an error', async (t) => {
   let turned = 0
   let misplaced = 0
   const seeds = times(20, 300)

@@ -1,0 +1,14 @@
+import { SeededRandom } from '@troupe/core'
+import test from 'ava'
+import { drawProgram } from './generator.ts'
+import { ADDED, MEMBERS, partsOf } from './program.ts'
+
+test('generated programs use each member of ctx, hanging handlers, the page and a new type', (t) => {
+  const parts = Array.from({ length: 300 }, (_, seed) => partsOf(drawProgram(new SeededRandom(seed), 3))).flat()
+  const drawn = new Set(parts.flatMap(({ op, node, to }) => [op, node, to]))
+
+  t.deepEqual(
+    [...Object.values(MEMBERS), 'hang', 'page', ADDED].filter((each) => !drawn.has(each)),
+    [],
+  )
+})
