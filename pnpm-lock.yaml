@@ -824,6 +824,9 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../packages/data
+      '@troupe/server':
+        specifier: workspace:^
+        version: link:../packages/server
       '@troupe/strategies':
         specifier: workspace:^
         version: link:../packages/strategies

@@ -20,13 +20,16 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { type Random, SeededRandom } from '@troupe/core'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
-import { RELEASE, releasedProgram } from '@troupe/test-tools/released-program'
+import { releasedProgram } from '@troupe/test-tools/released-program'
 import { Ledger } from './ledger.ts'
 import { logsOf, Machine, until, untilWhole } from './processes.ts'
 
+/** Version 0.1.0, the last one whose folders need a migration. */
+const FORMAT_1_COMMIT = 'b66f6e00'
+
 const USAGE = `usage: npm run power-cuts -- [--cuts 5] [--migration]
 
---migration  ${RELEASE}, from the Git history, writes the folders, and the first cuts interrupt their migration
+--migration  0.1.0, from the Git history, writes the folders, and the first cuts interrupt their migration
 
 status: 0 no acknowledged write was lost, or the run was skipped; 1 otherwise, 2 wrong usage`
 
@@ -229,7 +232,7 @@ async function runAll(root: string, { cuts, hasMigration }: Options): Promise<vo
   process.on('exit', () => programs.remove())
   for (const signal of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(signal, () => process.exit(130))
   const program = programs.path('node.ts')
-  const released = hasMigration ? await releasedProgram(NODE, dirname(program)) : null
+  const released = hasMigration ? await releasedProgram(NODE, dirname(program), FORMAT_1_COMMIT) : null
   for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
     const obstacle = obstacleTo(kind, root)
     if (obstacle !== null) console.log(`${kind}: skipped, because ${obstacle}`)

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { protocol } from '@troupe/core'
-import { outbox, schemaSql } from '@troupe/data/postgres'
+import { outbox } from '@troupe/data/postgres'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { commandRunner } from '@troupe/test-tools/commands'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
@@ -141,7 +141,6 @@ async function run(count: number, isRolling: boolean, isVerbose: boolean): Promi
       timeoutMs: PATIENT_MS,
     })
     const machines = cluster.processes
-    if (isRolling) await pool.query(schemaSql({ outbox: true, views: true }))
 
     const restart = (machine: ClusterProcess): Promise<void> => machine.restart({ IS_RELEASED: 'no' })
     const restartDatabase = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** A node of `npm run transactions`. It also runs on the previous release, there without an outbox. */
+/** A node of `npm run transactions`. It also runs on the previous release. */
 import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
@@ -15,11 +15,11 @@ export interface Commands {
   counts(): Promise<QueueStatus['counts']>
 }
 
-const { NAME, DATABASE_URL, IS_RELEASED } = process.env
+const { NAME, DATABASE_URL } = process.env
 const pool = new pg.Pool({ connectionString: DATABASE_URL, max: 5 })
 // A restart of the database fails the next query, and with it the attempt of a job.
 const own = new pg.Pool({ connectionString: DATABASE_URL, max: 2 }).on('error', () => {})
-const engine = postgres(pool, { leaseMs: 1_500, ...(IS_RELEASED !== 'yes' && { outbox: true, views: true }) })
+const engine = postgres(pool, { leaseMs: 1_500, outbox: true, views: true })
 const system = await createSystem({
   name: NAME!,
   transport: webSocketTransport({ port: 0 }),

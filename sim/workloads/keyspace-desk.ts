@@ -129,7 +129,7 @@ export async function startEngineDesk(node: SimulatedNode, engine: Engine): Prom
   system.register(Desk, system.spawn(desk(keyspace<Value>(system, 'rows', common.options), node), { name: 'desk' }))
 }
 
-function desk(rows: Keyspace<Value>, node: SimulatedNode) {
+export function desk(rows: Keyspace<Value>, node: SimulatedNode) {
   return actor(Desk, (ctx) => {
     const answer = <T>(work: (ask: { readonly timeoutMs: number }) => Promise<T>): Deferred<T> => {
       const reply = ctx.reply<T>()

@@ -164,6 +164,21 @@ test('status says where each type is kept', async (t) => {
   t.regex(out, /^keyspace carts: kept on disk$/m)
 })
 
+test('status says whether a rollback is possible', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const report = (name, release) => {
+    const read = () => ({ isReady: true, missing: 0, moving: 0, shards: [], release })
+    system.extension(statusParts).add({ kind: 'keyspace', name, read })
+  }
+  const { url } = await serveConsole(system)
+  const status = async () => (await called(['status', '--url', url])).out
+  report('kept', { name: '0.2', canRollBack: true, waitingFor: ['c', 'b'] })
+  t.regex(await status(), /^release 0\.2: a rollback to 0\.2 is possible; the raise waits for b, c$/m)
+  report('raised', { name: '0.3', canRollBack: false, waitingFor: [] })
+  t.regex(await status(), /^release 0\.3: no rollback to an earlier release is possible$/m)
+})
+
 test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

@@ -111,10 +111,10 @@ else
     const admin = new pg.Client({ connectionString: server.url })
     await admin.connect()
     await admin.query(`CREATE ROLE app LOGIN PASSWORD 'right'; ALTER ROLE app SET default_transaction_read_only = on;
-      INSERT INTO troupe.troupe_format VALUES (2)`)
+      INSERT INTO troupe.troupe_format VALUES (3)`)
     await admin.end()
     const asApp = (password) => server.url.replace('troupe@', `app:${password}@`)
-    t.regex(await doctor(server.url), /^warn schema troupe: format 2\n +This version supports format 1/m)
+    t.regex(await doctor(server.url), /^warn schema troupe: format 3\n +This version supports format 2/m)
     t.regex(await doctor(asApp('wrong')), /check the user and password/)
     t.regex(
       await doctor(asApp('right')),

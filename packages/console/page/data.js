@@ -34,12 +34,20 @@ export function dataPage(view) {
   }
   if (keyspaces.size === 0)
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
-  return [...keyspaces].map(
+  const sections = [...keyspaces].map(
     ([name, status]) => html`<section>
       ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name]), storageOf(view, name)), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
       ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )
+  return view.release === undefined ? sections : [...sections, release(view.release)]
+}
+
+/** @param {NonNullable<ClusterView['release']>} status */
+function release({ name, canRollBack, waitingFor }) {
+  const rollback = canRollBack ? `A rollback to ${name} is possible.` : 'No rollback to an earlier release is possible.'
+  const held = waitingFor.length === 0 ? '' : ` The raise waits for ${waitingFor.join(', ')}.`
+  return html`<p class="dim">The cluster has release ${name}. ${rollback}${held}</p>`
 }
 
 /** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent @param {boolean} isFaulty @param {string} storage */

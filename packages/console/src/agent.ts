@@ -28,7 +28,7 @@ import { within } from './time-limit.ts'
 export interface ConsoleAgent {
   /** A node of 0.1.0 ignores the payload, and answers with its whole report. */
   report: (scope: 'health' | undefined) => Promise<NodeHealth | NodeReport>
-  /** See `findRunTrouble`. A node of 0.1.0 does not know the message. */
+  /** See `findRunTrouble`. */
   runTrouble: (workflow: string) => Promise<RunTrouble | null>
   actors: (options: InspectOptions) => Inspection
   actor: (path: string) => ActorSnapshot | null

@@ -1,11 +1,11 @@
-import { type ActorSystem, AskError, type Ref } from '@troupe/core'
+import type { ActorSystem, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { RunTrouble } from '@troupe/workflows/internal'
+import type { ReleaseStatus } from '@troupe/data'
 import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'
 import { verdictOf } from './health/verdict.ts'
-import { type TroubledRuns, troubleOf } from './health/work-faults.ts'
+import type { TroubledRuns } from './health/work-faults.ts'
 import { findRunTrouble, partsOf } from './parts.ts'
 import type { NodeHealth, NodeReport } from './report.ts'
 
@@ -22,6 +22,8 @@ export interface ClusterView extends Survey<NodeReport> {
   readonly verdict?: readonly Fault[]
   /** For each keyspace, the uid of the node on whose report the verdict rests. Absent in 0.1.0. */
   readonly reporters?: readonly (readonly [keyspace: string, node: string])[]
+  /** The release of the cluster, and whether a rollback is possible. Absent unless a data node of 0.3 or later has read it. */
+  readonly release?: ReleaseStatus
 }
 
 /**
@@ -47,7 +49,23 @@ export async function clusterView(
     (agent) => agent.ask('report', undefined, REPORT) as Promise<NodeReport>,
   )
   const verdict = verdictOf(survey, await troubledRunsOf(system, survey, own))
-  return { version: 1, ...survey, verdict, reporters: [...reportersOf(survey)].map(([name, { uid }]) => [name, uid]) }
+  const reporters = [...reportersOf(survey)].map(([name, { uid }]) => [name, uid] as const)
+  const release = releaseOf(survey)
+  return { version: 1, ...survey, verdict, reporters, ...(release !== undefined && { release }) }
+}
+
+/** The highest release counts, because the other nodes have yet to learn of the raise. */
+function releaseOf({ nodes }: Survey): ReleaseStatus | undefined {
+  const parts = nodes.flatMap(({ parts }) => parts)
+  const all = parts.flatMap(({ kind, status }) => (kind === 'keyspace' ? (status.release ?? []) : []))
+  const [highest] = all.toSorted((a, b) => b.name.localeCompare(a.name, 'en', { numeric: true }))
+  if (highest === undefined) return undefined
+  const current = all.filter(({ name }) => name === highest.name)
+  return {
+    name: highest.name,
+    canRollBack: current.some(({ canRollBack }) => canRollBack),
+    waitingFor: [...new Set(current.flatMap(({ waitingFor }) => waitingFor))].sort(),
+  }
 }
 
 /** @param own needs no message, so this node answers even when its actors are stopping */
@@ -88,9 +106,7 @@ async function troubledRunsOf(
     for (const { kind, name } of nodes.find(({ uid }) => uid === nodeOf(agent))?.parts ?? [])
       if (kind === 'workflows' && !known.has(name) && !agents.has(name)) agents.set(name, agent)
   const counts = Array.from(agents, async ([name, agent]) => {
-    const unknown = (error: unknown): RunTrouble | null =>
-      error instanceof AskError && error.reason === 'unhandled' ? troubleOf(0) : null
-    return [name, await agent.ask('runTrouble', name, REPORT).catch(unknown)] as const
+    return [name, await agent.ask('runTrouble', name, REPORT).catch(() => null)] as const
   })
   return new Map([...known, ...(await Promise.all(counts))])
 }

@@ -102,6 +102,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
       return remoting.lagMs
     },
     declareDown: (uid: string) => remoting.declareDown(uid),
+    lacksMetering: (uid: string) => remoting.runs.book.byUid(uid)?.link?.meter === null,
     linkTrouble(uid?: string) {
       // A member of a table is running while it renews its lease. With gossip, it is while any member reaches it.
       const isRunning = ({ state, reachable }: Member): boolean =>

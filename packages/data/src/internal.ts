@@ -18,6 +18,8 @@ export { REMEMBERED_MS } from './entities/format/region-protocol.ts'
 export { AUTOMATIC_PREFIX, areDifferent, KeyReusedError } from './entities/format/request-ids.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
+export { clusterRelease } from './shards/cluster-release.ts'
+export { isRelease } from './shards/versions.ts'
 export type {
   BackupsView,
   EntitiesView,

@@ -51,7 +51,7 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`, `TROUPE_TLS_CERT`,
  * `TROUPE_TLS_KEY`, `TROUPE_TLS_CA`, `TROUPE_TLS_NAME`,
  * `CONSOLE_HOST`, `CONSOLE_PORT`, `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`,
- * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
+ * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `KEEP_RELEASE`, `ROW_MEMORY_MIB` and `NODE_ENV`.
  *
  * The node logs a warning if a page's origin is not in `ORIGIN`, or if a proxy drops the `Upgrade` header.
  *

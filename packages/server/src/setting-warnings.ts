@@ -34,6 +34,7 @@ const CHECKS = {
   ORIGIN: origins,
   PORT: none,
   REHEARSAL: none,
+  KEEP_RELEASE: none,
   ROW_MEMORY_MIB: none,
   SEEDS: none,
   TROUPE_SECRET: none,

@@ -1,5 +1,6 @@
 import { isIP, isIPv6 } from 'node:net'
 import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
+import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import type { S3BucketOptions } from './s3/s3-bucket.ts'
@@ -82,6 +83,13 @@ export class Settings {
 
   zone(): string | undefined {
     return this.#read('ZONE')
+  }
+
+  keptRelease(): string | undefined {
+    const text = this.#read('KEEP_RELEASE')
+    const expected = text === undefined ? null : isRelease(text)
+    if (expected !== null) throw this.invalid('KEEP_RELEASE', expected, text)
+    return text
   }
 
   isRehearsal(): boolean {

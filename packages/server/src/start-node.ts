@@ -38,7 +38,7 @@ type MemberOptions = Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'
  * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `TROUPE_TLS_CERT`,
  * `TROUPE_TLS_KEY`, `TROUPE_TLS_CA`, `TROUPE_TLS_NAME`, `CONSOLE_HOST`, `CONSOLE_PORT`,
  * `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
- * `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `ROW_MEMORY_MIB` and `NODE_ENV`.
+ * `AWS_SESSION_TOKEN`, `AWS_REGION`, `REHEARSAL`, `KEEP_RELEASE`, `ROW_MEMORY_MIB` and `NODE_ENV`.
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */

@@ -34,6 +34,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
   if (transport.needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
   const console = settings.console()
   const rehearsal = settings.isRehearsal()
+  const keepRelease = settings.keptRelease()
   const backups = settings.backups(node.backupCredentials)
   return {
     system: {
@@ -51,7 +52,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
         engine === undefined
           ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone(), ...settings.rowMemory() }
           : { engine }
-      store(system, { ...place, rehearsal })
+      store(system, { ...place, rehearsal, keepRelease })
       if (backups !== null) await startBackups(system, settings, backups)
       if (tls !== null) followTlsFiles(system, settings, tls, transport)
       const plain = tls === null ? undefined : seeds.find((seed) => seed.startsWith('ws://'))

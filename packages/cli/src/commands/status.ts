@@ -107,10 +107,19 @@ function linesOf(view: ClusterView): readonly string[] {
   const rehearsal = `rehearsal on ${rehearsing.join(', ')}: no alarms, jobs, steps or backups run there`
   return [
     ...keyspaceLinesOf(view),
+    ...releaseLinesOf(view),
     ...backupLinesOf(view),
     ...outboxLinesOf(view),
     ...(rehearsing.length === 0 ? [] : [rehearsal]),
   ]
+}
+
+function releaseLinesOf({ release }: ClusterView): readonly string[] {
+  if (release === undefined) return []
+  const { name, canRollBack, waitingFor } = release
+  const rollback = canRollBack ? `a rollback to ${name} is possible` : 'no rollback to an earlier release is possible'
+  const held = waitingFor.length === 0 ? '' : `; the raise waits for ${waitingFor.join(', ')}`
+  return [plain(`release ${name}: ${rollback}${held}`)]
 }
 
 /** The node that makes the backups knows the newest one first. */

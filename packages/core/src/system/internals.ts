@@ -11,6 +11,7 @@ export type SystemInternals = Pick<
   | 'declareStore'
   | 'defaults'
   | 'hasMemberTable'
+  | 'lacksMetering'
   | 'clientKey'
   | 'hiddenErrors'
   | 'holdsData'

@@ -85,6 +85,7 @@ interface Remote {
   readonly lagMs: number
   linkTrouble(uid?: string): string | null
   declareDown(uid: string): void
+  lacksMetering(uid: string): boolean
   stats(): RemoteStats
   stakeChanged(): void
   refTo(parts: RefParts): AnyRef
@@ -315,6 +316,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Ends the run of another node for this one. With gossip, that marks it as down in the whole cluster. */
   declareDown(uid: string): void {
     this.#remote?.declareDown(uid)
+  }
+
+  /** Whether this node has a link to that one without the feature `metering`, which nodes have since 0.2.0. */
+  lacksMetering(uid: string): boolean {
+    return this.#remote?.lacksMetering(uid) ?? false
   }
 
   get isolation(): string | null {

@@ -339,7 +339,7 @@ slowTest('each cut and each changed byte of a backup is noticed', async (t) => {
   }
   await t.throwsAsync(checkBackup(chunks.toSpliced(2, 1)), { message: /corrupt from byte/ })
   await t.throwsAsync(checkBackup([bytes, bytes]), { message: /corrupt from byte/ })
-  await t.throwsAsync(checkBackup([bytes.with(19, 2)]), { code: 'NEWER_FORMAT' })
+  await t.throwsAsync(checkBackup([bytes.with(19, 3)]), { code: 'NEWER_FORMAT' })
 })
 
 slowTest('a restore changes nothing if the backup is cut, does not fit, or the cluster has data', async (t) => {

@@ -10,6 +10,7 @@ import { localData } from '../local/local-data.ts'
 import type { ShardView } from '../local/views.ts'
 import { answerOf, BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
+import { clusterRelease } from '../shards/cluster-release.ts'
 import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
 import { backUpEngine } from './engine-backup.ts'
@@ -64,7 +65,9 @@ export async function* backup(
     }
   }
   try {
-    yield* writeBackup(head, pages())
+    // A node without keyspaces has not read the release.
+    const { required, accepted } = system.extension(clusterRelease)
+    yield* writeBackup({ ...head, release: required ?? accepted }, pages())
   } finally {
     release(cut)
   }

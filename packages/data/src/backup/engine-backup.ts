@@ -12,7 +12,15 @@ import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError, KeyspaceUnavailableError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { writeBackup } from './format.ts'
-import { type BackupSource, bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import {
+  awaitRelease,
+  type BackupSource,
+  bytesOfImport,
+  checkJoined,
+  failureOf,
+  importedRows,
+  STEP_BYTES,
+} from './importing.ts'
 import { warnOfUnknown } from './survey.ts'
 
 /** The limits of one query. */
@@ -55,7 +63,8 @@ export async function* backUpEngine(
       return { name, id: String(id), partition, revision, isTimed: true } as const
     })
     const list: Snapshot['list'] = (...values) => snapshot.list(...values).catch(failed('the backup is incomplete'))
-    yield* writeBackup({ atMs: Math.floor(lease.clock.wall()), keyspaces }, pagesIn({ spaces, list }))
+    const head = { atMs: Math.floor(lease.clock.wall()), keyspaces, release: snapshot.storedRelease }
+    yield* writeBackup(head, pagesIn({ spaces, list }))
   } finally {
     snapshot.release()
   }
@@ -72,7 +81,7 @@ async function warnOfOutbox(lease: Lease): Promise<void> {
 }
 
 async function* pagesIn(
-  snapshot: Omit<Snapshot, 'release'>,
+  snapshot: Pick<Snapshot, 'spaces' | 'list'>,
   limit = PAGE_ROWS,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for (const { name, id, shards } of snapshot.spaces)
@@ -146,6 +155,7 @@ export async function restoreEngine(node: EngineNode, backup: BackupSource, time
   let hasClosed = false
   try {
     await retried(lease, clock.now() + timeoutMs, () => opened(node))
+    await awaitRelease(system, backup.head, [...spaces.keys()], timeoutMs)
     hasClosed = true
     const result = await apply({ kind: 'close', spaces: keyspaces.map(({ name }) => spaces.get(name)!.id) })
     if (typeof result === 'object') {

@@ -12,8 +12,8 @@ import type { Router } from '../entities/routing/router.ts'
 import { BackupError } from '../rows/errors.ts'
 import type { KeyedRow } from '../rows/row.ts'
 import type { BackupOptions } from './backup.ts'
-import { type BackupChunks, BackupReader } from './format.ts'
-import { bytesOfImport, STEP_BYTES } from './importing.ts'
+import { type BackupChunks, type BackupHead, BackupReader } from './format.ts'
+import { awaitRelease, bytesOfImport, STEP_BYTES } from './importing.ts'
 
 /** An entity, such as the result of `carts.get('ada')`. */
 export interface EntityName {
@@ -65,7 +65,7 @@ export async function restoreEntity(
 /** An entity in a backup that was read to its end. */
 interface Found {
   readonly backup: string
-  readonly atMs: number | null
+  readonly head: BackupHead
   readonly row: SavedRow
   /** The latest events that fit, oldest first. */
   readonly events: readonly Uint8Array[]
@@ -89,6 +89,7 @@ class EntityRestoration {
   async run(timeoutMs: number): Promise<RestoredEntity> {
     const { system } = this.#router
     const found = await this.#find()
+    await awaitRelease(system, found.head, [this.#router.type], timeoutMs)
     let untilMs: number | null = null
     const attempt = async (): Promise<RestoredEntity> => {
       try {
@@ -113,7 +114,7 @@ class EntityRestoration {
   async #find(): Promise<Found> {
     const key = this.#key
     const reader = new BackupReader(this.#read())
-    const { atMs } = await reader.head()
+    const head = await reader.head()
     const eventPrefix = eventRow(key, 0).slice(0, -4)
     let row: SavedRow | null = null
     const events = new Map<string, Uint8Array>()
@@ -138,7 +139,7 @@ class EntityRestoration {
         'mismatch',
         'the backup does not have that entity; check its type and key with `troupe export`',
       )
-    return { backup: reader.checked.id, atMs, row, events: [...events.values()] }
+    return { backup: reader.checked.id, head, row, events: [...events.values()] }
   }
 
   async *#rowsIn(reader: BackupReader): AsyncGenerator<KeyedRow, void, undefined> {
@@ -147,13 +148,13 @@ class EntityRestoration {
 
   async #send(found: Found): Promise<RestoredEntity> {
     const { system } = this.#router
-    const { atMs, row, events } = found
+    const { head, row, events } = found
     this.#attempt = `${system.uid}/${++system.extension(attempts).count}`
     await this.#step({ kind: 'begin' })
     const rows = await this.#stage(found)
     await this.#step({ kind: 'replace', content: contentOf(found) })
     const omittedEvents = Math.min(row.keptEvents, row.lastEvent) - events.length
-    return { atMs, rows, alarms: row.alarms.length, events: events.length, omittedEvents }
+    return { atMs: head.atMs, rows, alarms: row.alarms.length, events: events.length, omittedEvents }
   }
 
   /** @returns the number of rows */
@@ -198,8 +199,6 @@ class EntityRestoration {
 
   #explained(error: AskError, { kind }: RestoreAction): Error {
     const cause = error.cause instanceof Error ? error.cause : error
-    if (error.reason === 'unhandled')
-      return this.#failure('old-nodes', 'its node has an older version of Troupe; update all nodes first', error)
     // A second attempt would undo the requests that have followed the first.
     if (error.outcome === 'unknown' && kind === 'replace') {
       const what = `${this.#path} may or may not be restored, because its node did not answer`

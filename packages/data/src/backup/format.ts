@@ -12,6 +12,7 @@
 import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
 import { type SavedPage, unpackPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
+import { FORMATS, UNNAMED } from '../shards/versions.ts'
 
 /** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */
 export type BackupChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
@@ -25,6 +26,8 @@ export interface BackupSummary {
 }
 
 export interface BackupHead {
+  /** The release of its cluster. Absent up to 0.2.0. */
+  readonly release?: number
   readonly atMs: number | null
   readonly keyspaces: readonly SavedKeyspace[]
 }
@@ -42,13 +45,18 @@ export interface SavedKeyspace {
 }
 
 const SIGNATURE: Uint8Array = /* @__PURE__ */ new TextEncoder().encode('TROUPE BACKUP\r\n\0')
-const FORMAT = 1
+/** Format 2 has the same layout, but its rows may have formats that 0.2.0 cannot read. */
+const FORMAT = 2
 const RECORD_HEAD_BYTES = 14
 /** More than a page plus the largest row. The limit bounds the memory that a corrupt length can allocate. */
 const MAX_CONTENT_BYTES = 16 * 1024 * 1024
 const END = 'end'
 
 const codec = /* @__PURE__ */ new DataCodec()
+
+export function formatOf({ release = UNNAMED }: BackupHead): number {
+  return release >= FORMATS['backup-2'] ? 2 : 1
+}
 
 /** The end marker follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
 export async function* writeBackup(
@@ -66,7 +74,7 @@ export async function* writeBackup(
     view.setUint32(0, previous)
     return bytes
   }
-  yield Uint8Array.of(...SIGNATURE, 0, 0, 0, FORMAT)
+  yield Uint8Array.of(...SIGNATURE, 0, 0, 0, formatOf(head))
   yield record(codec.encode(head))
   for await (const page of pages) yield record(page)
   yield record(codec.encode(END))
@@ -104,8 +112,8 @@ export class BackupReader {
         throw new BackupError('corrupt', 'this is not a Troupe backup; create one with `troupe backup`')
       const format = viewOf(await this.#readAll(4)).getUint32(0)
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
-      if (format === 0) throw corruptAt(SIGNATURE.length)
       const head = (await this.#record()) as BackupHead
+      if (format !== formatOf(head)) throw corruptAt(SIGNATURE.length)
       this.#head = head
       this.#rows = new Map(head.keyspaces.map(({ name }) => [name, 0]))
       return head

@@ -7,7 +7,10 @@ import type { SavedPage } from '../local/backup-pages.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { KeyedRow } from '../rows/row.ts'
-import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, checked } from './format.ts'
+import { clusterRelease } from '../shards/cluster-release.ts'
+import { releaseName } from '../shards/versions.ts'
+import { sleep } from '../time/sleep.ts'
+import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, checked, formatOf } from './format.ts'
 
 /** The backup that a restore imports. */
 export class BackupSource {
@@ -112,4 +115,35 @@ export function failureOf(error: unknown, hasLocked: boolean): BackupError {
     : 'failed without changing any data'
   const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
   return new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
+}
+
+const RELEASE_POLL_MS = 200
+
+/**
+ * Waits until the cluster may store the rows of a backup. A new cluster may not have raised its release yet.
+ *
+ * @param keyspaces those that get rows @throws {BackupError}
+ */
+export async function awaitRelease(
+  system: ActorSystem,
+  head: BackupHead,
+  keyspaces: readonly string[],
+  timeoutMs: number,
+): Promise<void> {
+  if (formatOf(head) === 1) return
+  const release = system.extension(clusterRelease)
+  const untilMs = system.clock.now() + timeoutMs
+  while (!keyspaces.every((name) => release.allows('backup-2', name))) {
+    if (system.clock.now() >= untilMs) throw releaseError(head, release.waitingFor)
+    await sleep(system, RELEASE_POLL_MS)
+  }
+}
+
+function releaseError(head: BackupHead, waitingFor: readonly string[]): BackupError {
+  const what = `nothing was restored: the backup needs a cluster of release ${releaseName(head.release!)}`
+  if (waitingFor.length === 0) return new BackupError('unavailable', `${what}; check \`troupe status\`, and try again`)
+  return new BackupError(
+    'old-nodes',
+    `${what}; start ${waitingFor.join(', ')} with that release, and without "keepRelease"`,
+  )
 }

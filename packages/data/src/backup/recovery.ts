@@ -5,7 +5,7 @@ import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
-import { isMoving, type Shard, type ShardMap } from '../shards/shard-map.ts'
+import { isMoving, releaseOf, type Shard, type ShardMap } from '../shards/shard-map.ts'
 import { type SavedKeyspace, writeBackup } from './format.ts'
 import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 
@@ -101,10 +101,11 @@ export async function readFolders(
   if (plans.length === 0)
     throw new BackupError('mismatch', [...warnings, 'pass the data folders of the nodes'].join('; '))
   const keyspaces = plans.map(({ name, id, partition, revision }) => ({ name, id, partition, revision }))
+  const release = Math.max(...plans.map(({ map }) => releaseOf(map).required))
   return {
     keyspaces: plans.map(({ report }) => report),
     warnings,
-    backup: () => writeBackup({ atMs: null, keyspaces }, pagesIn(folders, plans)),
+    backup: () => writeBackup({ atMs: null, keyspaces, release }, pagesIn(folders, plans)),
   }
 }
 

@@ -26,7 +26,15 @@ import { sleep } from '../time/sleep.ts'
 import type { BackupOptions } from './backup.ts'
 import { restoreEngine } from './engine-backup.ts'
 import type { BackupChunks, BackupSummary, SavedKeyspace } from './format.ts'
-import { BackupSource, bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import {
+  awaitRelease,
+  BackupSource,
+  bytesOfImport,
+  checkJoined,
+  failureOf,
+  importedRows,
+  STEP_BYTES,
+} from './importing.ts'
 import { findReachable, refuseOldNodes } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
@@ -107,8 +115,17 @@ class Restoration {
     const system = this.#system
     const { keyspaces } = system.extension(localData)
     checkJoined(this.#backup.head, (name) => keyspaces.get(name)?.options.partition)
-    const untilMs = system.clock.now() + this.#timeoutMs
+    await this.#untilSettled()
+    refuseOldNodes(system, keyspaces.keys(), 'restore')
+    await awaitRelease(system, this.#backup.head, [...keyspaces.keys()], this.#timeoutMs)
     // All maps are taken at one moment, because a keyspace may split while the restore waits for another one.
+    for (const [joined, map] of await this.#untilSettled()) this.#add(joined, map)
+  }
+
+  async #untilSettled(): Promise<ReadonlyMap<JoinedKeyspace, ShardMap>> {
+    const system = this.#system
+    const { keyspaces } = system.extension(localData)
+    const untilMs = system.clock.now() + this.#timeoutMs
     const findUnsettled = (): JoinedKeyspace | undefined =>
       [...keyspaces.values()].find((joined) => !this.#isSettled(joined))
     for (let unsettled = findUnsettled(); unsettled !== undefined; unsettled = findUnsettled()) {
@@ -119,8 +136,7 @@ class Restoration {
         )
       await sleep(system, POLL_MS)
     }
-    for (const joined of keyspaces.values()) this.#add(joined, joined.map()!)
-    refuseOldNodes(system, keyspaces.keys(), 'restore')
+    return new Map(Array.from(keyspaces.values(), (joined) => [joined, joined.map()!]))
   }
 
   /** Whether all shards exist, are reachable, and have stable spans. */

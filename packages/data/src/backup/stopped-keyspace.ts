@@ -22,7 +22,7 @@ import { columnGroups } from '../keyspace/columns/column-groups.ts'
 import { BackupError } from '../rows/errors.ts'
 import { RowsMachine } from '../rows/machine/machine.ts'
 import { byHash, byRange, type Partition, type Terms } from '../rows/partition.ts'
-import { MapMachine, type ShardMap } from '../shards/shard-map.ts'
+import { MapMachine, plainTerms, type ShardMap } from '../shards/shard-map.ts'
 import { ScratchDisk } from './scratch-disk.ts'
 
 /** A replica in the folder of a stopped node. */
@@ -208,7 +208,7 @@ export class StoppedKeyspace {
         let machine!: RowsMachine
         const make = (): Rows => {
           machine = new RowsMachine(partition, [])
-          return this.#replicated(map.terms, machine, replica.id)
+          return this.#replicated(plainTerms(map), machine, replica.id)
         }
         if ((await this.#attempt(replica.folder, () => replayRaft(replica.storage, make))) !== true) continue
         const intact = replicas.slice(i).filter(({ folder }) => !this.#cut.has(folder))

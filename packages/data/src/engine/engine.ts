@@ -52,6 +52,9 @@ export interface Database {
   /**
    * Renews the lease of a node, marks expired leases, and reads the changed nodes and the changed ones of `spaces`.
    *
+   * It also raises the release of the cluster if all nodes accept that of this code. A node without a lease counts until a later one
+   * with its name accepts the release, for at most {@link AWAITED_MS}.
+   *
    * @param since the `version` of the last answer. Default 0, which reads all nodes
    */
   heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since?: number): Promise<Leases>
@@ -146,7 +149,11 @@ export interface Finding {
 
 /** The fence of a shard from the start of a restore until its end. Its rows may be incomplete, so nothing may use them. */
 export const CLOSED = -1
-/** Among the offers of a node, beside `CURRENT`, it says that the node can relay the calls of the outbox. */
+/** A node that has stopped or is lost holds the release back for this long. The tables then forget it. */
+export const AWAITED_MS = 3_600_000
+/** Among the offers of a node. Nodes of 0.2.0 take one without it for outdated. */
+export const LARGE_VALUES = -1
+/** Among the offers of a node, it says that the node can relay the calls of the outbox. */
 export const RELAYS = -2
 /** Likewise, it says that the database notices the end of the node's connections. Only the database itself uses it. */
 export const IS_WATCHED = -3
@@ -170,12 +177,14 @@ export interface Heartbeat {
   readonly uid: string
   readonly name: string
   readonly leaseMs: number
-  /** The spaces whose shards the node accepts, and `CURRENT` and `RELAYS` if there are any. */
+  /** The spaces whose shards the node accepts, and `LARGE_VALUES` and `RELAYS` if there are any. */
   readonly offers: readonly number[]
   readonly problem: string | null
+  /** See `ClusterRelease.accepted`. Default: 0.2. */
+  readonly release?: number
 }
 
-export interface NodeLease extends Omit<Heartbeat, 'leaseMs'> {
+export interface NodeLease extends Omit<Heartbeat, 'leaseMs' | 'release'> {
   /** An expired lease can be renewed. One that has been expired for an hour, and has no shards, counts as left. */
   readonly state: 'live' | 'expired' | 'left'
   /** The spaces from which the node is drained. */
@@ -185,6 +194,8 @@ export interface NodeLease extends Omit<Heartbeat, 'leaseMs'> {
 export interface Leases extends Pick<MemberChanges, 'version' | 'isComplete' | 'nextExpiryMs'> {
   /** The time of the database. */
   readonly nowUs: number
+  /** The release of the cluster, and the names of the nodes that hold it back. */
+  readonly release: { readonly stored: number; readonly waitingFor: readonly string[] }
   /** The nodes that have changed after `since`. A renewed lease is not a change. */
   readonly nodes: readonly NodeLease[]
   /** The requested spaces whose digests differ from the known ones. A space that does not exist has no shards. */
@@ -283,6 +294,8 @@ export interface Swept {
 
 /** All spaces at one moment. */
 export interface Snapshot {
+  /** The release of the cluster at that moment. */
+  readonly storedRelease: number
   readonly spaces: readonly (Space & { readonly name: string; readonly revision: number; readonly isClosed: boolean })[]
   list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed>
   release(): void

@@ -19,6 +19,7 @@ import { KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
 import type { KeyspaceMessages } from '../rows/keyspace-messages.ts'
 import type { FrozenRows } from '../rows/operations.ts'
 import { byHash, type Partition } from '../rows/partition.ts'
+import { clusterRelease } from '../shards/cluster-release.ts'
 import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
 import type { ShardMap } from '../shards/shard-map.ts'
 import type { Operations } from '../shards/status.ts'
@@ -147,6 +148,8 @@ export function joinKeyspace<V>(
     listener.refuse(error)
   }
   system.extension(nodeWitness).add(disk, name)
+  const release = system.extension(clusterRelease)
+  release.report(name, { stored: null, waitingFor: [], isLoading: true })
   const admit = (): void => watches.open()
   const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
   const internals = internalsOf(system)
@@ -167,6 +170,7 @@ export function joinKeyspace<V>(
       // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.
       ...(await ref.ask('health', undefined)),
       shards: latest?.shards.map(({ number, copies }) => ({ number, copies })) ?? [],
+      release: release.status,
       mapCopies: latest?.control.copies ?? [],
       transfers: latest?.transfers.map(({ source, target }) => ({ source, target })) ?? [],
       ...reportOf(await ref.ask('$loads')),

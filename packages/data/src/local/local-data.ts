@@ -34,6 +34,11 @@ export interface StoreOptions {
    * writes no scheduled backup. Set it on every node. Default false.
    */
   readonly rehearsal?: boolean
+  /**
+   * A release such as `'0.2'`. While any data node has this option, the cluster stays at that release, so that a rollback to it remains
+   * possible. Default: the cluster raises its release when all its data nodes are updated.
+   */
+  readonly keepRelease?: string | undefined
 }
 
 /** A keyspace that this node has joined, directly or as the storage of an entity type. */

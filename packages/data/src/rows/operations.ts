@@ -190,8 +190,8 @@ export interface Listing {
   readonly reverse: boolean
   readonly limit: number
   /**
-   * The page ends before a row that exceeds this size, even if it is the first. An engine includes that row, and replicas of 0.1.0
-   * ignore the limit. Default: the limit of a message.
+   * The page ends before a row that exceeds this size, even if it is the first. An engine includes that row.
+   * Default: the limit of a message.
    *
    * @internal
    */
@@ -293,7 +293,7 @@ export interface ExportPage {
   readonly isLast: boolean
   /** The revision of the fence if this is the final page, otherwise null. */
   readonly revision: number | null
-  /** The number of changes that this replica has recorded for transfers since it started. A node of 0.1.0 omits it. */
+  /** The number of changes that this replica has recorded for transfers since it started. */
   readonly recorded?: number
 }
 

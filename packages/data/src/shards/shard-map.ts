@@ -1,6 +1,8 @@
 import type { GroupView, RaftMachine } from '@troupe/strategies/consensus'
 import type { Span } from '../rows/operations.ts'
 import type { Terms } from '../rows/partition.ts'
+import type { StoredRelease } from './cluster-release.ts'
+import { releaseName, UNNAMED } from './versions.ts'
 
 /** The placement of all shards and replicas: an immutable value that the control group replicates. */
 export interface ShardMap {
@@ -8,7 +10,7 @@ export interface ShardMap {
   readonly id: string
   /** Increases with each change. */
   readonly epoch: number
-  /** Options that all nodes must share. */
+  /** Options that all nodes must share. Read the strategy with `plainTerms`. */
   readonly terms: Terms
   /** The replicas of this map itself. */
   readonly control: Group
@@ -29,9 +31,9 @@ export interface ShardMap {
   readonly unreplaced?: readonly string[]
   /** The locations of the nodes that have replicas or can get them. Absent in preview 3. */
   readonly locations?: readonly Location[]
-  /** Nodes of 0.1.0 store values above 1 MiB only once it is true. */
-  readonly allowsLargeValues?: boolean
-  /** Whether it was created with one shard, and is to get its other first shards by splits. 0.1.0 keeps the field, and ignores it. */
+  /** Absent up to 0.2.0. See `ReleaseRaise`. */
+  readonly release?: StoredRelease
+  /** Whether it was created with one shard, and is to get its other first shards by splits. */
   readonly startedWithOneShard?: true
 }
 
@@ -182,6 +184,24 @@ export function withDraining(map: ShardMap, node: string, isDraining: boolean): 
   const others = map.draining.filter((one) => one !== node)
   const unreplaced = map.unreplaced?.filter((one) => one !== node) ?? []
   return { ...map, draining: isDraining ? [...others, node] : others, unreplaced }
+}
+
+export function releaseOf({ release }: ShardMap): StoredRelease {
+  return release ?? { required: UNNAMED, enabled: UNNAMED }
+}
+
+const NEEDS = ' (needs Troupe '
+
+/** A node of 0.2.0 ignores `release`. But it refuses a map with another strategy than its own, and its error quotes that name. */
+export function withRelease(map: ShardMap, release: StoredRelease): ShardMap {
+  const replicate = `${plainTerms(map).replicate}${NEEDS}${releaseName(release.required)} or later: update this node)`
+  return { ...map, release, terms: { ...map.terms, replicate } }
+}
+
+/** The terms without the note of `withRelease`. */
+export function plainTerms({ terms, release }: ShardMap): Terms {
+  if (release === undefined) return terms
+  return { ...terms, replicate: terms.replicate.slice(0, terms.replicate.lastIndexOf(NEEDS)) }
 }
 
 /** Whether a replica is joining or leaving. */

@@ -48,6 +48,16 @@ export interface KeyspaceStatus {
   readonly nodes: readonly NodeStatus[]
 }
 
+/** The release of a cluster: the lowest one that all its data nodes must run. */
+export interface ReleaseStatus {
+  /** Such as `0.3`. The store refuses the nodes of earlier releases. */
+  readonly name: string
+  /** Whether this node runs a later release than `name`, and may still return to that one. */
+  readonly canRollBack: boolean
+  /** The names of the nodes that hold the release back: they run the earlier one, have `keepRelease`, or are offline or starting. */
+  readonly waitingFor: readonly string[]
+}
+
 export interface ZoneStatus {
   readonly name: string
   /**

@@ -1,23 +1,30 @@
 // [slow]
 import { actor, protocol } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { keyspace, memoryEngine, store } from '../index.ts'
-import { localData } from '../local/local-data.ts'
 import { FORMAT_1 } from '../testing/folder-of-format-1.ts'
 import { ASK } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
-import { CURRENT } from './versions.ts'
 
 const message =
-  /node "o" uses keyspace "rows" with a version of Troupe before 0\.1\.0.* update all nodes to 0\.1\.0 first/
+  /node "o" uses keyspace "rows" with a version of Troupe before 0\.2\.0.* update all nodes to 0\.2\.0 first/
 
-/** Starts the node `o`, whose host introduces itself as those of the oldest versions do. */
+/** Starts the node `o`, whose host introduces itself as those of 0.1.0 do. */
 async function startOutdated(cluster, minMembers) {
   await cluster.start('o', { minMembers, keyspaces: {} })
   const system = cluster.system('o')
   const Host = protocol('keyspace-host/rows')
-  const facts = { node: 'old', uid: system.uid, name: 'o', holdsCopies: true, isStarting: false, problem: null }
+  const facts = {
+    node: 'old',
+    uid: system.uid,
+    name: 'o',
+    holdsCopies: true,
+    allowsLargeValues: true,
+    isStarting: false,
+    problem: null,
+  }
   const host = actor(Host, () => ({ $introduce: () => ({ ...facts, version: null, map: null }), unhandled: () => {} }))
   system.register(Host, system.spawn(host))
   return system.uid
@@ -55,8 +62,8 @@ test('with an engine, a node takes no work while an outdated one that came first
   for (const name of 'oa')
     world.add(name, async (node) => {
       const system = await node.createSystem({ membership: { minMembers: 1 }, seeds: node.others })
-      store(system, { engine: node.outside(memoryEngine) })
-      if (name === 'o') withoutOffer(system.extension(localData).engine.lease.breakers)
+      if (name === 'a') internalsOf(system).lacksMetering = () => true
+      store(system, { engine: node.outside(memoryEngine), keepRelease: '0.2' })
       nodes[name] = { system, rows: keyspace(system, 'rows') }
     })
   const statusOfA = () => world.during(nodes.a.rows.status(ASK))
@@ -73,12 +80,3 @@ test('with an engine, a node takes no work while an outdated one that came first
   await world.advance(10_000)
   t.like((await statusOfA()).nodes, [{ name: 'a', problem: null, holdsCopies: true }])
 })
-
-function withoutOffer(breakers) {
-  const call = breakers.call.bind(breakers)
-  const outdated = (database) => ({
-    heartbeat: (beat, ...rest) =>
-      database.heartbeat({ ...beat, offers: beat.offers.filter((offer) => offer !== CURRENT) }, ...rest),
-  })
-  breakers.call = (name, work) => call(name, name === 'heartbeat' ? (database) => work(outdated(database)) : work)
-}

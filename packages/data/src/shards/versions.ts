@@ -1,52 +1,68 @@
 /*
- * The window of compatibility: a node shares data only with nodes of its own release, or of the one before it. Only this file knows
- * older nodes. A difference within the window is a named, optional part of a message, such as `lagging` in the facts of a host.
+ * The releases that may share data, and the formats that each one adds. A node works beside its own release and the one before it.
+ *
+ * A release is a number here, and does not follow `package.json`: the code between two releases already counts as the later one.
  */
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
-import { KeyspaceOptionsError, type Named, titleOf } from '../rows/errors.ts'
+import { type Named, titleOf } from '../rows/errors.ts'
 
+/** The release of this code. */
+export const CURRENT = 3
 /** The oldest release whose nodes work beside this one. */
-const OLDEST = '0.1.0'
+export const OLDEST = 2
+/** The release of all nodes and data that name none. */
+export const UNNAMED = 2
 
-/** Among the offers of a node with an engine, it says that the node runs `OLDEST` or a later release. */
-export const CURRENT = -1
+/**
+ * The formats that `OLDEST` cannot read, each with the first release that can. Code asks `ClusterRelease.allows` before it stores or
+ * sends one, and always reads the former format too.
+ */
+export const FORMATS = {
+  /** The rows of a backup in format 2, which may have any format of that release. */
+  'backup-2': 3,
+} as const
 
-interface Node {
-  readonly uid: string
-  readonly name: string
+export type Format = keyof typeof FORMATS
+
+/** The name that users see, such as `0.3`. */
+export function releaseName(release: number): string {
+  return `0.${release}`
 }
 
-/** Whether a host of the embedded store is outdated. That flag has been in its facts since `OLDEST`. */
-export function isOutdatedHost(facts: { readonly allowsLargeValues?: true }): boolean {
-  return facts.allowsLargeValues !== true
+/** @returns undefined unless this code can work as that release */
+export function releaseNamed(name: unknown): number | undefined {
+  return [OLDEST, CURRENT].find((release) => releaseName(release) === name)
 }
 
-/** Whether a node with an engine is outdated, and accepts the work of a space. */
-export function isOutdatedOffer(offers: readonly number[], space: number): boolean {
-  return offers.includes(space) && !offers.includes(CURRENT)
+/** Checks an option. @returns the expected values; null if it is valid */
+export function isRelease(value: unknown): string | null {
+  return releaseNamed(value) === undefined ? `"${releaseName(OLDEST)}" or "${releaseName(CURRENT)}"` : null
+}
+
+// Nodes before `OLDEST`
+
+/** Whether a host of the embedded store is outdated. That field has been in its facts since `OLDEST`. */
+export function isOutdatedHost(facts: { readonly broken?: unknown }): boolean {
+  return facts.broken === undefined
+}
+
+/** Whether a connected node is outdated. The tables of an engine do not show that. */
+export function isOutdatedPeer(system: ActorSystem, uid: string): boolean {
+  return internalsOf(system).lacksMetering(uid)
 }
 
 /** The cause and the way out. */
-export function describeOutdated(named: Named, { name }: Node): string {
+export function describeOutdated(named: Named, node: string): string {
+  const oldest = `${releaseName(OLDEST)}.0`
   return (
-    `node "${name}" uses ${titleOf(named)} with a version of Troupe before ${OLDEST}, which cannot work beside this one; ` +
-    `update all nodes to ${OLDEST} first, or stop all nodes and start them with this version`
+    `node "${node}" uses ${titleOf(named)} with a version of Troupe before ${oldest}, which cannot work beside this one; ` +
+    `update all nodes to ${oldest} first, or stop all nodes and start them with this version`
   )
 }
 
-/**
- * Refuses this node or an outdated host, whichever has joined the cluster later. An outdated host cannot refuse itself, so this node
- * marks it as down.
- *
- * @returns the refusal of this node; null if it continues
- */
-export function refuseLater(system: ActorSystem, named: Named, outdated: Node): KeyspaceOptionsError | null {
+/** Whether this node has joined the cluster before another one. Of a current node and an outdated one, the later is refused. */
+export function hasJoinedBefore(system: ActorSystem, other: string): boolean {
   const settled = system.members.filter(({ state }) => state !== 'joining')
-  const first = settled.find(({ uid }) => uid === system.uid || uid === outdated.uid)
-  const what = describeOutdated(named, outdated)
-  if (first?.uid !== system.uid) return new KeyspaceOptionsError(what)
-  system.log.error(`${what}. That node has joined later, and is marked as down`)
-  internalsOf(system).declareDown(outdated.uid)
-  return null
+  return settled.find(({ uid }) => uid === system.uid || uid === other)?.uid === system.uid
 }

@@ -1,4 +1,5 @@
 // What a node reports to consoles about its keyspaces and entities. All views are plain data. Nodes of older commits leave out the optional fields.
+import type { ReleaseStatus } from './status.ts'
 
 /** The report of a node about a keyspace, or about the storage of an entity type. */
 export interface KeyspaceView {
@@ -15,6 +16,8 @@ export interface KeyspaceView {
   readonly engine?: string
   /** Where this node keeps it; absent if the node holds no replicas. */
   readonly storage?: 'disk' | 'memory' | 'engine'
+  /** The same for all keyspaces of a node; null until it has read the release. */
+  readonly release?: ReleaseStatus | null
   readonly missing: number
   /** Names of the nodes that a rolling update has yet to give the keyspace. */
   readonly waitingFor?: readonly string[]

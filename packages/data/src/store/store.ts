@@ -16,7 +16,9 @@ import { backupNode } from '../local/backup-agent.ts'
 import { checkChoice } from '../local/disk-choice.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
 import { mapChanged } from '../rows/errors.ts'
-import type { KeyspaceStatus, NodeStatus, ZoneStatus } from '../shards/status.ts'
+import { clusterRelease } from '../shards/cluster-release.ts'
+import type { KeyspaceStatus, NodeStatus, ReleaseStatus, ZoneStatus } from '../shards/status.ts'
+import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { OutboxBacklog } from '../shards/views.ts'
 import { sleep } from '../time/sleep.ts'
 import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
@@ -29,6 +31,8 @@ const ZONE_RULE = '1 to 63 characters of A-Z, a-z, 0-9 and _ . : / -, such as eu
 export interface StoreStatus extends KeyspaceStatus {
   /** Each keyspace and entity type, by name. */
   readonly keyspaces: Readonly<Record<string, KeyspaceStatus>>
+  /** The release of the cluster, and whether a rollback is possible. Absent until this node has read it. */
+  readonly release?: ReleaseStatus
   /** The calls in the outbox, by type. Absent unless the engine has an outbox, and while the database does not answer. */
   readonly outbox?: readonly OutboxBacklog[]
 }
@@ -61,11 +65,12 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     memoryBytes: is.integer(64 * 1024),
     replaceAfterMs: is.number(0),
     rehearsal: is.boolean,
+    keepRelease: isRelease,
     engine: (value) =>
       typeof (value as Partial<Engine> | null)?.leaseMs === 'number' ? null : 'an engine, such as postgres(pool)',
   })
   checkChoice('store', options)
-  const { engine, rehearsal, ...replicaOptions } = options
+  const { engine, rehearsal, keepRelease, ...replicaOptions } = options
   if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
   if (typeof options.rows === 'object' && options.disk === undefined)
     throw new InvalidOptionError('store', 'rows', 'used together with "disk", which stores the snapshots', options.rows)
@@ -84,6 +89,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       engine.name,
     )
   data.defaults = { ...options }
+  system.extension(clusterRelease).kept = releaseNamed(keepRelease) ?? CURRENT
   if (rehearsal === true)
     system.log.warn(
       'this node is in a rehearsal, and runs no alarms, jobs or workflow steps; restart it without that option to end it',
@@ -132,6 +138,7 @@ export class Store {
     const keyspaces = await this.#statuses(options)
     const { engine } = this.#system.extension(localData)
     const outbox = engine === null ? null : await backlogOf(engine.lease)
+    const release = this.#system.extension(clusterRelease).status
     const all = [...keyspaces.values()]
     const sum = (count: (status: KeyspaceStatus) => number): number => all.reduce((sum, one) => sum + count(one), 0)
     return {
@@ -147,6 +154,7 @@ export class Store {
       zones: zonesIn(all),
       nodes: nodesIn(keyspaces).map(summaryOf),
       keyspaces: Object.fromEntries(keyspaces),
+      ...(release !== null && { release }),
       ...(outbox !== null && { outbox }),
     }
   }

@@ -2,8 +2,7 @@
  * The stored forms of a partition, and the tuples of its messages. Only this file knows their positions, apart from the
  * view `troupe_jobs` on PostgreSQL.
  *
- * A node of 0.1.0 may take a partition over at any time. It keeps the fields of the state and the collections that it does not know,
- * and drops the `Extras` of each job that it saves.
+ * A node of the previous release may take a partition over, so a form that it cannot read must ask `ClusterRelease.allows`.
  */
 import type { SavedError } from '../thrown.ts'
 import {
@@ -145,8 +144,6 @@ export interface State extends Totals {
   holders: readonly StoredHolder[]
   /** Present if the collection `leases` has rows. */
   hasParked?: true
-  /** The time from which leases may be parked. Absent if only a node of 0.1.0 has saved jobs. */
-  parksFromMs?: number
   /** The answer to `next`. */
   next: NextTuple
   /** The numbers of completed jobs and of failed attempts, ever. */

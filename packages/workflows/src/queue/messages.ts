@@ -1,4 +1,4 @@
-// The contract between a queue's clients and its entities. A node of 0.1.0 ignores the fields that it does not know.
+// The contract between a queue's clients and its entities.
 import { hash32 } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
 import type { Backoff } from '../options.ts'
@@ -154,7 +154,7 @@ export type Cursor = string | number
 
 export interface Page {
   readonly jobs: readonly JobInfo[]
-  /** For each job, the position at which it was added. Absent from a node of 0.1.0. */
+  /** For each job, the position at which it was added. Absent for completed jobs. */
   readonly places?: readonly number[]
   readonly next: Cursor | null
 }
@@ -181,7 +181,7 @@ export interface LeasedJob extends JobName {
   /** Both absent for a job that has never stalled. */
   readonly stalls?: number
   readonly isSuspect?: boolean
-  /** Whether one more solitary stall makes it a dead letter. Also absent from a node of 0.1.0. */
+  /** Whether one more solitary stall makes it a dead letter. */
   readonly isDecisive?: boolean
   readonly priority?: number
   readonly starts?: number
@@ -254,8 +254,6 @@ export interface PartitionMessages {
   exchange: (request: Exchange) => Exchanged
   /** Workers follow it. */
   next: () => NextTuple
-  /** For nodes of 0.1.0: a page of dead letters, the latest first. */
-  dead: (before: number | undefined) => readonly (readonly [number: number, job: DeadJob<Uint8Array>])[]
   /** The last failures of the latest dead letters. */
   causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean

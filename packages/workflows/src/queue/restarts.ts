@@ -33,8 +33,8 @@ export class Restarts {
   }
 
   /** Call it for each leased job, and `leave` when its attempt ends. @returns whether the job starts now; otherwise `start` is called later */
-  enter(job: LeasedJob, maxStalls: number, start: () => void): boolean {
-    const { token, stalls = 0, isSuspect = false, isDecisive = stalls >= maxStalls } = job
+  enter(job: LeasedJob, start: () => void): boolean {
+    const { token, stalls = 0, isSuspect = false, isDecisive = false } = job
     const scheduler = this.#system.extension(restartScheduler)
     const entry: Entry = { restart: null, work: stalls === 0 ? scheduler.begin(null) : null, stopWaiting: null }
     this.#entries = renewed(this.#entries).set(token, entry)

@@ -344,9 +344,8 @@ export class Worker {
   #admit(runs: readonly Run[]): void {
     this.#unstarted = renewed(this.#unstarted)
     for (const run of runs) this.#unstarted.add(run)
-    const { maxStalls } = this.#queue.options.settings
     const startsNow = (run: Run): boolean =>
-      this.#stopping !== null || run.link.restarts.enter(run.job, maxStalls, () => this.#start([run]))
+      this.#stopping !== null || run.link.restarts.enter(run.job, () => this.#start([run]))
     this.#start(runs.filter(startsNow))
   }
 

@@ -143,7 +143,6 @@ export type Outcome = Pick<RunState, 'status' | 'result' | 'error' | 'isTerminat
 /** The protocol of a workflow's entities. The key decides which messages an entity handles. */
 export interface RunMessages {
   $start: (start: Start) => boolean
-  /** A message of its own, because a node of 0.1.0 would ignore the plan. */
   $startPlanned: (start: PlannedStart) => Started
   $delayEnded: () => void
   $granted: (request: SlotRequest) => void

@@ -69,7 +69,7 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
       }
       await serve()
     }),
-    // A run does not release its slot if it ends on a node of 0.1.0, or if a restore replaces it.
+    // A run does not release its slot if a restore replaces it.
     $checkSlots: finishing(async () => {
       const checked = await holders.list({ start: state.nextChecked, limit: CHECKED_HOLDERS + 1 })
       state.nextChecked = checked[CHECKED_HOLDERS]?.key ?? ''

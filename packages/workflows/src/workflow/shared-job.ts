@@ -11,8 +11,8 @@ type Perform = (number: number, permit: Permit) => Promise<() => unknown>
 /**
  * One job for the first attempts of many parallel steps, because each write of an entity repeats all of its jobs.
  *
- * These steps are saved as `parked`. After a crash or a move, the job only starts a turn, which gives each of them a job of its own, also
- * on a node of 0.1.0. So further crashes are counted for each step.
+ * These steps are saved as `parked`. After a crash or a move, the job only starts a turn, which gives each of them a job of its own.
+ * So further crashes are counted for each step.
  */
 export class SharedJob {
   /** The entries whose attempts it has taken, and not ended. */

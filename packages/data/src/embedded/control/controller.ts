@@ -20,6 +20,7 @@ import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
 import { type PlanOptions, placed } from './placement.ts'
+import { ReleaseRaise } from './release-raise.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 import { withLocations } from './topology.ts'
 
@@ -40,6 +41,7 @@ const EMPTIED_MS = 10_000
  */
 export class Controller {
   readonly checksums: Checksums
+  readonly release: ReleaseRaise
   readonly #system: ActorSystem
   readonly #options: ControllerOptions
   readonly #log: Logger
@@ -59,6 +61,7 @@ export class Controller {
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
     this.checksums = new Checksums(system, options, log)
+    this.release = new ReleaseRaise(system, options.name)
     this.#moves = new Moves(options, log)
     this.#splitMerge = new SplitMerge(system, options, (source, error) => {
       this.#moves.failed(source, error)
@@ -169,7 +172,8 @@ export class Controller {
       ? this.#leaders.withFirstLeaders(this.#withShards(located, hosts, options))
       : placed(located, options)
     const awaited = [...nodesOf(planned)].filter((node) => !options.lost.has(node))
-    const next = withLargeValues(withNames(withReplicaCount(planned, hosts, awaited), hosts))
+    const named = withNames(withReplicaCount(planned, hosts, awaited), hosts)
+    const next = this.release.step(named, hosts, mayBootstrap)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -245,11 +249,6 @@ function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: re
   if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
   const areAll = awaited.every((node) => following.some((host) => host.node === node))
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
-}
-
-/** Sets the flag that the previous release waits for. */
-function withLargeValues(map: ShardMap): ShardMap {
-  return map.allowsLargeValues === true || map.shards.length === 0 ? map : { ...map, allowsLargeValues: true }
 }
 
 /** @returns the same map if it already has the names of its nodes */

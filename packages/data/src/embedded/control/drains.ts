@@ -1,7 +1,7 @@
 import { type ActorSystem, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf, withLag } from '@troupe/core/internal'
 
-/** A node registers this when it or another node starts the first job of an entity type. Nodes of 0.1.0 never do, so their shards move immediately. */
+/** A node registers this when it or another node starts the first job of an entity type. */
 export interface Draining {
   /** See `ShardListener.drain`. */
   $drain: (shard: number) => boolean

@@ -38,8 +38,14 @@ export interface HostFacts {
   readonly zone: string | null
   /** See `Location`. */
   readonly machine: string | null
-  /** See `isOutdatedHost`. */
-  readonly allowsLargeValues?: true
+  /** Nodes of 0.2.0 take a host without it for outdated. */
+  readonly allowsLargeValues: true
+  /** See `ClusterRelease.accepted`. This field and the next two are absent in 0.2.0. */
+  readonly release?: number
+  /** The release that its saved map requires. */
+  readonly savedRelease?: number
+  /** Whether any keyspace of its node waits for a node to accept the release. */
+  readonly awaitsRelease?: boolean
   /** The number of replicas that its program requests. */
   readonly copies: number
   /** See `LeaderOptions`. */
@@ -50,10 +56,10 @@ export interface HostFacts {
   readonly isStopping: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind: readonly number[]
-  /** The numbers of the groups whose replica on that node has stopped itself. Absent in 0.1.0. */
-  readonly broken?: readonly number[]
-  /** The replicas on other nodes that lag behind its leaders. Absent in 0.1.0. */
-  readonly lagging?: readonly LaggingReplica[]
+  /** The numbers of the groups whose replica on that node has stopped itself. */
+  readonly broken: readonly number[]
+  /** The replicas on other nodes that lag behind its leaders. */
+  readonly lagging: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
   readonly isStalled: boolean
   /** The revisions of its replicas. */

@@ -20,6 +20,8 @@ import { dataIn } from './traces.ts'
 export class Folder {
   /** The logs in the same folder. */
   readonly logs: NodeLogs
+  /** Whether no keyspace had data on this disk at `open`. */
+  wasUnused = false
   readonly #disk: Disk
   readonly #room: Disk['room']
   readonly #logger: Logger
@@ -82,6 +84,7 @@ export class Folder {
     if (stored?.isDiscarding === true) await this.#removeFiles(/\.(groups|snapshot)\.\w+$/, this.#marker)
     const files = await this.#disk.list()
     const record = stored?.map == null ? await this.#create(stored, node, files) : await this.#check(stored, files)
+    this.wasUnused = !files.some((file) => file.startsWith(MARKER))
     this.#hasMarker = files.includes(this.#marker)
     await this.#mark(record)
     this.#record = record

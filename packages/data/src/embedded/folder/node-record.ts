@@ -1,5 +1,6 @@
 import type { Disk } from '@troupe/core'
 import type { ShardMap } from '../../shards/shard-map.ts'
+import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import type { LogRange } from './log-range.ts'
 import { RecordFile } from './record-file.ts'
 
@@ -34,8 +35,6 @@ export interface CompactedReplica {
   readonly revision: number
 }
 
-const FORMAT = 2
-
 /** The prefix of a keyspace's marker file. The keyspace's name follows. */
 export const MARKER = 'store-has.'
 
@@ -44,8 +43,9 @@ export function stemOf(keyspace: string): string {
   return `keyspace-${keyspace}`
 }
 
+/** From 2 on, the format of a record is the release that its map requires, so that no older version opens the folder. */
 export function nodeRecordFile(disk: Disk, keyspace: string): RecordFile<NodeRecord> {
-  return new RecordFile(disk, `${stemOf(keyspace)}.node`, FORMAT)
+  return new RecordFile(disk, `${stemOf(keyspace)}.node`, CURRENT, ({ map }) => map?.release?.required ?? UNNAMED)
 }
 
 /** The names of the keyspaces and entity types that have files in a folder. */

@@ -11,14 +11,16 @@ export class RecordFile<T> {
   readonly name: string
   readonly #disk: Disk
   readonly #format: number
+  readonly #formatOf: (value: T) => number
   /** A file can be open only once, and cannot be replaced meanwhile. */
   readonly #serial = new Serial()
 
-  /** @param format the one that it writes. It also reads earlier ones */
-  constructor(disk: Disk, name: string, format: number) {
+  /** @param format the newest one that it reads @param formatOf the one in which it writes a value */
+  constructor(disk: Disk, name: string, format: number, formatOf: (value: T) => number = () => format) {
     this.#disk = disk
     this.name = name
     this.#format = format
+    this.#formatOf = formatOf
   }
 
   /** @returns null if the file does not exist @throws {NewerFormatError | CorruptFolderError} */
@@ -68,7 +70,7 @@ export class RecordFile<T> {
     const bytes = new Uint8Array(HEAD_BYTES + encoded.length)
     bytes.set(encoded, HEAD_BYTES)
     const head = new DataView(bytes.buffer)
-    head.setUint16(6, this.#format)
+    head.setUint16(6, this.#formatOf(value))
     head.setUint32(0, checksum(bytes))
     const next = `${this.name}.next`
     const file = await this.#disk.open(next)

@@ -9,7 +9,10 @@ import {
   protocol,
   Serial,
 } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
+import { clusterRelease } from '../../shards/cluster-release.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
+import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { Folder } from './folder.ts'
 import { keyspacesIn, MARKER } from './node-record.ts'
 import { evidenceOf, type Trace, traceOf } from './traces.ts'
@@ -39,6 +42,18 @@ export interface WitnessReport {
 
 export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
 
+/** A witness also registers under this protocol if its node accepts that release. */
+function acceptingProtocol(release: number): Protocol<Witness> {
+  return protocol<Witness>(`troupe/store-witness/${release}`)
+}
+
+/** The names of the members with a store that do not accept `CURRENT`, whichever keyspaces they have. */
+export function membersBehind(system: ActorSystem): readonly string[] {
+  const behind = new Set(system.findAll(Witness).map(nodeOf))
+  for (const witness of system.findAll(acceptingProtocol(CURRENT))) behind.delete(nodeOf(witness))
+  return system.members.filter(({ uid }) => behind.has(uid)).map(({ name }) => name)
+}
+
 /** A program is assumed to have joined all its keyspaces when it has joined none for this long. */
 const JOINING_MS = 2_000
 export const RIVAL = 'promised another proposal'
@@ -57,7 +72,9 @@ export class NodeWitness {
   constructor(system: ActorSystem) {
     this.#system = system
     if (system.members.length === 0) return
+    const { kept } = system.extension(clusterRelease)
     const behaviour = actor(Witness, (ctx) => {
+      for (let release = UNNAMED + 1; release <= kept; release++) ctx.register(acceptingProtocol(release))
       ctx.register(Witness)
       return {
         unjoined: () => {

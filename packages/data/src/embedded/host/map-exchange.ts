@@ -1,6 +1,8 @@
 import type { Ref } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
+import { KeyspaceOptionsError } from '../../rows/errors.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import { isOutdatedHost, refuseLater } from '../../shards/versions.ts'
+import { describeOutdated, hasJoinedBefore, isOutdatedHost } from '../../shards/versions.ts'
 import { replaces } from '../control/bootstrap.ts'
 import { type MapVersion, versionOf } from '../control/hosts.ts'
 import type { EndedReplica } from '../replicas/replicas.ts'
@@ -49,10 +51,9 @@ export class MapExchange {
 
   /** @returns whether the host may have news for the controller */
   meet(host: Met): boolean {
-    const { system, options, peers, map, identity } = this.#node
+    const { peers, map, identity } = this.#node
     if (isOutdatedHost(host)) {
-      const refusal = identity.refusal === null ? refuseLater(system, options, host) : null
-      if (refusal !== null) this.#admission.refuse(refusal)
+      if (identity.refusal === null) this.#refuseLater(host)
       return false
     }
     const wasCurrent = peers.isCurrent(host.ref, versionOf(map.latest))
@@ -62,9 +63,18 @@ export class MapExchange {
     return !wasCurrent || host.map !== null
   }
 
+  /** Refuses this node or an outdated host. That host cannot refuse itself, so this node marks it as down. */
+  #refuseLater({ uid, name }: Met): void {
+    const { system, options } = this.#node
+    const what = describeOutdated(options, name)
+    if (!hasJoinedBefore(system, uid)) return void this.#admission.refuse(new KeyspaceOptionsError(what))
+    system.log.error(`${what}. That node has joined later, and is marked as down`)
+    internalsOf(system).declareDown(uid)
+  }
+
   /** Adopts a newer map, and sends it to the other hosts if this one leads. */
   adopt(next: ShardMap): void {
-    const { map, identity, bootstrap, listener, replicas, peers } = this.#node
+    const { map, identity, bootstrap, listener, replicas, peers, controller, report } = this.#node
     const old = map.latest
     if (identity.standing === 'waiting' || identity.standing === 'refused' || !replaces(next, old)) return
     try {
@@ -75,6 +85,7 @@ export class MapExchange {
     }
     if (old === null) bootstrap.rollout.firstMap(next)
     map.replace(next)
+    controller.release.observe(next, () => report.hosts)
     listener.follow(next)
     map.save()
     if (replicas.leads(0)) peers.tell(next)

@@ -97,7 +97,7 @@ export class Peers {
   isCurrent({ id }: Ref<HostMessages>, known: MapVersion | null): boolean {
     const host = this.#known.get(id)
     if (host === undefined) return false
-    const { version, isStarting, behind, lagging = [], problem, moves } = host
+    const { version, isStarting, behind, lagging, problem, moves } = host
     const isSteady = !isStarting && behind.length + lagging.length + moves.length === 0 && problem === null
     return isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
   }

@@ -1,5 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
+import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
+import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
 import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
 import { isGettingShards } from '../control/first-shards.ts'
@@ -17,6 +19,7 @@ export class HostReport {
   readonly #options: HostOptions
   readonly #parts: HostNode
   readonly #readiness: Readiness
+  readonly #release: ClusterRelease
   readonly #capacity: Capacity
   readonly #diskSpace: DiskSpace | null
 
@@ -25,6 +28,7 @@ export class HostReport {
     this.#options = options
     this.#parts = parts
     this.#readiness = new Readiness(system, options.disk !== null, options.replicate.neededCopies)
+    this.#release = system.extension(clusterRelease)
     this.#capacity = system.extension(capacity)
     this.#capacity.add(() => parts.replicas.footprint)
     this.#diskSpace = options.diskMeter === null ? null : diskSpaceOf(system, options.diskMeter)
@@ -44,6 +48,9 @@ export class HostReport {
       zone,
       machine: machineOf(address),
       allowsLargeValues: true,
+      release: this.#release.accepted,
+      savedRelease: map.saved?.release?.required ?? UNNAMED,
+      awaitsRelease: this.#awaitsRelease,
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,
@@ -135,6 +142,12 @@ export class HostReport {
     const { replicas, map } = this.#parts
     if (!this.#isAdmitted || !map.hasShards || replicas.isStarting) return null
     return this.#readiness.waiting(map.latest!, this.hosts, this.#parts.peers.hasMetAll)
+  }
+
+  get #awaitsRelease(): boolean {
+    const release = this.#release
+    if (release.required === CURRENT) return false
+    return release.waitingFor.length > 0 || (release.isLoading && this.#parts.identity.folder?.wasUnused !== true)
   }
 
   get #isAdmitted(): boolean {

@@ -46,7 +46,8 @@ export class Upkeep {
     const { replicas, peers, feeds, controller, bootstrap, map } = this.#node
     const hasWork = replicas.hasWork(2 * POLL_MS) || !this.#isSteady
     if (hasWork) peers.wake()
-    const hasWaiters = feeds.hasWaiters || controller.isBusy || bootstrap.rollout.isUndecided
+    const hasWaiters =
+      feeds.hasWaiters || controller.isBusy || controller.release.isBusy || bootstrap.rollout.isUndecided
     return hasWork || hasWaiters || peers.needPolling(versionOf(map.latest))
   }
 
@@ -74,6 +75,7 @@ export class Upkeep {
     const isWaiting = !map.hasShards && identity.refusal === null
     if (isWaiting || peers.isAnyDeciding) peers.ask(versionOf(map.latest))
     this.#admission.reportProblem()
+    controller.release.observe(map.latest ?? map.stored, () => report.hosts)
     if (identity.standing !== 'admitted') return
     const { hosts } = report
     const overdue = bootstrap.observe(hosts, map.latest)

@@ -228,8 +228,9 @@ export class MemoryEngine implements Engine {
       ),
       diagnose: query(() => []),
       freeze: query(() => {
-        const { spaces, shards } = copyOf(this.#tables)
+        const { spaces, shards, members } = copyOf(this.#tables)
         return {
+          storedRelease: members.release,
           spaces: [...spaces].map(([name, space]) => {
             const all = shards.get(space.id)!
             const revision = Math.max(...all.map(({ revision }) => revision))

@@ -1,5 +1,6 @@
 import type { MemberChanges, Renewal } from '@troupe/core/internal'
-import type { Heartbeat, Leases, NodeLease } from '../engine.ts'
+import { CURRENT, UNNAMED } from '../../shards/versions.ts'
+import { AWAITED_MS, type Heartbeat, type Leases, type NodeLease } from '../engine.ts'
 
 /** A lease that has ended this recently is still reported as the next expiry. */
 const RECENT_MS = 100
@@ -56,6 +57,10 @@ export interface Moment {
 
 /** The tables of the engine in memory that list members, their registrations, and the leases of nodes. */
 export class MemoryMembers {
+  /** The release of the cluster. */
+  release: number = UNNAMED
+  /** The time of the latest heartbeat of each node that does not accept `CURRENT`, by uid. */
+  #behind = new Map<string, number>()
   #members = new VersionedRows<MemberChanges['members'][number]>()
   #registrations = new VersionedRows<MemberChanges['registrations'][number]>()
   #nodes = new VersionedRows<NodeLease>()
@@ -76,6 +81,8 @@ export class MemoryMembers {
     copy.#serials = new Map(this.#serials)
     copy.#versions = new Set(this.#versions)
     copy.#version = this.#version
+    copy.release = this.release
+    copy.#behind = new Map(this.#behind)
     return copy
   }
 
@@ -122,7 +129,7 @@ export class MemoryMembers {
       this.#registrations.set(`${uid} ${row.protocol}`, { ...row, uid }, this.#next(moment))
   }
 
-  heartbeat({ leaseMs, ...node }: Heartbeat, since: number, moment: Moment): Omit<Leases, 'spaces'> {
+  heartbeat({ leaseMs, release = UNNAMED, ...node }: Heartbeat, since: number, moment: Moment): Omit<Leases, 'spaces'> {
     const { uid, offers, problem } = node
     const nodes = this.#nodes
     const own = nodes.byKey.get(uid)
@@ -137,8 +144,23 @@ export class MemoryMembers {
       isComplete,
       nextExpiryMs: this.#nodeLeases.nextMs(moment.nowMs),
       nowUs: moment.nowUs,
+      release: this.#raiseRelease(node, release, moment),
       nodes: nodes.after(isComplete ? 0 : since).filter(({ state }) => !isComplete || state !== 'left'),
     }
+  }
+
+  #raiseRelease(node: Pick<Heartbeat, 'uid' | 'name'>, accepted: number, { nowMs }: Moment): Leases['release'] {
+    if (this.release === CURRENT) return { stored: CURRENT, waitingFor: [] }
+    if (accepted < CURRENT) this.#behind.set(node.uid, nowMs)
+    const waitingFor: string[] = []
+    for (const [uid, seenMs] of this.#behind) {
+      const { name, state } = this.#nodes.byKey.get(uid)!
+      const isReplaced = name === node.name && accepted >= CURRENT
+      if (state !== 'live' && (isReplaced || nowMs - seenMs > AWAITED_MS)) this.#behind.delete(uid)
+      else waitingFor.push(name)
+    }
+    if (waitingFor.length === 0) this.release = CURRENT
+    return { stored: this.release, waitingFor }
   }
 
   changeNode(uid: string, change: (node: NodeLease) => Partial<NodeLease>, moment: Moment): void {

@@ -12,9 +12,8 @@ import { type ActorRef, internalsOf, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
-import { CURRENT } from '../../shards/versions.ts'
 import { sleep } from '../../time/sleep.ts'
-import { type Engine, type Heartbeat, type Move, RELAYS } from '../engine.ts'
+import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '../engine.ts'
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
 import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
 import { Lease } from './lease.ts'
@@ -238,8 +237,15 @@ export class EngineNode {
       .filter(({ isOpen, isOffered }) => isOpen && isOffered)
       .map(({ id }) => id)
       .filter((id) => !withheld.includes(id))
-    if (offers.length > 0) offers.push(CURRENT, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]))
-    return { uid, name, leaseMs: engine.leaseMs, offers, problem: breakers.problem }
+    if (offers.length > 0) offers.push(LARGE_VALUES, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]))
+    return {
+      uid,
+      name,
+      leaseMs: engine.leaseMs,
+      offers,
+      problem: breakers.problem,
+      release: this.lease.release.accepted,
+    }
   }
 
   async #heartbeat(): Promise<void> {
@@ -261,6 +267,9 @@ export class EngineNode {
     const answer = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, known, peers.version))
 
     this.lease.apply(answer, sentMs)
+    const { stored, waitingFor } = answer.release
+    for (const { name } of spaces)
+      this.lease.release.report(name, { stored: { required: stored, enabled: stored }, waitingFor })
     this.#nextExpiryMs = answer.nextExpiryMs
     const changed = new Map(answer.spaces.map((space) => [space.id, space]))
     const applied = Promise.all(spaces.map((space) => space.apply(changed.get(space.id))))

@@ -4,9 +4,9 @@ import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
-import { describeOutdated, isOutdatedOffer } from '../../shards/versions.ts'
+import { describeOutdated, hasJoinedBefore } from '../../shards/versions.ts'
 import type { KeyspaceView } from '../../shards/views.ts'
-import { CLOSED, type Leases, type OwnedShard, type Space } from '../engine.ts'
+import { CLOSED, type Leases, type NodeLease, type OwnedShard, type Space } from '../engine.ts'
 import type { CallKind } from '../outbox.ts'
 import { engineStatus } from './engine-status.ts'
 import type { Lease } from './lease.ts'
@@ -57,9 +57,6 @@ export abstract class EngineSpace {
   #shards: readonly OwnedShard[] | null = null
   /** The result of `candidates`, and its input. */
   #offering: { readonly census: Census; readonly uids: readonly string[] } | null = null
-  /** The result of `#outdated`, and its input. */
-  #checked: { readonly census: Census; readonly outdated: string | null } | null = null
-  #wasFirst = false
 
   constructor(lease: Lease, { name, partition, shards, takes }: SpaceOptions) {
     this.lease = lease
@@ -153,22 +150,19 @@ export abstract class EngineSpace {
     return this.#refusal === null && phase === 'running' && isConnected && clock.isCompared && !this.#yields
   }
 
-  /** Describes an outdated node that accepts the work of this space; null without one. */
-  get #outdated(): string | null {
-    if (!this.isOpen) return null
-    const { id } = this
-    const { census } = this.lease.peers
-    if (this.#checked?.census !== census) {
-      const node = [...census.live.values()].find(({ offers }) => isOutdatedOffer(offers, id))
-      this.#checked = { census, outdated: node === undefined ? null : describeOutdated(this, node) }
-    }
-    return this.#checked.outdated
+  /** The outdated nodes that accept the work of this space. */
+  get #outdatedNodes(): readonly NodeLease[] {
+    return this.isOpen ? this.lease.peers.outdated.filter(({ offers }) => offers.includes(this.id)) : []
   }
 
-  /** Whether an outdated node was there first. The database cannot exclude one that comes later, which is only reported. */
+  get #outdated(): string | null {
+    const [node] = this.#outdatedNodes
+    return node === undefined ? null : describeOutdated(this, node.name)
+  }
+
+  /** Whether an outdated node was there first. Until the release is raised, one that comes later is only reported. */
   get #yields(): boolean {
-    if (this.#shards !== null && this.#outdated === null) this.#wasFirst = true
-    return !this.#wasFirst && this.#outdated !== null
+    return this.#outdatedNodes.some(({ uid }) => !hasJoinedBefore(this.lease.system, uid))
   }
 
   /** The nodes that should do that work, in order. Drained nodes do so only while there is no other. */
@@ -253,7 +247,8 @@ export abstract class EngineSpace {
       return { number: shard, copies: owner === null ? [] : [{ node: owner }] }
     })
     const problem = this.problem ?? this.lease.clock.problem
-    return { ...this.status(), shards, engine: this.lease.engine.name, problem, waiting: this.#waiting }
+    const { engine, release } = this.lease
+    return { ...this.status(), shards, engine: engine.name, release: release.status, problem, waiting: this.#waiting }
   }
 }
 

@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { type Breakers, breakersOf } from '../breakers.ts'
 import type { Engine, Leases } from '../engine.ts'
@@ -19,6 +20,7 @@ export class Lease {
   readonly clock: ClusterClock
   readonly breakers: Breakers
   readonly peers: Peers
+  readonly release: ClusterRelease
   /** Whether a database lists the members. Then links open on demand, and nodes learn of each other from the tables. */
   readonly hasTable: boolean
   /**
@@ -42,6 +44,7 @@ export class Lease {
     this.hasTable = internalsOf(system).hasMemberTable
     this.clock = clusterClockOf(system)
     this.breakers = breakersOf(system, engine)
+    this.release = system.extension(clusterRelease)
     this.peers = new Peers(system, engine)
   }
 

@@ -1,5 +1,6 @@
-import type { ActorSystem, Member } from '@troupe/core'
+import type { ActorSystem, Member, Peer } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { isOutdatedPeer } from '../../shards/versions.ts'
 import type { Engine, Leases, NodeLease } from '../engine.ts'
 
 /** The nodes of the engine, compared with the members of the cluster. */
@@ -37,13 +38,18 @@ export class Peers {
   /** The members that have refused a connection of this node because of their options: the reason, by uid. */
   readonly #mismatched = new Map<string, string>()
   #mismatch: string | null = null
+  /** The uids of the outdated nodes to which this node has had a link. */
+  readonly #outdated = new Set<string>()
 
   constructor(system: ActorSystem, engine: Engine) {
     this.#system = system
     this.#engine = engine
     this.#hasTable = internalsOf(system).hasMemberTable
     this.#connectedMs = system.clock.now()
+    for (const peer of system.peers) this.#checkVersion(peer)
     system.events.subscribe((event) => {
+      if (event.type === 'peer-up') this.#checkVersion(event.peer)
+      if (event.type === 'peer-down') this.#outdated.delete(event.peer.uid)
       if (event.type === 'member-down' || event.type === 'member-reachable') this.#mismatched.delete(event.member.uid)
       if (event.type === 'link-refused' && this.#hasTable && MISMATCHES.includes(event.code))
         this.#refusedAt(event.peer, event.message)
@@ -81,6 +87,15 @@ export class Peers {
   /** The reason why this node leaves all shards to members that refuse its connections; null if it does not. */
   get mismatch(): string | null {
     return this.#mismatch
+  }
+
+  /** The running nodes whose release cannot work beside this one. */
+  get outdated(): readonly NodeLease[] {
+    return [...this.#outdated].flatMap((uid) => this.census.live.get(uid) ?? [])
+  }
+
+  #checkVersion({ uid, role }: Peer): void {
+    if (role !== 'client' && isOutdatedPeer(this.#system, uid)) this.#outdated.add(uid)
   }
 
   /** Call it before a heartbeat, whose offers depend on it. */

@@ -1,6 +1,7 @@
 import type { Finding } from '../engine.ts'
 import { MATERIALIZING_FUNCTIONS } from './materialized.ts'
 import { type Queries, WAYS_OUT } from './queries.ts'
+import { SCHEMA_FORMAT } from './release.ts'
 import { FUNCTIONS_OF_SCHEMA } from './statements.ts'
 
 /** The oldest major version on which the tests have run. */
@@ -51,7 +52,7 @@ const FACTS = `
 /**
  * Implements `Database.diagnose`.
  *
- * @param migrations the steps to the newest format that this version knows @param formatOf reads the format of the tables
+ * @param migrations the steps that create the tables @param formatOf reads the format of the tables
  */
 export async function diagnose(
   queries: Queries,
@@ -102,7 +103,7 @@ export async function diagnose(
     })
   if (lacking.length > 0) return findings
   const format = await formatOf()
-  const known = migrations.length
+  const known = SCHEMA_FORMAT
   const created = migrations
     .slice(0, Math.max(1, format))
     .join()

@@ -29,6 +29,7 @@ import { keyspaceContract } from '../keyspace.contract.ts'
 import { EngineNode } from '../node/engine-node.ts'
 import { EngineShards } from '../node/engine-shards.ts'
 import { postgres, schemaSql } from './postgres.ts'
+import { raiseRelease } from './release.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
 const RENEWAL = {
@@ -885,9 +886,9 @@ slowTest('a newer format is refused by running and by starting nodes, and a fore
   const schema = newSchema()
   const running = await nodeOf(t, poolOf(), { schema })
   await running.ask('x', 'add')
-  await admin.query(`INSERT INTO ${schema}.troupe_format VALUES (2)`)
+  await admin.query(`INSERT INTO ${schema}.troupe_format VALUES (3)`)
   for (const node of [running, await nodeOf(t, poolOf(), { schema })]) {
-    await node.fails(/newer version of Troupe in format 2/)
+    await node.fails(/newer version of Troupe in format 3/)
     t.like(await t.throwsAsync(node.ask('x', 'add')), {
       outcome: 'not-sent',
       cause: { cause: { code: 'NEWER_FORMAT' } },
@@ -896,6 +897,29 @@ slowTest('a newer format is refused by running and by starting nodes, and a fore
   await admin.query('CREATE SCHEMA taken; CREATE TABLE taken.troupe_rows (n integer)')
   await (await nodeOf(t, poolOf(), { schema: 'taken' })).fails(/"troupe_rows" already exists; choose another schema/)
 })
+
+slowTest(
+  'an old node that joins during the raise of the release prevents it, until it has been gone for an hour',
+  async (t) => {
+    const schema = newSchema()
+    await admin.query(schemaSql({ schema }))
+    const [old, raiser] = [await poolOf().connect(), await poolOf().connect()]
+    t.teardown(() => [old, raiser].map((client) => client.release()))
+    const queries = { run: async (text, values) => (await raiser.query(text, values)).rows?.[0]?.result }
+    const raise = () => raiseRelease(queries, schema, { uid: 'new', release: 3 }, 1)
+
+    await old.query(`BEGIN; SELECT ${schema}.troupe_heartbeat('old', 'o', 5000, '{}', NULL, '{}', 0)`)
+    const racing = raise()
+    while ((await old.query('SELECT unnest(pg_blocking_pids($1))', [raiser.processID])).rowCount === 0);
+    await old.query('COMMIT')
+    t.like(await racing, { stored: 2 })
+
+    await old.query(`SELECT ${schema}.troupe_leave('old')`)
+    t.deepEqual(await raise(), { stored: 2, waitingFor: ['o'] })
+    await old.query(`UPDATE ${schema}.troupe_nodes SET until = until - interval '61 min'`)
+    t.deepEqual(await raise(), { stored: 3, waitingFor: [] })
+  },
+)
 
 slowTest('tables that vanish are reported, and are not created again', async (t) => {
   const schema = newSchema()

@@ -3,6 +3,7 @@ import type { MemberChanges, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, Settlement, StoredRow } from '../../rows/operations.ts'
 import { storedRow } from '../../rows/row.ts'
+import { CURRENT } from '../../shards/versions.ts'
 import { membershipOf } from '../breakers.ts'
 import type {
   Backlog,
@@ -33,6 +34,7 @@ import { isLease } from '../scheduler.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { diagnose } from './diagnosis.ts'
 import { codeOf, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
+import { raiseRelease, releaseOfFormat } from './release.ts'
 import { DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, scriptOf, stepOf } from './schema.ts'
 import {
   BINDINGS,
@@ -204,6 +206,7 @@ class PostgresDatabase implements Database {
   /** Whether heartbeats take the lock that shows the end of this process. */
   #locks: boolean
   #isMigrated = false
+  #hasWarnedOfRaise = false
   /** Whether `text` can store every character. Only a node with an outbox finds out. */
   #isUnicode = false
 
@@ -235,14 +238,25 @@ class PostgresDatabase implements Database {
     }
     const { format, members, registrations, ...changes } = await this.#call<Answer>(
       'members',
-      ...[uid, json({ name, address, roles, appVersion }), state, upNumber, renewal.serial, leaseMs, downsExpired],
+      ...[
+        uid,
+        json({ name, address, roles, appVersion, release: CURRENT }),
+        state,
+        upNumber,
+        renewal.serial,
+        leaseMs,
+        downsExpired,
+      ],
       ...[registered.map(({ protocol }) => json(protocol)), registered.map(({ actors }) => json(actors))],
       ...[renewal.replacesAll, renewal.since, renewal.followed?.map(json), renewal.added.map(json)],
     )
     this.#checkFormat(format)
     return {
       ...changes,
-      members: members.map(({ info, ...row }) => ({ ...JSON.parse(info), ...row })),
+      members: members.map(({ info, ...row }) => {
+        const { release, ...described } = JSON.parse(info)
+        return { ...described, ...row }
+      }),
       registrations: registrations.map(([uid, protocol, actors]) => {
         return { uid, protocol: JSON.parse(protocol), actors: JSON.parse(actors) }
       }),
@@ -275,8 +289,8 @@ class PostgresDatabase implements Database {
   }
 
   async #migratePart(part: Part): Promise<void> {
-    for (let format = await this.#format(part); format !== part.steps.length; ) {
-      this.#checkFormat(format, part)
+    let format = await this.#format(part)
+    while (format < part.steps.length) {
       const step = format < 0 ? `CREATE SCHEMA ${this.#quoted}` : stepOf(part, format)
       const duplicate = await this.#queries.run(step).then(
         () => null,
@@ -290,6 +304,7 @@ class PostgresDatabase implements Database {
       if (duplicate !== null && format === previous)
         throw new EngineError('schema', `${this.#title}: ${duplicate.message}; choose another schema`, duplicate)
     }
+    this.#checkFormat(format, part)
   }
 
   /** @returns 0 for a schema without the part, and -1 without the schema */
@@ -308,17 +323,14 @@ class PostgresDatabase implements Database {
     )
   }
 
-  #checkFormat(format: number, { table, steps }: Part = this.#parts[0]!): void {
-    if (format > steps.length) throw new NewerFormatError(`${this.#schema}.${table}`, format, steps.length)
+  #checkFormat(format: number, { table, steps, newest = steps.length }: Part = this.#parts[0]!): void {
+    if (format > newest) throw new NewerFormatError(`${this.#schema}.${table}`, format, newest)
   }
 
-  async heartbeat(
-    { uid, name, leaseMs, offers, problem }: Heartbeat,
-    known: readonly KnownSpace[],
-    since = 0,
-  ): Promise<Leases> {
+  async heartbeat(heartbeat: Heartbeat, known: readonly KnownSpace[], since = 0): Promise<Leases> {
+    const { uid, name, leaseMs, offers, problem } = heartbeat
     const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
-    type Answer = [Leases & { readonly format: number }, Leases['spaces']]
+    type Answer = [Omit<Leases, 'release'> & { readonly format: number }, Leases['spaces']]
     const send = (locks: boolean): Promise<Answer> =>
       this.#select('heartbeat', heartbeatWithChanges(this.#quoted, locks), locks ? [...values, PROCESS_ID] : values)
     const [leases, spaces] = await send(this.#locks).catch(async (error: EngineError) => {
@@ -329,8 +341,23 @@ class PostgresDatabase implements Database {
       return answer
     })
     this.#checkFormat(leases.format)
-    const nodes = leases.nodes.map((node) => ({ ...node, offers: node.offers.filter((id) => id !== IS_WATCHED) }))
-    return { ...leases, nodes, spaces }
+    const nodes = leases.nodes.map((node) => ({
+      ...node,
+      offers: node.offers.filter((id) => id !== IS_WATCHED),
+      drained: node.drained.filter((id) => id > 0),
+    }))
+    const release = await this.#raiseRelease(heartbeat, leases.format)
+    return { ...leases, nodes, spaces, release }
+  }
+
+  /** Nothing else inserts into `troupe_format`, so a working node may lack that privilege. */
+  #raiseRelease(heartbeat: Heartbeat, format: number): Promise<Leases['release']> {
+    return raiseRelease(this.#queries, this.#quoted, heartbeat, format).catch((error: EngineError) => {
+      if (error.reason !== 'privilege') throw error
+      if (!this.#hasWarnedOfRaise) this.#log.warn(`cannot raise the release of the cluster: ${error.message}`)
+      this.#hasWarnedOfRaise = true
+      return { stored: releaseOfFormat(format), waitingFor: [heartbeat.name] }
+    })
   }
 
   async expireIfDisconnected(uid: string): Promise<boolean> {
@@ -476,7 +503,12 @@ class PostgresDatabase implements Database {
     try {
       const [format, spaces] = await this.#callOn<[number, Snapshot['spaces']]>(transaction, 'freeze', [])
       this.#checkFormat(format)
-      return { spaces, list: (...values) => this.#listOn(transaction, ...values), release: transaction.end }
+      return {
+        storedRelease: releaseOfFormat(format),
+        spaces,
+        list: (...values) => this.#listOn(transaction, ...values),
+        release: transaction.end,
+      }
     } catch (error) {
       transaction.end()
       throw error

@@ -8,6 +8,7 @@ import { CLOSED } from '../engine.ts'
 import { MATERIALIZING_FUNCTIONS, materializing, materializingObjects } from './materialized.ts'
 import { DURABLE, NODE_FUNCTIONS, NOW_US, nodeTables } from './node-tables.ts'
 import { callFunctions, callOverloads, OUTBOX_FUNCTIONS, outboxTables } from './outbox-tables.ts'
+import { SCHEMA_FORMAT } from './release.ts'
 import { viewFunctions, views } from './views.ts'
 
 /** The optional parts of a schema. */
@@ -29,6 +30,8 @@ export interface Part {
    * node has taken it. Never change a released step: append one.
    */
   readonly steps: readonly string[]
+  /** The newest format, if those after the steps stand for releases of the cluster. Such a part gets no further step: add a part. */
+  readonly newest?: number
   /**
    * Objects that no node needs, so they leave the format as it is. A node creates them only with the part itself, and the script
    * also adds them to a part that exists.
@@ -61,6 +64,7 @@ export function partsOf(schema: string, features: Features): readonly Part[] {
   const parts: Part[] = [
     {
       table: 'troupe_format',
+      newest: SCHEMA_FORMAT,
       steps: [tables(schema) + nodeTables(schema) + definitionsOf(schema, requiredFunctions())],
     },
   ]

@@ -11,7 +11,7 @@ export interface Region {
   $request: (request: PackedRequest) => unknown
   /** A long poll. Returns when the entity's answer to a message changes, or null after a while. */
   $follow: (poll: PackedPoll) => PackedShown | null
-  /** Keeps a slice of a large payload for its request. Returns false if an earlier one is missing. Regions of 0.1.0 lack it. */
+  /** Keeps a slice of a large payload for its request. Returns false if an earlier one is missing. */
   $stage: (slice: PayloadSlice) => boolean
   $claimed: (claim: Claim) => void
   /** Makes the receiver send its claims to the caller. */
@@ -33,11 +33,8 @@ export interface Region {
   $roster: (report: PackedReport) => PackedSizes
   /** Returns when the step is saved, or rejects with {@link MovedError}. */
   $restore: (step: RestoreStep) => void
-  /**
-   * Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes.
-   * Nodes of 0.1.0 return true instead of the spans.
-   */
-  $indexed: (query: IndexedQuery) => readonly Span[] | boolean
+  /** Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. */
+  $indexed: (query: IndexedQuery) => readonly Span[] | false
 }
 
 export interface IndexedQuery extends Addressed {
@@ -47,11 +44,6 @@ export interface IndexedQuery extends Addressed {
 
 export function regionProtocol(type: string): Protocol<Region> {
   return protocol<Region>(`entities/${type}`)
-}
-
-/** Each region also registers under this protocol. Nodes of 0.1.0 take one that does not for outdated. */
-export function updatedProtocol(type: string): Protocol<Region> {
-  return protocol<Region>(`entities/${type}/2`)
 }
 
 /** A requirement of an entity that a node's program lacks: a handler, a state version, or another entity type. */
@@ -65,8 +57,6 @@ export interface Claim {
   /** The fencing token, which exceeds those of all earlier claims of the shard. */
   readonly fence: number
   readonly region: Ref<Region>
-  /** Nodes of 0.1.0 take a claim without it for outdated. */
-  readonly version: 2
   /** Identifies the storage, because fencing tokens of different storages are not comparable. Absent if the storage publishes it. */
   readonly storage?: string
   /** Whether the shard is assigned to another node, whose program cannot run some of its entities. */
@@ -151,7 +141,7 @@ export type PackedRequest = readonly [
   mode: PackedMode,
   caller: Caller | null,
   stagedBytes?: number | null,
-  /** Present for an HTTP request: its digest, or empty if it has no id. Nodes of 0.1.0 ignore it. */
+  /** Present for an HTTP request: its digest, or empty if it has no id. */
   fingerprint?: string | undefined,
   /** Present for a {@link TRACKED_ASK}. Nodes up to 0.2.0 ignore it, and so never report a read. */
   isTracked?: true,

@@ -28,7 +28,7 @@ export class KeyReusedError extends TroupeError {
   }
 }
 
-/** Only HTTP requests have a fingerprint, and a node of 0.1.0 stores none. */
+/** Only HTTP requests have a fingerprint, and the records of 0.1.0 have none. */
 export function areDifferent(first: string | undefined, second: string | undefined): boolean {
   return first !== undefined && second !== undefined && first !== second
 }

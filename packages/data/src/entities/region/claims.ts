@@ -167,7 +167,7 @@ export class Claims implements ShardListener, ShardOwner {
   }
 
   claimedElsewhere(shard: number, fence: number, description: string): void {
-    this.applyClaim({ shard, fence, version: 2, ...decodeDescription(description, this.#type.codec) })
+    this.applyClaim({ shard, fence, ...decodeDescription(description, this.#type.codec) })
   }
 
   #claimOf({ number, fence }: ClaimedShard): Claim {
@@ -175,7 +175,6 @@ export class Claims implements ShardListener, ShardOwner {
       shard: number,
       fence,
       region: this.#type.router.self!,
-      version: 2,
       storage: this.#type.storage,
       isBorrowed: this.#borrowed.has(number),
     }

@@ -42,7 +42,6 @@ import {
   unpackProbe,
   unpackProgramQuery,
   unpackRequest,
-  updatedProtocol,
 } from '../format/region-protocol.ts'
 import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
@@ -136,8 +135,6 @@ export class RegionNode {
     const { system, router, shards } = type
     this.#ctx = ctx
     type.start(ctx.self, ctx.signal)
-    // Register this first, so that no node of 0.1.0 takes this one for outdated in between.
-    ctx.register({ id: updatedProtocol(type.name).id })
     ctx.register(token)
     router.lookUpClaims = shards.lookUpClaims
     if (router.lookUpClaims === undefined) this.#followRegions()

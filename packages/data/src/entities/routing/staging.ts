@@ -63,7 +63,7 @@ export class Staging {
       try {
         stage.length = await this.#sendSlices(pending, stage)
       } catch (error) {
-        // The request then carries the payload, and reports any error. A node of 0.1.0 takes no slices.
+        // The request then carries the payload, and reports any error.
         this.#router.system.log.debug('cannot send a large payload in slices, so its request carries it', error)
       }
       stage.isSending = false

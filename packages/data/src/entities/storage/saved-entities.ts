@@ -153,7 +153,7 @@ export class SavedEntities {
     const { definition, router, name } = this.#type
     const indexes = Object.entries(definition.index ?? {}).map(([name, index]) => [name, isSorted(index)] as const)
     if (indexes.length === 0) return
-    const filledIn = async (shard: number): Promise<readonly Span[] | boolean> => {
+    const filledIn = async (shard: number): Promise<readonly Span[] | false> => {
       const claim = router.claimOf(shard)
       return claim !== null && (await claim.region.ask('$indexed', { shard, fence: claim.fence, indexes }))
     }
@@ -162,7 +162,7 @@ export class SavedEntities {
       const shards = new Set(layout.ranges.map(({ shard }) => shard))
       const answers = await Promise.allSettled([...shards].map(filledIn))
       const filled = answers.map((answer) => answer.status === 'fulfilled' && answer.value)
-      const spans = filled.flatMap((answer) => (answer === true ? { from: '', to: null } : answer || []))
+      const spans = filled.flatMap((answer) => answer || [])
       if (!filled.includes(false) && leaveNoGap(spans)) return true
       router.askForClaims()
       return null

@@ -18,7 +18,7 @@ import { roundedUp } from './history.ts'
 import type { Holder, Lease } from './leases.ts'
 import type { Parts } from './parts.ts'
 
-const NO_RESULT = 'its worker has not sent one, because the queue had no keepMs then, or the worker runs Troupe 0.1.0'
+const NO_RESULT = 'its worker has not sent one, because the queue had no keepMs then'
 
 /** Ends the leases that a worker no longer holds, renews the others, and grants new ones. */
 export async function exchange(
@@ -40,9 +40,7 @@ export async function exchange(
   holder.suspects = suspectsOf(request.trial)
   const jobs = await take(parts, holder, wanted, priority)
   parts.leases.renew(holder)
-  if (cancelled.length === 0) return { jobs, lost: [...unknown] }
-  // A worker of 0.1.0 aborts only the jobs that it has lost.
-  return { jobs, lost: [...unknown, ...cancelled.map(({ token }) => token)], cancelled }
+  return { jobs, lost: [...unknown], ...(cancelled.length > 0 && { cancelled }) }
 }
 
 /** Grants leases without ending any, so a request that arrives late takes no running job from its worker. */

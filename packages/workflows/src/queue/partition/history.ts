@@ -89,7 +89,7 @@ export class History {
     if (keepMs === undefined) return
     const { id, group, priority, failures } = job
     const isCancelled = ending.status === 'cancelled'
-    // A node of 0.1.0 may have added the job, without deleting the earlier one with its id.
+    // A job that 0.1.0 has stored may have an earlier one with its id in the history.
     if (job.isNamed) await this.delete(keyOf(job))
     const payload = isCancelled || job.bytes > MAX_PAYLOAD_BYTES ? null : await this.#jobs.payloadOf(job)
     const progress = isCancelled ? null : (job.extras?.progress ?? null)

@@ -373,7 +373,7 @@ export class JobStore {
 }
 
 /** The first jobs whose payloads fit in one reply, and at least one. */
-export function fitting(jobs: readonly StoredJob[]): StoredJob[] {
+function fitting(jobs: readonly StoredJob[]): StoredJob[] {
   let bytes = 0
   return jobs.filter((job, i) => {
     bytes += job.bytes

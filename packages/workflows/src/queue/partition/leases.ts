@@ -19,7 +19,7 @@ export interface Lease {
   isParked: boolean
 }
 
-/** The row of a parked lease, by token. It is valid while its job has `readyMs`, which a node of 0.1.0 drops with any change. */
+/** The row of a parked lease, by token. It is valid while its job has `readyMs`. */
 interface ParkedLease {
   readonly worker: string
   readonly key: string
@@ -35,14 +35,12 @@ const PARK_AFTER_TURNS = 16
 const MANY = 128
 /** The delay of a parked job, beyond the term of its lease. It is extended when it ends. */
 const PARKED_MS = 10 * 60_000
-/** A partition of 0.1.0 parks nothing for this long, because a rolling update may move it back. */
-const UPDATE_MS = 3_600_000
 
 /**
  * The leases of one partition.
  *
  * A lease starts in the state, where a short job costs no row. Each turn writes the state, so the leases of many long jobs are
- * *parked*: each moves to a row, and its job is saved as delayed. A node of 0.1.0 knows no such rows, and runs the job after that delay.
+ * *parked*: each moves to a row, and its job is saved as delayed.
  *
  * Invariants: a job has at most one lease, each holder has a lease between turns, and a leased job is not in the index `ready`.
  */
@@ -54,9 +52,7 @@ export class Leases {
   readonly #holders = new Map<string, Holder>()
   /** By the key of the job. A failed turn restarts the entity, which then loads them again. */
   #leases = new Map<string, Lease>()
-  /** Whether the partition had no job yet when this node loaded it. */
-  readonly #isNew: boolean
-  /** The tokens of rows whose leases a node of 0.1.0 has ended. */
+  /** The tokens of invalid rows, which an update from 0.1.0 may have left. */
   #stale: readonly number[] = []
   #isLoaded: boolean
   #parked = 0
@@ -67,7 +63,6 @@ export class Leases {
     this.#state = state
     this.#jobs = jobs
     this.#rows = ctx.rows('leases')
-    this.#isNew = state.lastNumber === 0
     this.#isLoaded = state.holders.length === 0 && state.hasParked === undefined
   }
 
@@ -176,12 +171,11 @@ export class Leases {
   /** Puts the leases into the state, or parks them, and sets the alarm for their end. Call it at the end of each turn. */
   save(): void {
     const state = this.#state
-    if (state.lastNumber > 0) state.parksFromMs ??= this.#isNew ? 0 : this.#ctx.clock.wall() + UPDATE_MS
     for (const token of this.#stale) this.#rows.delete(token)
     this.#stale = []
     this.#turn++
     this.#leases = renewed(this.#leases)
-    if (this.size - this.#parked > FEW && this.#ctx.clock.wall() >= state.parksFromMs!) this.#parkSome()
+    if (this.size - this.#parked > FEW) this.#parkSome()
     for (const holder of this.#holders.values())
       if (holder.leases.size === 0) this.#holders.delete(holder.worker)
       else this.#jobs.wakeAt(holder.untilMs)

@@ -22,7 +22,7 @@ import { differencesOf } from '../shared-options.ts'
 import { add } from './adding.ts'
 import { claim, exchange, expireLeases } from './attempts.ts'
 import { Parts } from './parts.ts'
-import { causes, dead, get, infoOf, list, status } from './queries.ts'
+import { causes, get, infoOf, list, status } from './queries.ts'
 
 /** The parts of a queue that its partitions on one node share. */
 export interface PartitionHost {
@@ -73,7 +73,6 @@ export class Partition {
       get: query((name) => this.#read(() => get(parts, name))),
       list: query(([filter, from, isSorted = false]) => this.#read(() => list(parts, filter, from, isSorted))),
       next: query(() => state.next),
-      dead: query((before) => dead(parts, before)),
       causes: query(() => causes(parts)),
       status: query(() => this.#read(() => status(parts))),
     }

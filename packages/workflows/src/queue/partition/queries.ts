@@ -10,13 +10,10 @@ import {
   type Page,
   type PartitionMessages,
 } from '../messages.ts'
-import { fitting } from './job-store.ts'
 import type { Parts } from './parts.ts'
 
 /** The jobs that one request of a listing examines. */
 const PAGE_JOBS = 500
-/** The number of dead letters in a page with payloads. */
-const PAGE_LETTERS = 50
 /** The console shows the errors of this many dead letters of each partition. */
 const CAUSES = 25
 
@@ -82,19 +79,6 @@ function matches(job: JobInfo, { status, group, sinceMs, untilMs, error }: JobFi
   if (error !== undefined && job.error?.includes(error) !== true) return false
   if (sinceMs === undefined && untilMs === undefined) return true
   return job.atMs !== null && job.atMs >= (sinceMs ?? 0) && job.atMs < (untilMs ?? Number.POSITIVE_INFINITY)
-}
-
-export async function dead(
-  { jobs }: Parts,
-  before: number | undefined,
-): Promise<ReturnType<PartitionMessages['dead']>> {
-  const page = fitting(await jobs.deadBefore(before, PAGE_LETTERS))
-  return Promise.all(
-    page.map(async (job) => {
-      const { order, id, group, failures, error } = job
-      return [order, { id, group, payload: await jobs.payloadOf(job), failures, error: error! }] as const
-    }),
-  )
 }
 
 export async function causes({ jobs }: Parts): Promise<QueueTotals['failures']> {

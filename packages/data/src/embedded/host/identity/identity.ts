@@ -2,7 +2,8 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import { assert, CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
-import type { ShardMap } from '../../../shards/shard-map.ts'
+import { plainTerms, releaseOf, type ShardMap } from '../../../shards/shard-map.ts'
+import { CURRENT, releaseName } from '../../../shards/versions.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
 import { Folder } from '../../folder/folder.ts'
 import { nodeWitness } from '../../folder/witness.ts'
@@ -150,8 +151,14 @@ export class Identity {
       if (this.#keyspace !== null && this.#keyspace !== map.id) throw this.#foreign('the other nodes')
       this.#keyspace = map.id
     }
+    const { required } = releaseOf(map)
+    if (required > CURRENT)
+      throw new KeyspaceOptionsError(
+        `${titleOf(this.#options)} needs Troupe ${releaseName(required)} or later; update this node`,
+      )
     const terms = termsOf(partition, replicate)
-    if (!areCompatible(map.terms, terms, replicate)) throw new KeyspaceOptionsError(name, terms, map.terms, kind)
+    const stored = plainTerms(map)
+    if (!areCompatible(stored, terms, replicate)) throw new KeyspaceOptionsError(name, terms, stored, kind)
   }
 
   /**

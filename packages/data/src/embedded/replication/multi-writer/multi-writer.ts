@@ -112,7 +112,7 @@ function statusOf(writer: Ref<Writer>): Promise<WriterStatus> {
   return writer.ask('$status', undefined, { timeoutMs: withLag(writer, STATUS_MS) })
 }
 
-function progressOf({ place = 0, lags }: WriterStatus): ReplicationProgress {
+function progressOf({ place, lags }: WriterStatus): ReplicationProgress {
   const reached = Object.entries(lags).map(([replica, lag]) => [replica, place - lag])
   return { position: place, reached: Object.fromEntries(reached) }
 }
@@ -124,8 +124,6 @@ function hasChangesOf(sources: readonly WriterStatus[], replica: string, system:
     const { position, reached } = progressOf(source)
     const own = reached[replica]
     if (own === undefined) return false
-    // A source without a `place` allows no rounds.
-    if (source.place === undefined) return own >= position
     return hasReached(system, `${group}/${replica}/${source.copy}`, position, own)
   }
   return sources.map(hasChanges).every(Boolean)

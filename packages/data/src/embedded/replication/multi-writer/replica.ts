@@ -23,8 +23,8 @@ export interface Meeting {
 
 export interface WriterStatus {
   readonly copy: string
-  /** The position of its last change. Absent in 0.1.0. */
-  readonly place?: number
+  /** The position of its last change. */
+  readonly place: number
   /** The number of this replica's changes that each reachable replica lacks, by name. */
   readonly lags: Readonly<Record<string, number>>
 }
@@ -64,7 +64,7 @@ export function writerProtocol(group: string): Protocol<Writer> {
   return protocol<Writer>(`keyspace-writer/${group}`)
 }
 
-/** The replicas that have the data of their group. Those of 0.1.0 are not among them. */
+/** The replicas that have the data of their group. */
 export function completeWriterProtocol(group: string): Protocol<Writer> {
   return protocol<Writer>(`keyspace-complete-writer/${group}`)
 }
