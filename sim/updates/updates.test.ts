@@ -1,4 +1,4 @@
-// [real time]
+// [slow] [real time]
 import { rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
