@@ -1,21 +1,17 @@
-import type { CellHost, LocalTarget } from '../actor/cell/cell-host.ts'
-import type { ClusterRefs } from '../actor/cluster-ref.ts'
-import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
+import type { AnyRef, Ref } from '../actor/ref.ts'
 import type { Cbor, RefParts } from '../codec/cbor.ts'
 import { SystemStoppedError } from '../errors.ts'
 import type { Link, Transport } from '../transport/transport.ts'
-import type { Access } from './clients/access.ts'
-import { type Admit, isRevoked, type Revoked } from './clients/admission.ts'
-import type { HiddenErrors } from './clients/hidden-errors.ts'
+import { isRevoked, type Revoked } from './clients/admission.ts'
 import type { RateLimits } from './clients/rate-limit.ts'
 import type { Session } from './clients/session.ts'
 import { RevokedClients } from './clients/sign-in.ts'
+import type { RemotingContext, RemotingHost, RemotingSettings } from './context.ts'
 import { Tunnels } from './detours/tunnels.ts'
 import { Acceptor } from './handshake/accept.ts'
 import { Connection } from './handshake/connection.ts'
 import { Dialer } from './handshake/dial.ts'
 import { Introductions } from './handshake/greeting.ts'
-import type { Guard } from './handshake/proofs.ts'
 import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
@@ -25,34 +21,14 @@ import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from
 import { RemoteRef } from './peers/remote-ref.ts'
 import { PeerRuns } from './peers/runs.ts'
 import { NOBODY } from './peers/scope.ts'
-import { clientLimits, type Dialect, type WireLimits } from './wire/dialect.ts'
-import type { To } from './wire/envelopes.ts'
-
-/** The node that remoting connects with others. */
-export interface RemotingHost extends CellHost {
-  readonly name: string
-  /** The key that the uid of a client is made of; null for a node. */
-  readonly clientKey: string | null
-  readonly cbor: Cbor
-  readonly clusterRefs: ClusterRefs
-  readonly access: Access
-  readonly hiddenErrors: HiddenErrors
-  /** Null without a rate limit. */
-  readonly rates: RateLimits | null
-  /** Logs that a function of the user has failed, at a decreasing rate. */
-  threw(line: string, error: unknown): void
-  local(to: To): LocalTarget | null
-  ownRef(uid: number, path: string): ActorRef<never>
-  whyStopped(message: string): Error | undefined
-}
+import { clientLimits, type WireLimits } from './wire/dialect.ts'
 
 /**
  * Connects one node with others: dials and accepts links, keeps its seeds connected, and makes remote refs. Its parts know it, and
  * reach each other through it.
  */
-export class Remoting {
+export class Remoting implements RemotingContext {
   readonly node: RemotingHost
-  /** The codec of the node. */
   readonly cbor: Cbor
   readonly settings: RemotingSettings
   readonly emit: (event: PeerEvent) => void
@@ -262,53 +238,4 @@ export class Remoting {
       .logger('/')
       .warn(`${who}: the nodes are connected but do not form a cluster; set membership on all nodes or on none`)
   }
-}
-
-/** Options of the connections of a node, checked. */
-export interface RemotingSettings {
-  readonly cluster: string
-  /** How other nodes treat this one: a client reaches only what it was given. */
-  readonly role: 'node' | 'client'
-  readonly admit?: Admit | undefined
-  /** The token that this system sends as a client. */
-  readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
-  readonly clientErrors?: 'replied' | 'all' | undefined
-  /** Secrets that let in clients only. */
-  readonly clientSecrets: readonly Uint8Array[]
-  /** Makes a client log a warning. */
-  readonly notify: (client: Peer, warning: string) => void
-  /** The largest message that a client may send. */
-  readonly clientMessageBytes: number
-  /** Memory for all clients together; then the client with most of it is closed. */
-  readonly clientMemoryBytes: number
-  readonly heartbeatMs: number
-  readonly handshakeTimeoutMs: number
-  /** Settings that all members must have in common, as a text; null for a node that is no member. */
-  readonly rules: string | null
-  /** Whether this member works with any `minMembers` in the rules of others. */
-  readonly anyMinMembers?: boolean
-  /** Checks the secrets of new links; null where there are none. */
-  readonly guard: Guard | null
-  /** Links accepted whose other side is still introducing itself. */
-  readonly maxPendingHandshakes: number
-  /** Paths that others may name without having been given a ref. */
-  readonly exposed: ReadonlySet<string>
-  /** Versions, features and limits that this node announces. */
-  readonly dialect: Dialect
-  /** How long a node that has lost its connection is waited for, in ms. */
-  readonly disconnectGraceMs: number
-  /** The same for clients. */
-  readonly clientGraceMs: number
-  readonly reconnectMinMs: number
-  /** A link to a member of the same table closes after this time without a message. Null without a member table. */
-  readonly idleLinkMs: number | null
-  /** The membership, which decides when a lost peer counts as down. Null: the grace periods alone decide. */
-  readonly judge: {
-    /** Whether it decides about this peer. */
-    judges(peer: Peer): boolean
-    /** The peer refuses this node for good, as one that counts as down. */
-    refusedBy(uid: string): void
-    /** Another node looks for a way to this member. With links on demand, this node may have no link to it yet. */
-    dialOnce(uid: string): void
-  } | null
 }

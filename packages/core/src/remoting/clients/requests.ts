@@ -2,7 +2,7 @@
 import { Attempt } from '../../actor/ask/attempt.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import { promiseOf } from '../../actor/cell/promise-of.ts'
-import type { RemotingHost } from '../remoting.ts'
+import type { RemotingHost } from '../context.ts'
 import { AccessError, type Call, type Check, type Verdict } from './access.ts'
 import { type Admit, checkedCaller, isRevoked, type Revoked, type Visitor } from './admission.ts'
 import { decide } from './session.ts'

@@ -2,9 +2,8 @@ import { MalformedFrameError, toError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { DialError } from '../../transport/link-errors.ts'
 import type { CloseCode, Link, LinkHandlers, LinkRequest } from '../../transport/transport.ts'
+import type { RemotingContext } from '../context.ts'
 import { Tunnel } from '../detours/tunnel.ts'
-import type { Association } from '../peers/association.ts'
-import type { Remoting } from '../remoting.ts'
 import { MAX_GREETING_BYTES } from './greeting.ts'
 
 /** Maximum of received bytes before a link is open: two greetings, and what a transport adds. */
@@ -18,6 +17,17 @@ export interface GreetingHandler {
   over(): void
 }
 
+/** What an open connection calls of its association. */
+export interface ConnectionOwner {
+  readonly receiver: { receive(frame: Uint8Array): void }
+  drained(): void
+  closed(connection: Connection, why: string): void
+}
+
+interface ConnectionContext extends RemotingContext {
+  readonly runs: { nextConnection(): number }
+}
+
 /** One link, from its first frame to its end. After the handshake its frames go to the receiver of an association. */
 export class Connection implements LinkHandlers {
   /**
@@ -26,15 +36,15 @@ export class Connection implements LinkHandlers {
    */
   readonly number: number
   readonly #link: Link
-  readonly #remoting: Remoting
+  readonly #remoting: ConnectionContext
   #greeting: GreetingHandler | null = null
   #deadline: Deadline | null = null
-  #association: Association | null = null
+  #association: ConnectionOwner | null = null
   /** The largest frame that the other side may send. Null if only the transport limits it. */
   #mostBytes: number | null = null
   #closed = false
 
-  constructor(link: Link, remoting: Remoting) {
+  constructor(link: Link, remoting: ConnectionContext) {
     this.#link = link
     this.#remoting = remoting
     this.number = remoting.runs.nextConnection()
@@ -131,7 +141,7 @@ export class Connection implements LinkHandlers {
    *
    * @param mostBytes the largest frame that is accepted of a client; null for a node
    */
-  open(association: Association, mostBytes: number | null = null): void {
+  open(association: ConnectionOwner, mostBytes: number | null = null): void {
     this.endGreeting()
     this.#mostBytes = mostBytes
     this.#boundNext()

@@ -2,7 +2,6 @@ import type { Cbor } from '../../codec/cbor.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import { ProtocolMismatchError } from '../../transport/link-errors.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { RemotingHost, RemotingSettings } from '../remoting.ts'
 import {
   commonFeatures,
   commonLimits,
@@ -260,15 +259,32 @@ export function challenge(nonce: string, { min, max }: VersionRange): Challenge 
   return { troupe: 'challenge', min, max, nonce }
 }
 
+interface Identity extends Pick<Peer, 'name' | 'uid' | 'address'> {
+  readonly clientKey: string | null
+}
+
+/** The settings that a node announces in its hello. */
+export interface AnnouncedSettings {
+  readonly cluster: string
+  /** How other nodes treat this one: a client reaches only what it was given. */
+  readonly role: 'node' | 'client'
+  /** Settings that all members must have in common, as a text; null for a node that is no member. */
+  readonly rules: string | null
+  /** Whether this member works with any `minMembers` in the rules of others. */
+  readonly anyMinMembers?: boolean
+  /** Versions, features and limits that this node announces. */
+  readonly dialect: Dialect
+}
+
 /** Introduces this node to others, and checks their versions. */
 export class Introductions {
   readonly dialect: Dialect
   readonly rules: MemberRules
   /** Its address is known once it listens. */
-  readonly #node: RemotingHost
-  readonly #settings: RemotingSettings
+  readonly #node: Identity
+  readonly #settings: AnnouncedSettings
 
-  constructor(node: RemotingHost, settings: RemotingSettings) {
+  constructor(node: Identity, settings: AnnouncedSettings) {
     this.#node = node
     this.#settings = settings
     this.dialect = settings.dialect

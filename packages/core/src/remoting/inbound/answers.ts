@@ -9,9 +9,10 @@ import type { Encoded } from '../../codec/encoded.ts'
 import { ActorFailedError, describe, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Clock } from '../../runtime/runtime.ts'
+import type { RemotingContext } from '../context.ts'
+import type { Question } from '../outbound/messages.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
-import type { Remoting } from '../remoting.ts'
 import { Feature } from '../wire/dialect.ts'
 import { type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
 
@@ -20,15 +21,9 @@ export type Failure = Extract<Envelope, readonly [typeof Kind.failure, ...unknow
 /** An envelope that ends an ask. */
 export type Answer = Extract<Envelope, readonly [typeof Kind.reply, ...unknown[]]> | Failure
 
-/** The ask behind an answer, for reports. */
-export interface Question {
-  readonly target: string
-  readonly message: string
-}
-
 /** Sends answers over the link of their asks. When that is lost, the asks have failed. */
 export class AnswerRoute {
-  readonly #remoting: Remoting
+  readonly #remoting: RemotingContext
   readonly #association: Association
   readonly #link: OpenLink
   readonly #note: NoteRef | null
@@ -40,7 +35,7 @@ export class AnswerRoute {
   #endListeners: Set<() => void> | null = null
 
   /** @param note called for the refs in answers */
-  constructor(remoting: Remoting, association: Association, link: OpenLink, note: NoteRef | null) {
+  constructor(remoting: RemotingContext, association: Association, link: OpenLink, note: NoteRef | null) {
     this.#remoting = remoting
     this.#association = association
     this.#link = link

@@ -1,9 +1,14 @@
 import type { Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
 import { compacted, type SharedPayload } from '../../codec/encoded.ts'
-import type { Question } from '../inbound/answers.ts'
 import type { Traffic } from '../peers/peer.ts'
 import { askOf, type Envelope, Kind, type SystemEnvelope, type To, withPayload } from '../wire/envelopes.ts'
 import type { Lane, Parked } from './lanes.ts'
+
+/** The ask behind an answer, for reports. */
+export interface Question {
+  readonly target: string
+  readonly message: string
+}
 
 export type MessageEnvelope = Extract<
   Envelope,

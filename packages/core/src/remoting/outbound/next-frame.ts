@@ -2,17 +2,20 @@ import type { Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
 import { type Encoded, isShared } from '../../codec/encoded.ts'
 import { NOT_ENCODED } from '../../codec/fast-encode.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
+import type { RemotingContext } from '../context.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
-import type { Question } from '../inbound/answers.ts'
 import type { OpenLink } from '../peers/link.ts'
-import type { Remoting } from '../remoting.ts'
 import type { Portions } from '../wire/dialect.ts'
 import { type Envelope, Kind, payloadOf, type SentNames, type To } from '../wire/envelopes.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { FrameWriter, writeBatch } from '../wire/write.ts'
-import { type MessageEnvelope, OutgoingAnswer, OutgoingMessage } from './messages.ts'
+import { type MessageEnvelope, OutgoingAnswer, OutgoingMessage, type Question } from './messages.ts'
 import type { SendQueue } from './send-queue.ts'
+
+export interface OutboundContext extends RemotingContext {
+  readonly openFrames: OpenFrames
+}
 
 /** Size of the longest name with a number, as `encodePayload` counts it. */
 const MAX_NAME_BYTES = 3 * 64
@@ -22,7 +25,7 @@ const MAX_NAME_BYTES = 3 * 64
  * messages. Most messages go this way.
  */
 export class NextFrame {
-  readonly #remoting: Remoting
+  readonly #remoting: OutboundContext
   readonly #queue: SendQueue
   /** Makes the content of refs for the peer. */
   readonly #refs: RefEncoder
@@ -32,7 +35,7 @@ export class NextFrame {
   /** The next frame. Null while it is empty. */
   #open: OpenFrame | null = null
 
-  constructor(remoting: Remoting, queue: SendQueue, refs: RefEncoder) {
+  constructor(remoting: OutboundContext, queue: SendQueue, refs: RefEncoder) {
     this.#remoting = remoting
     this.#queue = queue
     this.#refs = refs

@@ -1,11 +1,19 @@
 import { Ring } from '../../runtime/ring.ts'
-import type { Question } from '../inbound/answers.ts'
 import type { Traffic } from '../peers/peer.ts'
 import { LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { ENVELOPE_BYTES, type Envelope, type SystemEnvelope } from '../wire/envelopes.ts'
 import { ChunkSender } from './chunks.ts'
 import { type Lane, Lanes, MAX_PARKED_BYTES } from './lanes.ts'
-import { Backlog, type Large, MAX_BYTES, Notice, OutgoingAnswer, OutgoingMessage, SystemMessage } from './messages.ts'
+import {
+  Backlog,
+  type Large,
+  MAX_BYTES,
+  Notice,
+  OutgoingAnswer,
+  OutgoingMessage,
+  type Question,
+  SystemMessage,
+} from './messages.ts'
 
 /**
  * With so many messages in one lane, the payload of the next one is copied: the messages around it may be gone long

@@ -3,19 +3,18 @@ import type { Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
 import { type Encoded, type SharedPayload, sharedBy } from '../../codec/encoded.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
-import { type Answer, OpenAsks, type Question } from '../inbound/answers.ts'
+import { type Answer, OpenAsks } from '../inbound/answers.ts'
 import type { CreditLedger } from '../inbound/credit.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import type { PeerScope } from '../peers/scope.ts'
-import type { Remoting } from '../remoting.ts'
 import { DIALECT, Feature, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { askOf, type Envelope, encodePayload, Kind, type SystemEnvelope, type To, tellOf } from '../wire/envelopes.ts'
 import { marked, WITH_CALLER, type WithCaller } from '../wire/with-caller.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { Coalescer } from './coalescing.ts'
-import { OutgoingMessage } from './messages.ts'
-import { NextFrame } from './next-frame.ts'
+import { OutgoingMessage, type Question } from './messages.ts'
+import { NextFrame, type OutboundContext } from './next-frame.ts'
 import { Offers } from './offers.ts'
 import { type Lost, SendQueue } from './send-queue.ts'
 import { MAX_BACKLOG, SystemLog } from './system-log.ts'
@@ -30,7 +29,7 @@ const ACKNOWLEDGE_MS = 50
 export class Sender {
   readonly log: SystemLog = new SystemLog()
   readonly coalescer: Coalescer
-  readonly #remoting: Remoting
+  readonly #remoting: OutboundContext
   readonly #association: Association
   readonly #scope: PeerScope
   /** For messages that the peer has sent. */
@@ -55,7 +54,7 @@ export class Sender {
   #isLeaving = false
   #acknowledging: Deadline | null = null
 
-  constructor(remoting: Remoting, association: Association, scope: PeerScope, credit: CreditLedger) {
+  constructor(remoting: OutboundContext, association: Association, scope: PeerScope, credit: CreditLedger) {
     this.#remoting = remoting
     this.#association = association
     this.#scope = scope

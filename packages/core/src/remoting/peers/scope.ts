@@ -2,7 +2,7 @@ import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { ActorRef, AnyRef } from '../../actor/ref.ts'
 import { type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
-import type { Remoting } from '../remoting.ts'
+import type { RemotingContext } from '../context.ts'
 import type { To } from '../wire/envelopes.ts'
 import { firstUidOf, type Peer } from './peer.ts'
 
@@ -17,12 +17,12 @@ const TOO_LONG = '/…'
  * Limits the actors and refs that a peer may use. A node may use all, and a client its own and those that it was given.
  */
 export class PeerScope implements RefEncoder {
-  readonly #remoting: Remoting
+  readonly #remoting: RemotingContext
   #peer: Peer
   /** Null for a node. It is kept before the peer is introduced, because it may be a client. */
   #given: GivenRefs | null
 
-  constructor(remoting: Remoting, peer: Peer) {
+  constructor(remoting: RemotingContext, peer: Peer) {
     this.#remoting = remoting
     this.#peer = peer
     this.#given = new GivenRefs(peer.uid)
