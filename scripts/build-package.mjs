@@ -50,7 +50,7 @@ if (!existsSync(program) || statSync(program).mtimeMs < lastChangeMs()) await bu
 writeFileSync(join(root, 'llms.txt'), llmsTxt('docs/'))
 
 async function build() {
-  const { bundleCode, bundleTypes } = await import('./bundle-package.mjs')
+  const { bundlePackage } = await import('./bundle-package.mjs')
   mkdirSync(dist, { recursive: true })
   // The folder is below the root, so that tsc finds the types of Node.
   const staging = mkdtempSync(join(dist, '.staging-'))
@@ -63,8 +63,7 @@ async function build() {
     // The program is removed first and written last, because an interrupted build must not look complete.
     rmSync(program, { force: true })
     for (const name of readdirSync(dist)) if (!name.startsWith('.')) rmSync(join(dist, name), { recursive: true })
-    await bundleCode(exports, modules, dist)
-    await bundleTypes(exports, modules, dist)
+    await bundlePackage(exports, modules, dist)
     cpSync(join(root, TEMPLATES), join(dist, 'templates'), { recursive: true })
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
     cpSync(join(root, DEMO_PAGE), join(dist, 'demo', 'page'), withoutTypes)

@@ -20,12 +20,20 @@ const LARGE_FILE = 120_000
 const OUTPUT = { generatedCode: 'es2015', hoistTransitiveImports: false, minifyInternalExports: false }
 
 /**
- * Writes the code in two forms: for Node, and for the bundlers of pages. Each form has every module once, and never imports the other.
- *
  * @param exports of package.json
  * @param from the modules, in a folder for each package
  */
-export async function bundleCode(exports, from, dist) {
+export async function bundlePackage(exports, from, dist) {
+  const graph = await bundleCode(exports, from, dist)
+  await bundleTypes(exports, from, dist, graph)
+}
+
+/**
+ * Writes the code in two forms: for Node, and for the bundlers of pages. Each form has every module once, and never imports the other.
+ *
+ * @returns the {@link importGraph}
+ */
+async function bundleCode(exports, from, dist) {
   const entries = Object.entries(exports)
     .filter(([, { node }]) => node !== undefined)
     .map(([name, target]) => ({ name, module: inDist(target.default), forNode: inDist(target.node) }))
@@ -48,12 +56,14 @@ export async function bundleCode(exports, from, dist) {
   await write(modules, 'node/chunks', ({ name }) => entries.find(({ module }) => module === name).forNode)
   await write(separateModules(graph, entries), 'modules', '[name]')
   await bundle.close()
+  return graph
 }
 
 /** Writes the declarations that the entry points reach, with their comments. The entry points share files, so each class is one type. */
-export async function bundleTypes(exports, from, dist) {
+async function bundleTypes(exports, from, dist, graph) {
   const files = Object.values(exports).map(({ types }) => inDist(types))
-  const bundle = await read(files, from, [selfImports(exports, 'types', from), dts({ respectExternal: true })])
+  const plugins = [selfImports(exports, 'types', from), dts({ respectExternal: true }), typeOnlyExports(graph)]
+  const bundle = await read(files, from, plugins)
   await bundle.write({
     ...OUTPUT,
     dir: dist,
@@ -87,7 +97,24 @@ function selfImports(exports, condition, from) {
   }
 }
 
-/** @returns the `code` and `imports` of each module, by its path. An import leads past re-exports, to the module that has the code */
+/** rollup-plugin-dts exports each class as a value. This restores `export type` for those that the code does not export. */
+function typeOnlyExports(graph) {
+  return {
+    name: 'type-only-exports',
+    generateBundle(_, files) {
+      for (const file of Object.values(files)) {
+        const values = graph.get(file.fileName.replace(/\.d\.ts$/, '.js'))?.exports
+        if (values === undefined) continue
+        const marked = (item) => (values.includes(item.split(' ').at(-1)) ? item : item.replace(/^(type )?/, 'type '))
+        file.code = file.code.replace(/(?<=^export \{ )\w.*(?= \})/gm, (list) =>
+          list.split(', ').map(marked).join(', '),
+        )
+      }
+    },
+  }
+}
+
+/** @returns the `code`, `imports` and `exports` of each module, by path. An import leads past re-exports, to the module that has the code */
 async function importGraph(bundle, pathOf) {
   const { output } = await bundle.generate({
     ...OUTPUT,

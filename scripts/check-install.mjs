@@ -48,7 +48,6 @@ timed('npm install TARBALL', () => run('npm install', `npm install --no-audit --
 await timed('the contents of the package', () => checkContents(fromTarball, entries))
 timed('types', () => checkTypes(fromTarball))
 for (const number of programs.keys()) checkProgram(fromTarball, number)
-checkRequire(fromTarball)
 checkBundle(fromTarball)
 checkCommand(fromTarball)
 timed('examples of the package', () => checkExamples(fromTarball))
@@ -112,9 +111,14 @@ function checkSocketIo(home) {
 
 /** Checks all declarations and all programs, once for each way to resolve modules. */
 function checkTypes(home) {
+  // The declarations have exactly the values of the code.
+  const values = requireEntries(home).map((names, i) => {
+    const fields = names.map((name) => `${name}: true`)
+    return `export const values${i}: Record<keyof typeof import('${entries[i]}'), true> = { ${fields} }`
+  })
   // A library has to name the inferred types of its exports, and an application adds fields to `Caller`.
   const types = `
-    ${entries.map((entry, i) => `export * as entry${i} from '${entry}'`).join('\n')}
+    ${values.join('\n')}
     import { actor, createSystem, protocol } from 'troupe'
     import { keyspace } from 'troupe/data'
     declare module 'troupe' { interface Caller { readonly room?: string } }
@@ -150,9 +154,11 @@ function compile(home, files, options) {
   run(`tsc with ${JSON.stringify(options)}`, `node "${tsc}" -p .`, home)
 }
 
-function checkRequire(home) {
-  writeFileSync(join(home, 'require.cjs'), entries.map((entry) => `require('${entry}')\n`).join(''))
-  run('require of each entry', 'node require.cjs', home)
+/** Loads each entry point with `require`. @returns the names of the values that each one exports */
+function requireEntries(home) {
+  const names = entries.map((entry) => `Object.keys(require('${entry}'))`)
+  writeFileSync(join(home, 'require.cjs'), `console.log(JSON.stringify([${names}]))`)
+  return JSON.parse(run('require of each entry', 'node require.cjs', home))
 }
 
 /** The bundle runs outside the project, so it cannot read a file of the package. */
@@ -219,8 +225,8 @@ function checkWebTemplates(home) {
   const templates = join(root, 'packages', 'cli', 'templates')
   let installed = null
   for (const name of readdirSync(templates).filter((name) => existsSync(join(templates, name, 'page', 'main.tsx')))) {
-    const create = `${TROUPE} create ${name} --template ${name}${installed === null ? '' : ' --no-install'}`
-    timed(create, () => run(create, create, home))
+    const create = `create ${name} --template ${name}${installed === null ? '' : ' --no-install'}`
+    timed(create, () => run(create, `${TROUPE} ${create}`, home))
     const modules = join(home, name, 'node_modules')
     if (installed !== null) renameSync(installed, modules)
     installed = modules
