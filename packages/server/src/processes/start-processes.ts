@@ -1,5 +1,4 @@
 import { existsSync, mkdirSync, realpathSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import {
@@ -262,6 +261,8 @@ export function nodeOptionsFor(module: string, own: readonly string[] = process.
 }
 
 function tsxFor(module: string): readonly string[] {
+  // Webpack would follow an imported `createRequire`, and fail to bundle tsx.
+  const { createRequire } = process.getBuiltinModule('node:module')
   try {
     return ['--import', pathToFileURL(createRequire(module).resolve('tsx')).href]
   } catch {
