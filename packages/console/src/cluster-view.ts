@@ -1,6 +1,6 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { ReleaseStatus } from '@troupe/data'
+import type { ReleaseStatus } from '@troupe/data/internal'
 import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'

@@ -19,6 +19,7 @@ export { AUTOMATIC_PREFIX, areDifferent, KeyReusedError } from './entities/forma
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
 export { clusterRelease } from './shards/cluster-release.ts'
+export type { ReleaseStatus } from './shards/status.ts'
 export { isRelease } from './shards/versions.ts'
 export type {
   BackupsView,
