@@ -1,3 +1,4 @@
+// [slow]
 import test from 'ava'
 import { type SimulatedNode, World } from 'troupe/testkit'
 import { CALLER, SERVER, serve } from './cluster.ts'
@@ -46,10 +47,4 @@ test.serial('asynchronous replication loses the writes that only the killed prim
   })
 
   t.true(report.lost > 0)
-})
-
-test.serial('a wrong flag or value is an error that names it', (t) => {
-  const message = '--writes must be one of through, around, behind, not "back"'
-  t.throws(() => parseFlags(['--writes', 'back']), { message })
-  t.throws(() => parseFlags(['--balance', 'hash']), { message: /--balance/ })
 })

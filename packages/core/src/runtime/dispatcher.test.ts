@@ -248,7 +248,7 @@ test('a slice lasts 5 ms and two handlers if fast handlers have slow continuatio
   t.true(Math.max(...slices) <= 13, slices.join(', '))
 })
 
-test('an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second [real time]', async (t) => {
+slowTest('an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second [real time]', async (t) => {
   const Flood: Protocol<{ sync: () => void; async: () => Promise<void> }> = protocol('flood')
   const delayedMs = async (how: 'sync' | 'async'): Promise<number> => {
     const system = await createSystem({ name: 'a', log: false })
