@@ -241,6 +241,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     // For their senders, offers of other nodes are queued already. So a watch notice or a drain follows them.
     const behind = new PendingOffer(this.ref, origin.message, Number.POSITIVE_INFINITY)
     behind.isPromised = true
+    // It rejects only if the actor stops, which discards its own messages anyway.
     behind.queued.catch(() => {})
     this.waitForRoom(behind, payload, origin)
   }
