@@ -120,6 +120,12 @@ async function start({
     }),
     start: async (system, url) => {
       defaultOrigins.set(system, origins)
+      if (isAlone && options.seeds !== undefined)
+        system.log.warn('this node has the option "seeds", but opens no port for other nodes; set SEEDS instead')
+      if (engine !== undefined && seeds.length > 0 && options.membership === undefined)
+        system.log.warn(
+          'SEEDS makes this node use gossip instead of the member list of its engine; set it on all nodes or on none',
+        )
       if (server === null) {
         drainPortOnStop(system, port, drainTimeoutMs)
       } else {
