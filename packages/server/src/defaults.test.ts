@@ -204,7 +204,9 @@ test('a mailbox that keeps growing is logged, and a burst is not', async (t) => 
   await flood(100)
   t.deepEqual(warnings, [])
   await flood(10_000)
-  t.regex(warnings.join(), /^its mailbox has grown to 5000 messages/)
+  t.deepEqual(warnings, [])
+  await flood(10_000)
+  t.regex(warnings.join(), /^its mailbox has grown to 8000 messages/)
 })
 
 test('each function that takes a system names a missing await', async (t) => {

@@ -129,7 +129,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The time of its start, by `clock.now()`. */
   readonly startedMs: number
   readonly #reports: Reports
-  readonly #backlogs: Backlogs
+  readonly #backlogs = new Backlogs()
   readonly #root: Cell
   /** The parent of all that users spawn. */
   readonly #user: Cell
@@ -176,7 +176,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.events = this.#reports.events
     this.cbor = new Cbor()
     const { clock, scheduler } = this.runtime
-    this.#backlogs = new Backlogs(scheduler, (path, queued) => this.#reports.backlog(path, queued))
     this.timers = new TimerQueue(clock, scheduler)
     this.dispatcher = new Dispatcher(clock, scheduler, this.timers, {
       slowTurnMs: settings.slowTurnMs,
@@ -451,7 +450,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await ended(this.#root)
     this.registry.close(new SystemStoppedError(this.name, 'find an actor'))
     this.pendingHandlers.close()
-    this.#backlogs.close()
     this.unawaited.close(this.runtime.scheduler)
     this.timers.clear()
     this.#stopped = true
@@ -576,8 +574,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#reports.threw(line, toError(error))
   }
 
-  mailboxGrew(actor: Pick<Cell, 'path' | 'queued'>): void {
-    this.#backlogs.grew(actor)
+  mailboxGrew(actor: Pick<Cell, 'path' | 'queued'>, mark: number): void {
+    if (this.#backlogs.reached(actor, mark, this.clock.now()))
+      this.#aside(() => this.#reports.backlog(actor.path, actor.queued))
   }
 
   unsupervised(path: string): void {

@@ -46,7 +46,7 @@ export interface CellHost {
   /** Logs how to keep an actor that its first failure has ended. */
   unsupervised(path: string): void
   /** A mailbox has reached a high-water mark. */
-  mailboxGrew(actor: { readonly path: string; readonly queued: number }): void
+  mailboxGrew(actor: { readonly path: string; readonly queued: number }, mark: number): void
   /** Reports an undeliverable message as a dead letter, or rejects its ask. */
   undelivered(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void
   report(event: CellEvent): void

@@ -230,8 +230,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   private reportHighWater(waiting: Waiting): void {
     this.host.report({ type: 'high-water', path: this.path, queued: this.queued })
+    const mark = waiting.highWater
     waiting.highWater *= 2
-    this.host.mailboxGrew(this)
+    this.host.mailboxGrew(this, mark)
   }
 
   /** Queues a timer's tick, a notification or a piped result. Such a message never becomes a dead letter. */
