@@ -25,15 +25,11 @@ const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(fil
 
 const isSlow = process.env.TROUPE_TEST_SLOW === '1'
 
-// V8 optimizes the functions of each thread anew, which takes a third of the CPU time with its defaults. Here it starts later, and
-// inlines less. It also trades memory for fewer collections. Threads accept no V8 options of their own.
-setFlagsFromString(`--interrupt-budget=${isSlow ? 200_000 : 700_000}`)
-setFlagsFromString(isSlow ? '--max-inlined-bytecode-size-cumulative=120' : '--no-turbo-inlining')
-setFlagsFromString('--min-semi-space-size=32')
-setFlagsFromString('--max-semi-space-size=32')
+// V8 optimizes the functions of each thread anew, which takes a third of the CPU time with its defaults. Here it starts later, most of
+// all in the short threads of the quick suite, and inlines less. It also collects less often. Threads accept no V8 options of their own.
+setFlagsFromString(`--interrupt-budget=${isSlow ? 130_000 : 700_000}`)
+setFlagsFromString('--max-inlined-bytecode-size-cumulative=120')
 setFlagsFromString('--heap-growing-percent=200')
-// All cores are busy with tests, so the threads of a parallel collection would only wait for each other.
-setFlagsFromString('--no-parallel-scavenge')
 
 const argv = process.argv.slice(2)
 const scope = {

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import type { ClusterView } from '../packages/console/src/index.ts'
 import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
 import { codeOf, type Files, projectOf, TEACHING_PAGES } from '@troupe/test-tools/page-code'
@@ -15,6 +14,7 @@ import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { printed } from '@troupe/test-tools/printed'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import type { ClusterView } from '../packages/console/src/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const run = promisify(execFile)

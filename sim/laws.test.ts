@@ -672,6 +672,7 @@ test('scenarios find the bugs planted for them', async (t) => {
     const args = [name, '--from', `${FIRST_SEEDS[name] ?? 0}`]
     t.is(await mutantsCommand(args, { out: print, err: print, isTerminal: false }), 0, lines.join('\n'))
   }
+  for (const line of lines.filter((one) => / after (\d\d+|[4-9]) seeds/.test(one))) t.log(`raise FIRST_SEEDS: ${line}`)
 })
 
 test('correct replacement parts change no run', async (t) => {

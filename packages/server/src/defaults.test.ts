@@ -1,3 +1,4 @@
+// [slow]
 // The option `defaults`, and the first mistakes of a program. They concern all packages below this one.
 import { getEventListeners } from 'node:events'
 import { parseEnv } from 'node:util'

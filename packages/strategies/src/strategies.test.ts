@@ -1,3 +1,4 @@
+// [slow]
 import * as core from '@troupe/core'
 import {
   type Actor,

@@ -1,4 +1,4 @@
-// [own thread] It switches the tests of actors to the runtime of pages, for the whole thread.
+// [slow] [own thread] It switches the tests of actors to the runtime of pages, for the whole thread.
 
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'

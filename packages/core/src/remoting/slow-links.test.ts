@@ -1,3 +1,4 @@
+// [slow]
 import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'

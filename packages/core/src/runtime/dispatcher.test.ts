@@ -248,34 +248,37 @@ test('a slice lasts 5 ms and two handlers if fast handlers have slow continuatio
   t.true(Math.max(...slices) <= 13, slices.join(', '))
 })
 
-slowTest('an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second [real time]', async (t) => {
-  const Flood: Protocol<{ sync: () => void; async: () => Promise<void> }> = protocol('flood')
-  const delayedMs = async (how: 'sync' | 'async'): Promise<number> => {
-    const system = await createSystem({ name: 'a', log: false })
-    let flooding = true
-    const ref = system.spawn(
-      actor(Flood, ({ self }) => ({
-        sync: () => {
-          if (flooding) self.tell('sync')
-        },
-        async: async () => {
-          await null
-          if (flooding) self.tell('async')
-        },
-      })),
-    )
-    const startMs = performance.now()
-    ref.tell(how)
+slowTest(
+  'an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second [real time]',
+  async (t) => {
+    const Flood: Protocol<{ sync: () => void; async: () => Promise<void> }> = protocol('flood')
+    const delayedMs = async (how: 'sync' | 'async'): Promise<number> => {
+      const system = await createSystem({ name: 'a', log: false })
+      let flooding = true
+      const ref = system.spawn(
+        actor(Flood, ({ self }) => ({
+          sync: () => {
+            if (flooding) self.tell('sync')
+          },
+          async: async () => {
+            await null
+            if (flooding) self.tell('async')
+          },
+        })),
+      )
+      const startMs = performance.now()
+      ref.tell(how)
 
-    await new Promise((resolve) => setTimeout(resolve, 5))
-    const tookMs = performance.now() - startMs
-    flooding = false
-    await system.stop()
-    return tookMs
-  }
+      await new Promise((resolve) => setTimeout(resolve, 5))
+      const tookMs = performance.now() - startMs
+      flooding = false
+      await system.stop()
+      return tookMs
+    }
 
-  for (const how of ['sync', 'async'] as const) await anyOf(t, 500, () => delayedMs(how))
-})
+    for (const how of ['sync', 'async'] as const) await anyOf(t, 500, () => delayedMs(how))
+  },
+)
 
 // Queues, each against an array
 

@@ -1,3 +1,4 @@
+// [slow]
 import { actor, createSystem, protocol } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
 import { statusParts } from '@troupe/core/internal'

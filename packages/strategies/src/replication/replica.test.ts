@@ -1,3 +1,4 @@
+// [slow]
 import { isDeepStrictEqual } from 'node:util'
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,3 +1,4 @@
+// [slow]
 // Results, progress, cancellation, pauses, debouncing and the order of dead letters, on virtual time.
 import { createSystem } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'

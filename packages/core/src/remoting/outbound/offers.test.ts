@@ -1,3 +1,4 @@
+// [slow]
 import { actor, bounded, protocol, SeededRandom } from '@troupe/core'
 import { observe, output } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'

@@ -1,3 +1,4 @@
+// [slow]
 // Tests of callers and of the rules of `expose`, with entities and real clients.
 import { actor, createSystem, exposed, protocol } from '@troupe/core'
 import { balancer, LeastConnections, node, pool, RoundRobin } from '@troupe/strategies/balancing'

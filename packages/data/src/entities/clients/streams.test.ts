@@ -1,3 +1,4 @@
+// [slow]
 // Tests of streams and presence, with real clients on virtual time.
 import { actor, createSystem, protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'

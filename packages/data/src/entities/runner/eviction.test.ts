@@ -1,3 +1,4 @@
+// [slow]
 // The law E10 of docs/entities.md: a program behaves the same with `idleMs: 1` as with an hour.
 import { actor, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'

@@ -1,3 +1,4 @@
+// [slow]
 import { createSystem, protocol, SeededRandom } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
