@@ -18,7 +18,7 @@ export type FieldLogger = Readonly<Record<LogLevel, (fields: object, message: st
 /** Writes log lines to a {@link FieldLogger}, with the fields `system`, `actor`, and `err` for an error or `data`. */
 export function fieldSink(system: string, logger: FieldLogger): LogSink {
   return (level, actor, message, data) => {
-    const more = data === undefined ? {} : data instanceof Error ? { err: data } : { data }
+    const more = data === undefined ? {} : isError(data) ? { err: data } : { data }
     logger[level]({ system, actor, ...more }, message)
   }
 }
@@ -33,9 +33,14 @@ export function consoleSink(system: string, wall?: () => number): LogSink {
     if (level !== 'warn' && level !== 'error') return
     const time = wall === undefined ? '' : `${new Date(wall()).toISOString()} `
     const head = oneLine(`${time}[${system}] ${level} ${path} ${message}`)
-    if (data instanceof Error) console.error(`${head}\n${stackOf(data)}`)
+    if (isError(data)) console.error(`${head}\n${stackOf(data.stack ?? data.message)}`)
     else console.error(data === undefined ? head : `${head} ${oneLine(`${JSON.stringify(data, withBigInts)}`)}`)
   }
+}
+
+/** Includes the errors of another realm. In Jest, those of threads and of Node's own modules are such. */
+function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
 }
 
 /** Escapes control characters, line breaks and direction marks. Strings from clients could forge or hide log lines with them. */
