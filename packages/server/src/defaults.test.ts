@@ -2,9 +2,11 @@
 // The option `defaults`, and the first mistakes of a program. They concern all packages below this one.
 import { getEventListeners } from 'node:events'
 import { parseEnv } from 'node:util'
+import { runInNewContext } from 'node:vm'
 import { appearInConsole, serveConsole } from '@troupe/console'
 import { actor, createSystem, protocol, sharedSystem, stopOnFailure, traceWith } from '@troupe/core'
 import { reachableServices, singleton, topics, watchServices } from '@troupe/core/cluster'
+import { nodeDisk } from '@troupe/core/node-disk'
 import { events, observe, peers, systemScheduler, untilStopped } from '@troupe/core/rx'
 import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import * as dataClient from '@troupe/data/client'
@@ -151,6 +153,24 @@ test('production with defaults refuses each kind of type in memory, until memory
   const chosen = (await started({ defaults }, true)).system
   store(chosen, { inMemory: true })
   keyspace(chosen, 'seats')
+})
+
+test('store names a disk in place of its options, a second call and a late call', async (t) => {
+  const { system, warnings } = await started()
+  store(system, nodeDisk('unused'))
+  t.regex(warnings.join(), /in memory; call store\(system, \{ disk \}\)/)
+  t.throws(() => store(system, {}), { message: /only once; startNode and startServer set them/ })
+  const late = (await started()).system
+  queue(late, 'mails')
+  t.throws(() => store(late, {}), { message: /before the first .* queue/ })
+})
+
+test('a logger gets an error of another realm as an error, as under Jest', async (t) => {
+  const errors = []
+  const { system } = await started({ log: { debug() {}, info() {}, warn() {}, error: ({ err }) => errors.push(err) } })
+  const error = runInNewContext('new Error("foreign")')
+  system.log.error('failed', error)
+  t.is(errors[0], error)
 })
 
 /** Writes a row of each keyspace that `join` returns. */

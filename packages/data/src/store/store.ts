@@ -77,9 +77,18 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   const data = system.extension(localData)
   const [joined] = data.keyspaces.keys()
   if (data.defaults !== null || joined !== undefined) {
-    const before = joined === undefined ? '' : `, before keyspace() and entities() ("${joined}" is already joined)`
-    throw new InvalidOptionError('store', 'options', `set only once${before}`, options)
+    const before =
+      joined === undefined
+        ? ''
+        : `, before the first keyspace, entity type, workflow or queue ("${joined}" is already joined)`
+    const setBy = data.defaults === null ? '' : '; startNode and startServer set them, with the disk in DATA_FOLDER'
+    throw new InvalidOptionError('store', 'options', `set only once${before}${setBy}`, options)
   }
+  // The methods of a disk are not enumerable, so it passes as empty options.
+  if ('open' in options && 'sync' in options)
+    system.log.warn(
+      'store ignores a disk in place of its options, and keeps the data in memory; call store(system, { disk })',
+    )
   const listing = system.extension(connections)
   if (engine !== undefined && listing.size > 0 && !listing.has(engine))
     throw new InvalidOptionError(
