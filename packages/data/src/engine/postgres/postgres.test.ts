@@ -29,7 +29,7 @@ import { keyspaceContract } from '../keyspace.contract.ts'
 import { EngineNode } from '../node/engine-node.ts'
 import { EngineShards } from '../node/engine-shards.ts'
 import { postgres, schemaSql } from './postgres.ts'
-import { raiseRelease } from './release.ts'
+import { raiseRelease, SchemaRelease } from './release.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
 const RENEWAL = {
@@ -920,6 +920,33 @@ slowTest(
     t.deepEqual(await raise(), { stored: 3, waitingFor: [] })
   },
 )
+
+slowTest('a stopped old member without a store holds back the release until it returns updated', async (t) => {
+  const schema = newSchema()
+  const database = await databaseOf(t, schema)
+  const name = 'web\0,"address":'
+  const heartbeat = () =>
+    database.heartbeat({ uid: 'n', name: 'n', leaseMs: 600_000, offers: [], problem: null, release: 3 }, [])
+  await database.members({ ...RENEWAL, uid: 'old', name, state: 'down' })
+  await admin.query(`UPDATE ${schema}.troupe_members SET info = replace(info, ',"release":3', '')`)
+  await database.members({ ...RENEWAL, uid: 'other', name: `${name}2` })
+  t.deepEqual((await heartbeat()).release, { stored: 2, waitingFor: [name] })
+
+  await database.members({ ...RENEWAL, uid: 'updated', name })
+  t.deepEqual((await heartbeat()).release, { stored: 3, waitingFor: [] })
+})
+
+test('a node repeats a held-back raise of the release only after a change, or after 10 s', async (t) => {
+  let reads = 0
+  const release = new SchemaRelease({ run: async () => `[["read ${++reads}"], []]` }, 'troupe')
+  const after = async (seconds, version, format = 1) =>
+    (await release.after({ release: 2 }, { nowUs: seconds * 1e6, version, format })).waitingFor
+  t.deepEqual(await after(0, 1), ['read 1'])
+  t.deepEqual(await after(9, 1), ['read 1'])
+  t.deepEqual(await after(10, 1), ['read 2'])
+  t.deepEqual(await after(11, 2), ['read 3'])
+  t.deepEqual(await after(12, 2, 2), [])
+})
 
 slowTest('tables that vanish are reported, and are not created again', async (t) => {
   const schema = newSchema()

@@ -34,7 +34,7 @@ import { isLease } from '../scheduler.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { diagnose } from './diagnosis.ts'
 import { codeOf, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
-import { raiseRelease, releaseOfFormat } from './release.ts'
+import { releaseOfFormat, SchemaRelease } from './release.ts'
 import { DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, scriptOf, stepOf } from './schema.ts'
 import {
   BINDINGS,
@@ -203,10 +203,10 @@ class PostgresDatabase implements Database {
   readonly #log: ActorSystem['log']
   readonly #features: Features
   readonly #parts: readonly Part[]
+  readonly #release: SchemaRelease
   /** Whether heartbeats take the lock that shows the end of this process. */
   #locks: boolean
   #isMigrated = false
-  #hasWarnedOfRaise = false
   /** Whether `text` can store every character. Only a node with an outbox finds out. */
   #isUnicode = false
 
@@ -224,6 +224,7 @@ class PostgresDatabase implements Database {
     this.#features = options
     this.#locks = options.locks
     this.#parts = partsOf(options.quoted, options)
+    this.#release = new SchemaRelease(queries, options.quoted, log)
   }
 
   /** Protocols and paths travel as JSON, because `text` rejects NUL. */
@@ -346,18 +347,8 @@ class PostgresDatabase implements Database {
       offers: node.offers.filter((id) => id !== IS_WATCHED),
       drained: node.drained.filter((id) => id > 0),
     }))
-    const release = await this.#raiseRelease(heartbeat, leases.format)
+    const release = await this.#release.after(heartbeat, leases)
     return { ...leases, nodes, spaces, release }
-  }
-
-  /** Nothing else inserts into `troupe_format`, so a working node may lack that privilege. */
-  #raiseRelease(heartbeat: Heartbeat, format: number): Promise<Leases['release']> {
-    return raiseRelease(this.#queries, this.#quoted, heartbeat, format).catch((error: EngineError) => {
-      if (error.reason !== 'privilege') throw error
-      if (!this.#hasWarnedOfRaise) this.#log.warn(`cannot raise the release of the cluster: ${error.message}`)
-      this.#hasWarnedOfRaise = true
-      return { stored: releaseOfFormat(format), waitingFor: [heartbeat.name] }
-    })
   }
 
   async expireIfDisconnected(uid: string): Promise<boolean> {
