@@ -11,6 +11,7 @@ import type { ShardView } from '../local/views.ts'
 import { answerOf, BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
+import { UNNAMED } from '../shards/versions.ts'
 import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
 import { backUpEngine } from './engine-backup.ts'
@@ -65,12 +66,24 @@ export async function* backup(
     }
   }
   try {
-    // A node without keyspaces has not read the release.
-    const { required, accepted } = system.extension(clusterRelease)
-    yield* writeBackup({ ...head, release: required ?? accepted }, pages())
+    yield* writeBackup({ ...head, release: await releaseAfter(system, cut) }, pages())
   } finally {
     release(cut)
   }
+}
+
+/** The release of the cluster. A node without keyspaces has not read it, and asks the others. */
+async function releaseAfter(system: ActorSystem, { views }: Cut): Promise<number> {
+  const { required } = system.extension(clusterRelease)
+  if (required !== null) return required
+  const holders = [...new Set(views.map(({ agent }) => agent))]
+  const answers = await answersOf(holders, (agent) => agent.ask('keyspaces', undefined, AGENT))
+  if (answers.length < holders.length)
+    throw new BackupError(
+      'unavailable',
+      'no backup was made: a node is not responding; check `troupe status`, and try again',
+    )
+  return Math.max(...answers.flatMap(({ answer }) => answer.map(({ release = UNNAMED }) => release)))
 }
 
 async function consistentCut(system: ActorSystem, timeoutMs: number, omit: readonly string[]): Promise<Snapshot> {

@@ -41,6 +41,8 @@ export interface KnownKeyspace {
   /** The id of its map; null while this node knows of no shards. */
   readonly id: string | null
   readonly partition: string
+  /** The release that its map requires. Absent up to release 0.2. */
+  readonly release?: number
 }
 
 interface Inner extends BackupAgent {
@@ -107,6 +109,7 @@ function describe([name, { options, map }]: readonly [string, JoinedKeyspace]): 
     name,
     id: known?.shards.length ? known.id : null,
     partition: known?.terms.partition ?? options.partition.name,
+    ...(known?.release !== undefined && { release: known.release.required }),
   }
 }
 

@@ -11,10 +11,10 @@ const waitingFor = (...names) => ({ name: '0.2', canRollBack: true, waitingFor: 
 const releaseOn = async (cluster, node) => (await cluster.during(cluster.store(node).status())).release
 const allowsOn = (cluster, node) => cluster.system(node).extension(clusterRelease).allows('backup-2')
 
-function backupOf(cluster) {
+function backupOf(cluster, node = 'a') {
   const read = async () => {
     const chunks = []
-    for await (const chunk of cluster.store('a').backup()) chunks.push(chunk)
+    for await (const chunk of cluster.store(node).backup()) chunks.push(chunk)
     return chunks
   }
   return cluster.during(read())
@@ -85,6 +85,17 @@ test('with an engine, a stopped node holds back the release until it returns upd
   await cluster.settle()
   t.deepEqual(await releaseOn(cluster, 'b'), RAISED)
   t.throws(() => store(cluster.system('a'), { keepRelease: '0.1' }), { message: /keepRelease.*"0\.2" or "0\.3"/ })
+})
+
+slowTest('a node without keyspaces writes a backup in the format of the cluster', async (t) => {
+  const formatWith = async (program) => {
+    const cluster = await StoreCluster.start('ab', program)
+    await cluster.start('c', { keyspaces: {} })
+    await cluster.world.advance(15_000)
+    const [signature] = await backupOf(cluster, 'c')
+    return signature.at(-1)
+  }
+  t.deepEqual([await formatWith(KEPT), await formatWith({})], [1, 2])
 })
 
 slowTest('a backup has the format of its release, and is restored only into that release or a later one', async (t) => {
