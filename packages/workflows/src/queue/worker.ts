@@ -359,7 +359,7 @@ export class Worker {
     if (waiting.length === 0) return
     const { entities, options } = this.#queue
     const limiter = entities.get(LIMITER_KEY)
-    // A cluster of older nodes stores no options, and knows only `reserve`.
+    // Until the options are stored, the limit of the limiter's node applies.
     const reserved =
       options.stored === null
         ? limiter.ask('reserve', waiting.length)

@@ -51,7 +51,7 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isR
   phase: 'parked' | 'stopping' | null
   /** The end of a sleep or wait that has no alarm of its own, by the cluster's clock. */
   dueMs: number | null
-  /** The signals of an open wait that was given a list of them. A node of preview 3 drops them when it ends the wait. */
+  /** The signals of an open wait that was given a list of them. */
   choices: readonly string[] | null
 }
 

@@ -18,8 +18,6 @@ export interface Follower {
   /** Encoded. */
   readonly payload: Uint8Array
   readonly caller: Caller | null
-  /** Whether its poll has no field for a caller. It then gets only changes of the answer itself. */
-  readonly isPlain: boolean
   /** Null on the first poll. */
   cursor: Cursor | null
   /** In ms of the system's clock. If nothing has changed by then, the answer is null, and the follower polls again. */
@@ -141,9 +139,9 @@ export class Followers {
     else this.#evaluate(follower, `${digestOf(payload)} ${name}`, name, cursor !== null)
   }
 
-  #showEnd({ origin, isPlain }: Follower, reason: TerminationReason): void {
+  #showEnd({ origin }: Follower, reason: TerminationReason): void {
     const cursor: Cursor = { version: this.#version, digest: null, generation: null, isPersonal: false }
-    origin.settle(packShown({ cursor, answer: reason }, isPlain))
+    origin.settle(packShown({ cursor, answer: reason }))
   }
 
   #evaluate(follower: Follower, id: string, name: string, isUrgent: boolean): void {
@@ -195,10 +193,10 @@ export class Followers {
 
   /** Answers a poll, unless its follower has already seen that answer. */
   #show(follower: Follower, cursor: Cursor, outcome: Outcome | null): void {
-    const { origin, isPlain, cursor: seen } = follower
+    const { origin, cursor: seen } = follower
     const isSameAnswer = cursor.digest !== null && cursor.digest === seen?.digest
-    const isSameContext = isPlain || (cursor.generation === seen?.generation && cursor.isPersonal === seen.isPersonal)
-    const settle = (answer: unknown): void => origin.settle(packShown({ cursor, answer }, isPlain))
+    const isSameContext = cursor.generation === seen?.generation && cursor.isPersonal === seen.isPersonal
+    const settle = (answer: unknown): void => origin.settle(packShown({ cursor, answer }))
     follower.cursor = cursor
     if (isSameAnswer && isSameContext) this.add(follower)
     else if (outcome === null) origin.settle(null)

@@ -78,7 +78,7 @@ export function slotOf({ name, id }: Pick<Alarm, 'name' | 'id'>): string {
   return id === null ? name : `${name}\0${id}`
 }
 
-/** Whether an alarm has no options, so that a node of preview 2 can run it. */
+/** Whether an alarm has no options. A row stores such alarms in a list of their own. */
 export function isPlain({ id, retry, failures, isRunning }: Alarm): boolean {
   return id === null && retry === null && failures === 0 && !isRunning
 }

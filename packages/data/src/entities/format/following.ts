@@ -16,7 +16,7 @@ export interface Cursor {
   readonly isPersonal: boolean
 }
 
-/** A `Cursor` on the wire, which is opaque to clients. The answer to a plain poll has only the first two parts. */
+/** A `Cursor` on the wire, which is opaque to clients. A client may still have one of preview 2, with only two parts. */
 export type Seen = readonly [
   version: string,
   digest: string | null,
@@ -43,10 +43,7 @@ export interface Poll {
   readonly caller: Caller | null
 }
 
-export interface ReceivedPoll extends Poll, Addressed {
-  /** Whether its poll has no field for a caller. It then gets only changes of the answer itself. */
-  readonly isPlain: boolean
-}
+export type ReceivedPoll = Poll & Addressed
 
 /** The claim that a message is for. */
 export interface Addressed {
@@ -61,8 +58,7 @@ export type PackedPoll = readonly [
   name: string | null,
   payload: unknown,
   seen: Seen | null,
-  /** Absent in a plain poll. */
-  caller?: Caller | null,
+  caller: Caller | null,
 ]
 
 /** The changes to the followers that one node has of an entity. */
@@ -105,9 +101,8 @@ export function unpackCursor([version, digest, generation = null, personal]: See
   return { version, digest, generation, isPersonal: personal === PERSONAL }
 }
 
-/** @param isPlain see `ReceivedPoll` */
-export function packShown({ cursor, answer }: Shown, isPlain = false): PackedShown {
-  return [isPlain ? [cursor.version, cursor.digest] : packCursor(cursor), answer]
+export function packShown({ cursor, answer }: Shown): PackedShown {
+  return [packCursor(cursor), answer]
 }
 
 export function unpackShown([seen, answer]: PackedShown): Shown {
@@ -125,7 +120,7 @@ export function packPoll({ shard, fence }: Addressed, { key, name, payload, curs
 
 export function unpackPoll([shard, fence, key, name, payload, seen, caller]: PackedPoll): ReceivedPoll {
   const cursor = seen && unpackCursor(seen)
-  return { shard, fence, key, name, payload, cursor, caller: caller ?? null, isPlain: caller === undefined }
+  return { shard, fence, key, name, payload, cursor, caller }
 }
 
 export function packReport({ shard, fence, key, roster, changes }: RosterReport): PackedReport {

@@ -145,7 +145,7 @@ export type StoredFailure = readonly [
   name: string,
   code: string | null,
   isRetryable: boolean,
-  /** Whether the handler has replied with the error on purpose. Nodes of preview 3 do not store it. */
+  /** Whether the handler has replied with the error on purpose. Absent in outcomes of preview 3. */
   isReplied?: true,
 ]
 

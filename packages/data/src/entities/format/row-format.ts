@@ -104,7 +104,7 @@ type Extension = readonly [
   collections?: PackedCollections | undefined,
   alarms?: readonly PackedAlarm[],
   terms?: readonly string[],
-  /** Nodes of preview 3 drop this field, which only restarts the counts. */
+  /** Absent in rows of preview 3. */
   crashes?: readonly (readonly [key: string, record: CrashRecord])[],
 ]
 

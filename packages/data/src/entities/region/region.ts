@@ -256,7 +256,7 @@ export class RegionNode {
   }
 
   #follow(poll: ReceivedPoll, origin: Origin): void {
-    const { key, name, cursor, caller, isPlain } = poll
+    const { key, name, cursor, caller } = poll
     const { clock, codec } = this.type
     const entities = this.#entitiesFor(poll)
     if (entities === null) return void origin.fail(new MovedError('the entity is on another node'), 'refused')
@@ -265,7 +265,7 @@ export class RegionNode {
       const payload = codec.encode(poll.payload, String(name))
       const activation = entities.activationOf(key)
       activation.markUsed(clock.now())
-      followersOf(activation).add({ name, payload, cursor, caller, isPlain, untilMs, origin })
+      followersOf(activation).add({ name, payload, cursor, caller, untilMs, origin })
     } catch (error) {
       origin.fail(error as Error, 'refused')
     }
