@@ -2,10 +2,12 @@ import { existsSync, readFileSync } from 'node:fs'
 import { posix, relative, resolve, sep } from 'node:path'
 
 const WITH_VALUE = new Set(['--match', '-m', '--timeout', '-T', '--concurrency', '-c'])
+/** AVA runs no file if all patterns exclude, so this one precedes them. */
+const ALL_FILES = '**'
 
 /** @param argv of AVA. A pattern that only excludes files is no selection */
 export function selectsFiles(argv) {
-  return argv.some((argument, i) => !/^[-!]/.test(argument) && !WITH_VALUE.has(argv[i - 1]))
+  return argv.some((argument, i) => argument !== ALL_FILES && !/^[-!]/.test(argument) && !WITH_VALUE.has(argv[i - 1]))
 }
 
 /**
@@ -64,6 +66,7 @@ export function readArguments(argv) {
     const isLiteral = /[*?{}[\]!]/.test(pattern) || exists(pattern)
     return isLiteral ? [pattern] : [`**/*${pattern}*`, `**/*${pattern}*/**`]
   })
+  if (found.patterns.length > 0 && !selectsFiles(found.patterns)) found.patterns.unshift(ALL_FILES)
   return found
 }
 

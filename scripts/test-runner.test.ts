@@ -98,6 +98,13 @@ test('in the folder of a package, the runner runs only its tests, and takes path
   }
 })
 
+test('the runner runs all other files if its patterns only exclude', async (t) => {
+  const cwd = new URL('packages/test-tools', ROOT)
+  const { status, lines } = await outcomeOf(['../../scripts/test.mjs', '!bench/values/*'], { cwd })
+
+  t.deepEqual([status, lines.at(-1)], [0, '1 passed, 0 failed'])
+})
+
 test('task.mjs installs, builds, and runs a program as the main module, with its arguments and status', async (t) => {
   const { root, status, lines } = await runTask(t, "console.log('built')", ['--build', 'main.mjs', 'a b', '--build'])
 
