@@ -76,7 +76,7 @@ testWith(['docker-compose'], 'Docker Compose accepts the file of compose.md', (t
   writeFileSync(join(cwd, '.env'), 'TROUPE_SECRET=secret\nCONSOLE_TOKEN=token\n')
   const { status, stdout, stderr } = spawnSync('docker-compose', ['config'], { cwd, encoding: 'utf8' })
   t.deepEqual([status, stderr], [0, ''])
-  t.like(parse(stdout).services.c, { environment: { NAME: 'c', TROUPE_SECRET: 'secret' }, stop_grace_period: '1m0s' })
+  t.like(parse(stdout).services.c, { environment: { NAME: 'c', TROUPE_SECRET: 'secret' }, stop_grace_period: '1m15s' })
 })
 
 testWith(['openssl'], 'the objects of kubernetes.md fit their schemas, each other and their certificate', (t) => {

@@ -11,7 +11,7 @@ name: seats
 x-node: &node
   build: ..
   restart: always
-  stop_grace_period: 60s
+  stop_grace_period: 75s
   healthcheck:
     test: [CMD, node, -e, "fetch('http://127.0.0.1:8080/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
     interval: 5s

@@ -40,7 +40,7 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: seats } }
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 75
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
       containers:
         - name: node

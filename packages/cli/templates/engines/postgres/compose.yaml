@@ -9,7 +9,7 @@
 x-node: &node
   build: .
   restart: always
-  stop_grace_period: 60s
+  stop_grace_period: 75s
   depends_on:
     database: { condition: service_healthy }
   healthcheck:
