@@ -361,6 +361,35 @@ slowTest('startServer names the setting of a port that is in use', async (t) => 
   await t.throwsAsync(startServer(optionsWith({ ...env, PORT: env.NODE_PORT })), { message: /"NODE_PORT" must be/ })
 })
 
+slowTest('startServer warns once if its seeds or its membership cancel another setting', async (t) => {
+  const newEngine = () => memoryEngine({ now: () => performance.now(), wall: Date.now })
+  const seeds = [`ws://127.0.0.1:${await freePort()}`, `ws://127.0.0.1:${await freePort()}`]
+  const SEEDS = seeds.join()
+  const membership = { appVersion: '2' }
+  const engine = newEngine()
+  const cases = [
+    [{ seeds }, {}, /set SEEDS instead/],
+    [{ engine: newEngine() }, { SEEDS }, /gossip instead of the member list/],
+    [{ engine: newEngine(), membership }, {}, /\.\.\.engine\.membership/],
+    [{ engine: newEngine(), membership: undefined }, {}, /\.\.\.engine\.membership/],
+    [{ membership }, { SEEDS }, /add minMembers: 2/],
+    [{ engine, membership: { ...engine.membership, ...membership } }, {}],
+    [{ membership: { ...membership, minMembers: 2 } }, { SEEDS }],
+    [{ membership, defaults: '0.3' }, { SEEDS }],
+    [{}, { SEEDS }],
+  ]
+  for (const [i, [options, settings, expected]] of cases.entries()) {
+    const ports = { PORT: String(await freePort()), NODE_PORT: String(await freePort()) }
+    const env = { ...ports, DATA_FOLDER: emptyFolder(t), ...settings }
+    const warnings = []
+    const log = (level, _path, line) => level === 'warn' && /SEEDS|"membership"/.test(line) && warnings.push(line)
+    const system = await startServer({ ...optionsWith(env), log, exitWhenDown: false, ...options })
+    await system.stop()
+    t.is(warnings.length, expected === undefined ? 0 : 1, `case ${i}: ${warnings}`)
+    if (expected !== undefined) t.regex(warnings[0], expected)
+  }
+})
+
 slowTest('servers with an engine form a cluster without seeds, and write no files', async (t) => {
   const folder = emptyFolder(t)
   const counters = []

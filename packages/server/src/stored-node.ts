@@ -46,7 +46,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...options,
       ...settings.development(),
     },
-    warnings: settings.warnings(),
+    warnings: [...settings.warnings(), ...membershipWarnings(node)],
     prepare: async (system) => {
       const place =
         engine === undefined
@@ -65,4 +65,23 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
     explain: (error, part) =>
       part === 'system' ? listenError(error, portSetting, endpoint) : listenError(error, 'CONSOLE_PORT', console),
   }
+}
+
+/** The option `membership` replaces the whole planned one. A merge would change the rules that running members compare. */
+function membershipWarnings({ engine, seeds, options }: StoredNode): readonly string[] {
+  const { membership, defaults } = options
+  if (!('membership' in options) || membership === false) return []
+  const given = typeof membership === 'object' ? { ...membership } : {}
+  if ('table' in given) return []
+  const replaces = 'the option "membership" replaces'
+  if (engine !== undefined && seeds.length === 0 && options.seeds === undefined)
+    return [
+      `${replaces} the member list of the engine, so this node finds no others; begin it with { ...engine.membership }`,
+    ]
+  const { minMembers } = membershipOf(seeds)
+  // `defaults` gives a member the majority of its seeds.
+  if (minMembers === 1 || 'minMembers' in given || (membership !== undefined && defaults !== undefined)) return []
+  return [
+    `${replaces} the wait for a majority of the seeds, so two clusters may start; add minMembers: ${minMembers} to it on all nodes together, or set defaults: '0.3' in a rolling update`,
+  ]
 }
