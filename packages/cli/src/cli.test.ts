@@ -157,11 +157,15 @@ test('status says where each type is kept', async (t) => {
   t.teardown(() => system.stop())
   keyspace(system, 'seats')
   const read = () => ({ isReady: true, missing: 0, moving: 0, shards: [], storage: 'disk' })
+  // The node b does not report its storage.
+  const nodes = ['a', 'b'].map((name) => ({ id: name, name, copies: 1, holdsCopies: true }))
+  system.extension(statusParts).add({ kind: 'keyspace', name: 'mixed', read: () => ({ ...read(), nodes }) })
   system.extension(statusParts).add({ kind: 'keyspace', name: 'carts', read })
   const { url } = await serveConsole(system)
   const { out } = await called(['status', '--url', url])
   t.regex(out, /^keyspace seats: kept only in memory$/m)
   t.regex(out, /^keyspace carts: kept on disk$/m)
+  t.regex(out, /^keyspace mixed: kept on disk by a$/m)
 })
 
 test('status says whether a rollback is possible', async (t) => {
@@ -426,6 +430,47 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     for (let i = 0; i < 100 && !(await fetch(`${url}/readyz`)).ok; i++) await sleep(100)
     t.is((await fetch(`${url}/readyz`)).status, 200)
   }
+})
+
+test('each command names a misread variable of a .env file once, without its value', async (t) => {
+  for (const env of [{ '\uFEFFTROUPE_TOKEN': 'hunter2' }, { ZONE: 'TROUPE_TOKEN=hunter2' }]) {
+    for (const args of [['status'], ['dev', 'missing.ts'], ['node', 'missing.ts']]) {
+      const { err } = await called(args, { env })
+      t.is(err.match(/^TROUPE_TOKEN in the .env file has no effect/gm)?.length, 1, args[0])
+      t.notRegex(err, /hunter2/)
+    }
+    const { err } = await called(['status', '--json'], { env })
+    t.deepEqual(
+      err.split('\n').flatMap((line) => Object.keys(JSON.parse(line))),
+      ['warning', 'error'],
+    )
+  }
+})
+
+slowTest('node --defaults selects the defaults of its system, and rejects an unknown release', async (t) => {
+  const wrong = await called(['node', '--defaults', '0.3.0'])
+  t.is(wrong.status, 2)
+  t.regex(wrong.err, /"defaults" must be the string '0.3'/)
+
+  const folder = emptyFolder(t)
+  writeFileSync(
+    join(folder, 'shop.mjs'),
+    `import { keyspace } from 'troupe/data'
+    export function start(system) {
+      keyspace(system, 'seats')
+      process.exit(0)
+    }`,
+  )
+  const command = fileURLToPath(new URL('./testing/command.ts', import.meta.url))
+  const start = async (...flags) => {
+    const env = { ...process.env, NODE_ENV: 'production' }
+    const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs', ...flags], { cwd: folder, env })
+    t.teardown(() => child.kill())
+    const [chunks, [status]] = await Promise.all([child.stderr.toArray(), once(child, 'exit')])
+    return { status, isRefused: status !== 0 && chunks.join('').includes('inMemory') }
+  }
+  t.deepEqual(await start(), { status: 0, isRefused: false })
+  t.deepEqual(await start('--defaults', '0.3'), { status: 1, isRefused: true })
 })
 
 slowTest('node runs the actors of a file until it is drained, and delivers their output', async (t) => {

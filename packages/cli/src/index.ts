@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
+import { lostVariables } from '@troupe/core/internal'
 import { Command, CommanderError } from 'commander'
 import { addCommands, type Invocation } from './arguments.ts'
 import { ProcessTerminal } from './process-terminal.ts'
@@ -6,6 +7,9 @@ import { CALLED_WRONGLY, CommandError, DONE, escaping, FAILED, type Terminal } f
 import { TextFileError } from './text-file.ts'
 
 export type { Terminal } from './terminal.ts'
+
+/** The environment variables that the commands read. */
+const SETTINGS = ['DATABASE_URL', 'TROUPE_CONSOLE', 'TROUPE_SECRET', 'TROUPE_SEEDS', 'TROUPE_TOKEN']
 
 /** A command that another program adds. It parses its own arguments. */
 export interface ExtraCommand {
@@ -35,6 +39,9 @@ export async function run(
   const extra = extras.find(({ name }) => name === args[0])
   if (extra !== undefined) return extra.run(args.slice(1))
   const terminal = escaping(raw)
+  const isJson = args.includes('--json')
+  for (const warning of lostVariables(terminal.env, SETTINGS))
+    terminal.err(isJson ? JSON.stringify({ warning }) : warning)
   const program = rootCommand(terminal)
   for (const { name, about } of extras) program.command(name).description(about)
   const cli: Invocation = { program, terminal, raw, status: DONE }
@@ -45,7 +52,7 @@ export async function run(
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? DONE : CALLED_WRONGLY
     if (error instanceof CommandError || error instanceof TextFileError) {
-      terminal.err(args.includes('--json') ? JSON.stringify({ error: error.message }) : error.message)
+      terminal.err(isJson ? JSON.stringify({ error: error.message }) : error.message)
       return error instanceof CommandError ? error.status : CALLED_WRONGLY
     }
     terminal.err(error instanceof Error ? (error.stack ?? error.message) : String(error))

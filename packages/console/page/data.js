@@ -36,7 +36,7 @@ export function dataPage(view) {
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
   const sections = [...keyspaces].map(
     ([name, status]) => html`<section>
-      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name]), storageOf(view, name)), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
+      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent, hasFault(view, [name]), storageOf(view, name, status)), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), hasFault(view, [name]))}
       ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )

@@ -34,8 +34,12 @@ export function isSilent({ uid, name }, silent) {
   return silent.has(uid ?? name ?? '')
 }
 
-/** Says where the replicas are, and names the nodes if they differ. @param {ClusterView} view @param {string} keyspace */
-export function storageOf({ nodes }, keyspace) {
+/**
+ * Says where the replicas are. Names the nodes if they differ, or if some do not report it.
+ *
+ * @param {ClusterView} view @param {string} keyspace @param {KeyspaceView} status
+ */
+export function storageOf({ nodes }, keyspace, status) {
   /** @param {KeyspaceView['storage']} storage */
   const namesWith = (storage) =>
     nodes
@@ -43,11 +47,15 @@ export function storageOf({ nodes }, keyspace) {
         parts.some((part) => part.kind === 'keyspace' && part.name === keyspace && part.status.storage === storage),
       )
       .map(({ name }) => name)
-      .join(', ')
-  const onDisk = namesWith('disk')
-  const inMemory = namesWith('memory')
-  if (inMemory === '') return onDisk === '' ? '' : 'Kept on disk'
-  return onDisk === '' ? 'Kept only in memory' : `Kept on disk by ${onDisk}, and only in memory by ${inMemory}`
+  const places = [
+    { place: 'on disk', names: namesWith('disk') },
+    { place: 'only in memory', names: namesWith('memory') },
+  ].filter(({ names }) => names.length > 0)
+  const holders = status.nodes?.filter(({ holdsCopies }) => holdsCopies).length ?? 0
+  const texts = places.map(({ place, names }) =>
+    places.length === 1 && names.length >= holders ? place : `${place} by ${names.join(', ')}`,
+  )
+  return texts.length === 0 ? '' : `Kept ${texts.join(', and ')}`
 }
 
 /** The sums of several keyspaces. @param {readonly KeyspaceView[]} keyspaces @returns {KeyspaceView} */

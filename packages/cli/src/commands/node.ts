@@ -8,7 +8,6 @@ import {
   type Transport,
   TroupeError,
 } from '@troupe/core'
-import { lostVariables } from '@troupe/core/internal'
 import { launch, listOf, secretOf } from '@troupe/server/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { flushed } from '../process-terminal.ts'
@@ -35,7 +34,6 @@ type Start = (system: ActorSystem) => unknown
 
 /** `troupe node [FILE]`: a node of a cluster, until it is stopped. */
 export async function node(file: string | undefined, options: NodeCommandOptions, terminal: Terminal): Promise<number> {
-  for (const line of lostVariables(terminal.env, ['TROUPE_SECRET', 'TROUPE_SEEDS', 'TROUPE_TOKEN'])) terminal.err(line)
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
   const token = options.token ?? terminal.env.TROUPE_TOKEN
   const system = await launch({

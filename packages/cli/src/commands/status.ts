@@ -143,27 +143,30 @@ function outboxLinesOf(view: ClusterView): readonly string[] {
 function keyspaceLinesOf(view: ClusterView): readonly string[] {
   return [...keyspacesOf(view)].flatMap(([name, status]) => [
     `keyspace ${plain(name)}: ${summaryOf(status)}`,
-    ...storageLinesOf(view, name),
+    ...storageLinesOf(view, name, status),
     ...zoneLinesOf(name, status),
     ...moveLinesOf(name, status),
     ...entityLinesOf(view, name),
   ])
 }
 
-/** Says where the replicas are, and names the nodes if they differ. The summary names an engine. */
-function storageLinesOf({ nodes }: ClusterView, keyspace: string): readonly string[] {
-  const namesWith = (storage: KeyspaceView['storage']): string =>
+/** Says where the replicas are. Names the nodes if they differ, or if some do not report it, as in 0.2.0. The summary names an engine. */
+function storageLinesOf({ nodes }: ClusterView, keyspace: string, status: KeyspaceView): readonly string[] {
+  const namesWith = (storage: KeyspaceView['storage']): readonly string[] =>
     nodes
       .filter(({ parts }) =>
         parts.some((part) => part.kind === 'keyspace' && part.name === keyspace && part.status.storage === storage),
       )
       .map(({ name }) => plain(name))
-      .join(', ')
-  const onDisk = namesWith('disk')
-  const inMemory = namesWith('memory')
-  const kept = `keyspace ${plain(keyspace)}: kept`
-  if (inMemory === '') return onDisk === '' ? [] : [`${kept} on disk`]
-  return [onDisk === '' ? `${kept} only in memory` : `${kept} on disk by ${onDisk}, and only in memory by ${inMemory}`]
+  const places = [
+    { place: 'on disk', names: namesWith('disk') },
+    { place: 'only in memory', names: namesWith('memory') },
+  ].filter(({ names }) => names.length > 0)
+  const holders = status.nodes?.filter(({ holdsCopies }) => holdsCopies).length ?? 0
+  const texts = places.map(({ place, names }) =>
+    places.length === 1 && names.length >= holders ? place : `${place} by ${names.join(', ')}`,
+  )
+  return texts.length === 0 ? [] : [`keyspace ${plain(keyspace)}: kept ${texts.join(', and ')}`]
 }
 
 /** Describes the effect of losing a zone; nothing if no node has named one. */
