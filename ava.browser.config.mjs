@@ -1,3 +1,4 @@
+// biome-ignore lint/correctness/useImportExtensions: the rule asks for the extension of the declaration file
 import { nodeOptions } from './packages/test-tools/node-options.mjs'
 
 /** Tests that need a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */

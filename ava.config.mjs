@@ -14,7 +14,8 @@ const stripsTypes = Boolean(process.features.typescript)
  * files come last, so that no core is idle at the end.
  */
 const ORDER = [
-  /\/(suites\/(data|workflows)|sim\/(keyspaces|laws|scenarios))\./,
+  /\/sim\/scenarios\./,
+  /\/(suites\/(data|workflows)|sim\/(keyspaces|laws))\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/sim|suites\/strategies|scripts\/(docs|guides))\./,
