@@ -242,6 +242,7 @@ for (const [title, scenario, found, from] of claims) {
       const [violation] = (await simulate({ scenario, seed })).violations
       if (violation === undefined) continue
       t.is(violation.name, found)
+      if (seed > from + 3) t.log(`to save time, begin this claim at seed ${seed}`)
       return
     }
     t.fail(`none of ${MOST_SEEDS} seeds shows the violation`)

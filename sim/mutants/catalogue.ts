@@ -40,6 +40,7 @@ import { replicatedList } from '../workloads/replicated-list.ts'
 import {
   earlyAcknowledgements,
   faultyStreams,
+  hiddenGenerations,
   ignoredFences,
   restampedMessages,
   skippedRows,
@@ -331,12 +332,8 @@ export const catalogue: readonly Mutant[] = [
     PROGRAMS,
     faultyStreams((poll) => poll.with(4, Number(poll[4]) + 1)),
   ),
-  // Entities: `forget` ends a stream. A poll without a caller looks like one of preview 2, which gets no generation.
-  mutant(
-    'stream-outlives-forget',
-    PROGRAMS,
-    faultyStreams((poll) => poll.slice(0, 6)),
-  ),
+  // Entities: `forget` ends a stream.
+  mutant('stream-outlives-forget', PROGRAMS, hiddenGenerations),
   // Entities: `ctx.followers` has the open subscriptions.
   mutant('followers-stay', PROGRAMS, stayingFollowers),
   // Workflows: the result of a step is saved before the next step starts.

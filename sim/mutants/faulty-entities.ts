@@ -1,5 +1,6 @@
 import type { Context } from '@troupe/core'
-import type { PackedPoll, PackedReport } from '../../packages/data/src/entities/format/following.ts'
+import { spawnedActor } from '@troupe/core/internal'
+import type { PackedPoll, PackedReport, PackedShown } from '../../packages/data/src/entities/format/following.ts'
 import {
   type PackedRequest,
   packRequest,
@@ -63,6 +64,45 @@ export function faultyStreams(change: (request: PackedPoll) => readonly unknown[
     if ($follow === undefined) return {}
     return { $follow: (poll) => $follow((poll as PackedPoll)[3] === 'rows' ? change(poll as PackedPoll) : poll) }
   })
+}
+
+/** Streams never learn the generation of their rows. The region keeps it, so that their polls still wait for a change. */
+export const hiddenGenerations: FaultyParts = faultyHandlers(({ $follow }) => {
+  if ($follow === undefined) return {}
+  const generations = new Map<string, unknown>()
+  return {
+    $follow: (poll) => {
+      const [shard, fence, key, name, payload, seen, caller] = poll as PackedPoll
+      if (name !== 'rows') return $follow(poll)
+      const known = seen && [seen[0], seen[1], generations.get(key), seen[3]]
+      return withChangedAnswer(
+        () => $follow([shard, fence, key, name, payload, known, caller]),
+        (shown) => {
+          if (shown === null) return null
+          const [cursor, answer] = shown as PackedShown
+          generations.set(key, cursor[2])
+          return [cursor.with(2, null), answer]
+        },
+      )
+    },
+  }
+})
+
+/** Calls a handler that takes the origin of its ask, and answers through it later. */
+function withChangedAnswer(handle: () => unknown, change: (answer: unknown) => unknown): unknown {
+  const { takeOrigin } = spawnedActor
+  const takeChanged: typeof takeOrigin = (ref) => {
+    const origin = takeOrigin(ref)
+    if (origin === null) return null
+    const settle = origin.settle.bind(origin)
+    return Object.assign(origin, { settle: (answer: unknown) => settle(change(answer)) })
+  }
+  Object.assign(spawnedActor, { takeOrigin: takeChanged })
+  try {
+    return handle()
+  } finally {
+    Object.assign(spawnedActor, { takeOrigin })
+  }
 }
 
 /** Entities do not learn that a follower has left. */

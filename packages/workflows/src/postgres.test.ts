@@ -334,6 +334,9 @@ slowTest('the outbox and the views are added while a node without them runs enti
   const old = await nodeOf(t, { schema }, { network })
   const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`)
   for (const key of keys) await old.carts.get(key).ask('add', 'before')
+  const formats = () => rows(`SELECT version FROM ${schema}.troupe_format ORDER BY version`)
+  await until(async () => (await old.data.status()).release?.canRollBack === false)
+  const formatsBefore = await formats()
   const updated = await Promise.all([1, 2].map(() => nodeOf(t, { schema, ...ALL }, { network })))
   await updated[1].system.stop()
   const shardsOfOld = async () => (await old.carts.status()).nodes.find(({ uid }) => uid === old.system.uid).copies
@@ -345,7 +348,7 @@ slowTest('the outbox and the views are added while a node without them runs enti
   const states = await rows(`SELECT state, count(*)::integer FROM ${schema}.troupe_entities GROUP BY state`)
   t.deepEqual(states, [{ state: { items: ['before', 'after', 'last'] }, count: 20 }])
   t.like((await updated[0].data.status()).outbox, [{ failed: 20 }])
-  t.deepEqual(await rows(`SELECT version FROM ${schema}.troupe_format`), [{ version: 1 }])
+  t.deepEqual(await formats(), formatsBefore)
   t.true((await old.data.status()).isReady)
 
   await admin.query(`INSERT INTO ${schema}.troupe_outbox_format VALUES (2)`)
