@@ -215,7 +215,7 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'a keyspace with asynchronous copies loses acknowledged writes of a primary that fails',
     { ...keyspaceAsynchronous, checkers: [keepsOlderRows(false)] },
     'older rows',
-    4,
+    23,
   ],
   [
     'a lease alone does not prevent two active candidates if one is paused',
@@ -655,6 +655,8 @@ async function leased(seed: number): Promise<{
 const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-answer-is-kept', 'backups-not-waited-for']
 /** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
 const FIRST_SEEDS = {
+  'clock-hides-stalls': 9,
+  'incomplete-folder-is-emptied': 50,
   'old-fence': 54,
   'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 52,
@@ -673,7 +675,7 @@ test('scenarios find the bugs planted for them', async (t) => {
     const args = [name, '--from', `${FIRST_SEEDS[name] ?? 0}`]
     t.is(await mutantsCommand(args, { out: print, err: print, isTerminal: false }), 0, lines.join('\n'))
   }
-  for (const line of lines.filter((one) => / after (\d\d+|[4-9]) seeds/.test(one))) t.log(`raise FIRST_SEEDS: ${line}`)
+  for (const line of lines.filter((one) => / after (\d\d+|[5-9]) seeds/.test(one))) t.log(`raise FIRST_SEEDS: ${line}`)
 })
 
 test('correct replacement parts change no run', async (t) => {
