@@ -185,7 +185,7 @@ function addNodeCommand(cli: Invocation): void {
     .option('--seeds <addresses>', 'comma-separated addresses of other nodes; default TROUPE_SEEDS')
     .option(
       '--min-members <n>',
-      'nodes required to bootstrap the cluster; use a majority (default: 1, or with --defaults a majority of the seeds)',
+      'nodes required to bootstrap the cluster; use a majority; default 1, or with --defaults a majority of the seeds',
     )
     .option('--defaults <release>', 'use the defaults of a release, such as 0.3')
     .option('--console <port>', 'PORT or HOST:PORT of the console; a public interface requires a token', '0')

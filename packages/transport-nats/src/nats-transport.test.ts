@@ -240,7 +240,7 @@ test('a repeated dial and messages of other applications change nothing', async 
   t.deepEqual(link.endings, [])
 })
 
-test('a malformed message, an endless frame and too much before the handshake end the link', async (t) => {
+slowTest('a malformed message, an endless frame and too much before the handshake end the link', async (t) => {
   const [short, unknown, endless, eager] = await Promise.all([rawLink(t), rawLink(t), rawLink(t), rawLink(t)])
 
   short.send(Uint8Array.of(Kind.last))

@@ -34,7 +34,7 @@ import { firstMap, type Group, type Replica, type ShardMap } from '../shards/sha
 import { ASK, simulated } from '../testing/simulated.ts'
 
 async function alone<V>(t: ExecutionContext, options?: KeyspaceOptions): Promise<Keyspace<V>> {
-  const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000 })
+  const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
   return keyspace<V>(system, 'seats', options)
 }
@@ -193,7 +193,7 @@ for (const place of ['memory', 'files']) {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
     t.teardown(() => rmSync(folder, { recursive: true }))
     for (const start of [1, 2, 3]) {
-      const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000 })
+      const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000, log: false })
       const rows = place === 'files' ? { rows: await lmdbRows({ path: join(folder, 'rows') }) } : {}
       const counts = keyspace<number>(system, 'counts', { disk: nodeDisk(folder), shards: 4, ...rows })
       for (const key of ['a', 'b', 'c']) t.is(await counts.update(key, (n = 0) => n + 1), start)
@@ -204,7 +204,7 @@ for (const place of ['memory', 'files']) {
 
 slowTest('keyspaces whose rows are in the same folder keep them apart [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
-  const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000 })
+  const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000, log: false })
   t.teardown(() => rmSync(folder, { recursive: true }))
   t.teardown(() => system.stop())
   const path = join(folder, 'rows')
@@ -315,7 +315,7 @@ test('watch gives the present rows, then each change once [real time]', async (t
 })
 
 test('a batch needs keys of one shard [real time]', async (t) => {
-  const system = await createSystem({ name: 'alone' })
+  const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   const rows = keyspace<number>(system, 'rows')
   const changes = Array.from({ length: 20 }, (_, i) => ({ key: `k${i}`, value: i }))

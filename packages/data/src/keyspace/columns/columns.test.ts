@@ -23,7 +23,7 @@ interface Guest {
 }
 
 async function guests(t: ExecutionContext, partition: Partition = byColumn('city')): Promise<Keyspace<Guest>> {
-  const system = await createSystem({ name: 'guests', askTimeoutMs: 120_000 })
+  const system = await createSystem({ name: 'guests', askTimeoutMs: 120_000, log: false })
   t.teardown(() => system.stop())
   return keyspace<Guest>(system, 'guests', { partition, shards: 4 })
 }
@@ -139,7 +139,7 @@ interface User {
 const groups = columnGroups({ profile: ['name', 'bio'], counters: ['visits'] })
 
 async function users(t: ExecutionContext): Promise<Keyspace<User>> {
-  const system = await createSystem({ name: 'users' })
+  const system = await createSystem({ name: 'users', log: false })
   t.teardown(() => system.stop())
   return keyspace<User>(system, 'users', { partition: groups, shards: 6 })
 }
