@@ -26,7 +26,7 @@ const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(fil
 
 const isSlow = process.env.TROUPE_TEST_SLOW === '1'
 
-// V8 optimizes the functions of each thread anew, which takes a third of the CPU time with its defaults. Here it starts later, most of
+// V8 optimizes the functions of each thread again, which takes a third of the CPU time with its defaults. Here it starts later, most of
 // all in the short threads of the quick suite, and inlines less. It also collects less often. Threads accept no V8 options of their own.
 setFlagsFromString(`--interrupt-budget=${isSlow ? 130_000 : 700_000}`)
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=120')

@@ -30,7 +30,7 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetri
 const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
 const programs = [...['README.md', 'docs/getting-started.md'].flatMap(programsOf), programsOf('docs/workflows.md')[0]]
 const BUN = 'bun@1.5.0'
-/** What `npx troupe` runs. Starting npx takes longer than most commands. */
+/** The executable behind `npx troupe`. Starting npx takes longer than most commands. */
 const TROUPE = join('node_modules', '.bin', 'troupe')
 /** Entry points that load without any optional peer. The adapters for Socket.IO and LangGraph, and the hooks for React, import theirs. */
 const entries = Object.keys(manifest.exports)

@@ -11,7 +11,7 @@ import type { Guard } from './handshake/proofs.ts'
 import type { Peer, PeerEvent, Traffic } from './peers/peer.ts'
 import type { To } from './wire/envelopes.ts'
 
-/** What all parts of remoting share. A part that needs no other part takes this instead of `Remoting`. */
+/** The services that all parts of remoting share. A part that needs no other part takes this instead of `Remoting`. */
 export interface RemotingContext {
   readonly node: RemotingHost
   readonly settings: RemotingSettings
@@ -73,7 +73,7 @@ export interface RemotingSettings extends AnnouncedSettings {
   readonly judge: {
     /** Whether it decides about this peer. */
     judges(peer: Peer): boolean
-    /** The peer refuses this node for good, as one that counts as down. */
+    /** The peer refuses this node permanently, as one that counts as down. */
     refusedBy(uid: string): void
     /** Another node looks for a way to this member. With links on demand, this node may have no link to it yet. */
     dialOnce(uid: string): void

@@ -4,7 +4,7 @@ import type { AskOptions } from '@troupe/core'
 export interface KeyspaceStatus {
   /** False until the first shards exist. Requests wait until then. */
   readonly isReady: boolean
-  /** Where this node keeps the type. Absent on a node that only uses the replicas of others, and in the total of a store. */
+  /** The storage of the type on this node. Absent on a node that only uses the replicas of others, and in the total of a store. */
   readonly storage?: 'disk' | 'memory' | 'engine'
   /** The number of shards. */
   readonly shards: number

@@ -14,7 +14,7 @@ export interface KeyspaceView {
   readonly problem?: string | null
   /** Names the database that has the rows; absent for replicas. Then the only replica of a shard stands for its owner. */
   readonly engine?: string
-  /** Where this node keeps it; absent if the node holds no replicas. */
+  /** Its storage on this node; absent if the node holds no replicas. */
   readonly storage?: 'disk' | 'memory' | 'engine'
   /** The same for all keyspaces of a node; null until it has read the release. */
   readonly release?: ReleaseStatus | null

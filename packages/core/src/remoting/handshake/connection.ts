@@ -17,7 +17,7 @@ export interface GreetingHandler {
   over(): void
 }
 
-/** What an open connection calls of its association. */
+/** The members of an association that its open connection uses. */
 export interface ConnectionOwner {
   readonly receiver: { receive(frame: Uint8Array): void }
   drained(): void
