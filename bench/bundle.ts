@@ -71,6 +71,8 @@ function packagesOf(commit: string, dir: string): Plugin {
     name: 'packages of another commit',
     setup({ onResolve, resolve }) {
       onResolve({ filter: /^@troupe\// }, ({ path, kind, pluginData }) => {
+        // The tools belong to the bench, not to the measured code.
+        if (path.startsWith('@troupe/test-tools/')) return undefined
         // Packages that the commit lacks are left out. Only programs that load them fail.
         if (!existsSync(join(scope, path.split('/')[1]!))) return { path, external: true }
         // `resolve` calls this plugin again, which must not handle the path then.
