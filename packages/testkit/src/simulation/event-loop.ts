@@ -98,6 +98,17 @@ export class EventLoop {
     this.#endMs = host.nowMs() + runLimitMs
   }
 
+  /** The time that the current turn has reached with its work, in µs. Its timers and frames count from there. */
+  get turnNowUs(): number {
+    return this.current === null ? this.nowUs : this.current.clock.cpu.nowUs
+  }
+
+  /** Spends CPU time of `process`. It has the turn from here on, even if a promise of another process has called it. */
+  compute(process: Process, us: number): void {
+    if (this.#isRunning) this.current = process
+    process.clock.cpu.spend(us)
+  }
+
   /** Schedules a turn of `process` at `atUs`, or now if that time has passed. */
   at(process: Process, atUs: number, run: () => void): Task {
     if (this.#host.isBetweenBursts) this.#intruded(process)
@@ -220,6 +231,10 @@ export class EventLoop {
     if (!process.isAlive) return
     if (process.isPaused) {
       process.backlog.push(task)
+      return
+    }
+    if (process.clock.cpu.isBusy) {
+      this.queue.add(task, process.clock.cpu.freeAtUs, task.lateTie)
       return
     }
     if (process.turnUs > 0) {

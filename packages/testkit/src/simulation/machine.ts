@@ -217,6 +217,7 @@ export class Machine {
       record: (f, value) => this.#context.recorded(this.name, f, value),
       outside: (make) => this.#context.outside(make),
       exit: (why) => this.exit(process, why),
+      compute: (ms) => loop.compute(process, Math.round(ms * 1000)),
       log,
     })
     process.clock.watch.work = () => node.work

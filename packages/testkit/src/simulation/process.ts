@@ -50,7 +50,7 @@ export class Process {
 export class Task implements Queued, Cancellable {
   slot = -1
   readonly process: Process
-  /** Its tie if it runs late, after a pause. */
+  /** Its tie if it runs late, after a pause or a computation. */
   readonly lateTie: number
   readonly #queue: EventQueue<Task>
   #run: (() => void) | null

@@ -1,4 +1,5 @@
 import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { createSystemSpeaking, DIALECT, type Dialect, type WorkAtHand, workAtHand } from '@troupe/core/testing'
 import type { Mistake } from '../nemesis/fault-options.ts'
@@ -17,6 +18,7 @@ export interface NodeParts {
   readonly incarnation: number
   readonly mistake: Mistake | null
   readonly log: LogSink
+  readonly compute: (ms: number) => void
   readonly exit: (why: string) => void
   readonly record: (f: string, value: unknown) => void
   readonly outside: <T extends object>(make: (clock: Clock) => T) => T
@@ -42,6 +44,7 @@ export class SimulatedNode {
   /** The fault of the operator that this process was started with. With `wrong-options` the program has to choose some. */
   readonly mistake: Mistake | null
   readonly #log: LogSink
+  readonly #compute: (ms: number) => void
   readonly #exit: (why: string) => void
   readonly #record: (f: string, value: unknown) => void
   readonly #outside: <T extends object>(make: (clock: Clock) => T) => T
@@ -59,6 +62,7 @@ export class SimulatedNode {
     this.incarnation = parts.incarnation
     this.mistake = parts.mistake
     this.#log = parts.log
+    this.#compute = parts.compute
     this.#exit = parts.exit
     this.#record = parts.record
     this.#outside = parts.outside
@@ -90,6 +94,17 @@ export class SimulatedNode {
   createClient(options: Partial<ClientOptions> = {}): Promise<ClientSystem> {
     const { name, runtime, transport } = this
     return createClient({ name, runtime, transport, log: this.#log, ...options })
+  }
+
+  /**
+   * Spends virtual CPU time on the single core of this node, in place of a computation. The node's clock advances by `ms`, and its
+   * other work waits. Other nodes run meanwhile.
+   *
+   * @throws {InvalidOptionError} unless `ms` is a finite number, 0 or more
+   */
+  compute(ms: number): void {
+    requireOptions('compute', { ms }, { ms: is.number(0) })
+    this.#compute(ms)
   }
 
   /**

@@ -38,7 +38,9 @@ class SimulatedScheduler implements Scheduler {
   }
 
   yield(task: () => void): void {
-    if (this.#process.isAlive) this.#loop.at(this.#process, this.#loop.nowUs, task)
+    // As in Node, the input that has arrived during a computation goes first.
+    if (this.#process.clock.cpu.isUsed) this.afterInput(task)
+    else if (this.#process.isAlive) this.#loop.at(this.#process, this.#loop.nowUs, task)
   }
 
   afterInput(task: () => void): void {
@@ -49,6 +51,6 @@ class SimulatedScheduler implements Scheduler {
     if (!this.#process.isAlive) return NOTHING
     // Round up, so that no timer fires too early.
     const delayUs = Math.min(Math.ceil(delayMs * 1000), NEVER_US)
-    return this.#loop.at(this.#process, this.#loop.nowUs + this.#process.clock.worldUs(delayUs), task)
+    return this.#loop.at(this.#process, this.#loop.turnNowUs + this.#process.clock.worldUs(delayUs), task)
   }
 }

@@ -1,5 +1,6 @@
 import type { Clock } from '@troupe/core'
 import { TurnWatch } from './turn-watch.ts'
+import { VirtualCpu } from './virtual-cpu.ts'
 
 /** 2020-01-01T00:00:00Z, which is obviously not today. */
 const WALL_START_MS = 1_577_836_800_000
@@ -15,7 +16,7 @@ export interface Instant {
  * set. It counts whole µs, so that every engine gives the same results.
  */
 export class VirtualClock implements Clock {
-  readonly #instant: Instant
+  readonly cpu: VirtualCpu
   /** The clock showed `#shownUs` at the world time `#sinceUs`. */
   #sinceUs: number
   #shownUs: number
@@ -31,7 +32,7 @@ export class VirtualClock implements Clock {
    * @param wallOffsetMs initial error of the wall clock
    */
   constructor(instant: Instant, startsAtUs: number, wallOffsetMs = 0) {
-    this.#instant = instant
+    this.cpu = new VirtualCpu(instant)
     this.watch = new TurnWatch(instant)
     this.#sinceUs = instant.nowUs
     this.#shownUs = startsAtUs
@@ -43,6 +44,7 @@ export class VirtualClock implements Clock {
   /** @throws {LivelockError} when it is read too often within one turn */
   now(): number {
     this.watch.clockRead()
+    this.cpu.clockRead()
     return this.nowUs / 1000
   }
 
@@ -51,14 +53,13 @@ export class VirtualClock implements Clock {
     return WALL_START_MS + this.#wallOffsetMs + Math.floor(elapsedUs / 1000)
   }
 
-  /** Handlers take no virtual time. */
   busyMs(): number {
-    return 0
+    return this.cpu.usedUs / 1000
   }
 
   /** Value of the monotonic clock, in whole µs. */
   get nowUs(): number {
-    const elapsedUs = this.#instant.nowUs - this.#sinceUs
+    const elapsedUs = this.cpu.nowUs - this.#sinceUs
     return this.#shownUs + elapsedUs + Math.floor((elapsedUs * this.#driftPpm) / MILLION)
   }
 
@@ -71,7 +72,7 @@ export class VirtualClock implements Clock {
   /** Changes the rate from now on, in parts per million above -1,000,000. The shown time does not jump. */
   drift(ppm: number): void {
     this.#shownUs = this.nowUs
-    this.#sinceUs = this.#instant.nowUs
+    this.#sinceUs = this.cpu.nowUs
     this.#driftPpm = ppm
   }
 

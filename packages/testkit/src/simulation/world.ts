@@ -8,6 +8,7 @@ import { EventLoop } from './event-loop.ts'
 import { Findings } from './findings.ts'
 import { Host } from './host.ts'
 import { addressOf, Machine, type MachineContext, type Program } from './machine.ts'
+import { type Load, type LoadReport, OpenLoop } from './open-loop.ts'
 import { Process } from './process.ts'
 import { seedOf } from './seed.ts'
 import type { SimulatedNode } from './simulated-node.ts'
@@ -20,6 +21,8 @@ import { checkWorldOptions, type LinkShape, type WorldOptions } from './world-op
 
 /** Calls that end the Node process. */
 const ENDS: ReadonlySet<string> = new Set(['process.exit()', 'process.abort()'])
+/** The longest wait for the last requests of a load, in ms. */
+const DRAIN_MS = 60_000
 
 /**
  * A set of machines with a common network and virtual time, for tests that control a cluster step by step. A seed
@@ -281,6 +284,19 @@ export class World {
     if (!isOver && !holds()) throw new NotInTimeError(what, withinMs)
   }
 
+  /**
+   * Sends requests at a fixed rate, like users who do not wait for one another. Advances time until all have an outcome, but at
+   * most a minute beyond the load's end.
+   *
+   * @throws {UnknownOptionError | InvalidOptionError | ViolationError}
+   */
+  async offer(load: Load): Promise<LoadReport> {
+    const loop = new OpenLoop(load, { now: () => this.#loop.turnNowUs / 1000, at: (atMs, task) => this.at(atMs, task) })
+    await this.advance(loop.endMs - this.nowMs)
+    await this.#findings.check(() => this.run(loop.endMs + DRAIN_MS, () => loop.pending === 0))
+    return loop.report()
+  }
+
   #machine(name: string): Machine {
     const machine = this.#machines.get(name)
     if (machine === undefined) {
@@ -293,7 +309,7 @@ export class World {
     const { network, messageFaults, observe } = this.#options
     return simulatedNetwork({
       random: this.random.stream('net'),
-      clock: { now: () => this.nowMs, wall: () => this.nowMs },
+      clock: { now: () => this.#loop.turnNowUs / 1000, wall: () => this.nowMs },
       observe: (event) => {
         this.trace.network(this.#loop.nowUs, event)
         observe?.(event)
@@ -310,7 +326,7 @@ export class World {
       clock: { now: () => caller().clock.now(), wall: () => caller().clock.wall() },
       after: (delayMs, task) => {
         const process = caller()
-        this.#loop.at(process, this.#loop.nowUs + process.clock.worldUs(Math.ceil(delayMs * 1000)), task)
+        this.#loop.at(process, this.#loop.turnNowUs + process.clock.worldUs(Math.ceil(delayMs * 1000)), task)
       },
       waitFor: (work) => this.#loop.waitFor(work),
     }
