@@ -178,6 +178,16 @@ slowTest('the bench of fairness measures the delay of timers and sockets during 
   t.true(throughput > 0)
 })
 
+slowTest('scale counts the answers of a simulated cluster against its nodes and its load', async (t) => {
+  const { status, out, err } = await called('scale', '--quick', '--json')
+
+  t.is(status, 0, err)
+  const [atCapacity, atHalf] = JSON.parse(out).points.map(({ figures }: { figures: object }) => figures)
+  t.like([atCapacity, atHalf], [{ ideal: 10 }, { ideal: 5, times: 0.5 }])
+  t.true(atCapacity.answers >= 8 && atCapacity.answers <= 10.5, out)
+  t.true(Math.abs(atHalf.answers - 5) <= 0.5, out)
+})
+
 slowTest('a short soak leaks nothing', async (t) => {
   const { status, out, err } = await called('soak', '--quick', '--json')
 

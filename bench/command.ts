@@ -28,6 +28,7 @@ import { keyspaceChanges } from './replication/keyspace-changes.ts'
 import { replicas } from './replication/replicas.ts'
 import { replication } from './replication/replication.ts'
 import { room } from './room/room.ts'
+import { scale } from './scale/scale.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
 import { tell } from './tell.ts'
@@ -59,6 +60,7 @@ const benches: readonly Bench[] = [
   outages,
   membership,
   nodes,
+  scale,
   threads,
   types,
   values,
