@@ -32,7 +32,7 @@ export class DroppedSpaces extends DroppedTypes {
     const { breakers } = this.#node.lease
     if (breakers.refusal !== null) return
     // The breakers report an outage.
-    const spaces = await breakers.unguarded.spaces().catch(() => null)
+    const spaces = await breakers.callUnguarded('spaces', (database) => database.spaces()).catch(() => null)
     if (spaces !== null) this.#stored = spaces.map(({ name }) => name).sort()
     this.show(this.#names.length > 0)
     // Another node may delete them.
@@ -41,11 +41,12 @@ export class DroppedSpaces extends DroppedTypes {
 
   async delete(name: string): Promise<DeletionReport> {
     if (this.#node.spaces.has(name)) throw stillOpen(name, [this.system.name])
-    const database = this.#node.lease.breakers.unguarded
-    const space = (await database.spaces()).find((one) => one.name === name)
+    const { breakers } = this.#node.lease
+    const spaces = await breakers.callUnguarded('spaces', (database) => database.spaces())
+    const space = spaces.find((one) => one.name === name)
     if (space === undefined) throw notStored(name)
     if (space.users.length > 0) throw stillOpen(name, space.users)
-    while (!(await database.erase(space.id, DELETED_ROWS)));
+    while (!(await breakers.callUnguarded('erase', (database) => database.erase(space.id, DELETED_ROWS))));
     await this.search()
     return { missed: [] }
   }

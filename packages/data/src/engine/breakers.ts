@@ -34,6 +34,9 @@ export function membershipOf(engine: Engine): TableMembershipOptions {
   return { table: { name, leaseMs, recoveryMs: timeoutMs + MAX_BACKOFF_MS, connect } }
 }
 
+/** Each operation has a breaker, and so have the commits of each space. */
+type Circuit = keyof Database | `commit ${number}`
+
 interface Failure {
   readonly error: Error
   readonly delayMs: number
@@ -46,10 +49,10 @@ interface Failure {
  * backoff. The other calls reject immediately with the same error, so that callers may retry as often as they like.
  */
 export class Breakers {
+  readonly scheduler: Scheduler
   readonly #system: ActorSystem
   readonly #database: Database
-  readonly #scheduler: Scheduler
-  readonly #failures = new Map<keyof Database, Failure>()
+  readonly #failures = new Map<Circuit, Failure>()
   /** The kinds of failures that were logged since everything last worked. */
   readonly #logged = new Set<string>()
   #refusal: NewerFormatError | null = null
@@ -57,7 +60,7 @@ export class Breakers {
   constructor(system: ActorSystem, engine: Engine) {
     this.#system = system
     this.#database = engine.connect(system)
-    this.#scheduler = new Scheduler(system, engine, this.#database)
+    this.scheduler = new Scheduler(system, engine, this.#database)
   }
 
   /** The reason why this node must never use the database again. */
@@ -84,7 +87,7 @@ export class Breakers {
   }
 
   /** The time until an operation may be tried again. */
-  waitMs(operation: keyof Database): number {
+  waitMs(operation: Circuit): number {
     return Math.max(0, (this.#failures.get(operation)?.retryMs ?? 0) - this.#system.clock.now())
   }
 
@@ -96,22 +99,28 @@ export class Breakers {
   ): Promise<T> {
     const obstacle = this.#obstacleOf(operation)
     if (obstacle !== null) return Promise.reject(obstacle)
-    return this.#scheduler.run(operation, () => this.#attempt(operation, run), untilMs)
+    return this.scheduler.run(operation, () => this.attempt(operation, run), untilMs)
   }
 
   /** Like `call`, for an operation whose failure must not make the node unready. */
   async callUnguarded<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
-    return this.#scheduler.run(operation, () => run(this.unguarded), Number.POSITIVE_INFINITY)
+    return this.scheduler.run(operation, () => run(this.unguarded))
   }
 
-  #obstacleOf(operation: keyof Database): Error | null {
+  /** @throws the latest failure, unless the operation may be tried now */
+  check(operation: Circuit): void {
+    const obstacle = this.#obstacleOf(operation)
+    if (obstacle !== null) throw obstacle
+  }
+
+  #obstacleOf(operation: Circuit): Error | null {
     return this.#refusal ?? (this.waitMs(operation) > 0 ? this.#failures.get(operation)!.error : null)
   }
 
-  async #attempt<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
+  /** Like `call`, for a caller that the scheduler has already given a connection. */
+  async attempt<T>(operation: Circuit, run: (database: Database) => Promise<T>): Promise<T> {
     // Another call may have failed while this one waited.
-    const obstacle = this.#obstacleOf(operation)
-    if (obstacle !== null) throw obstacle
+    this.check(operation)
     const failure = this.#failures.get(operation)
     if (failure !== undefined) failure.retryMs = Number.POSITIVE_INFINITY
     try {
@@ -124,7 +133,7 @@ export class Breakers {
     }
   }
 
-  #failed(operation: keyof Database, error: Error, previous: Failure | undefined): void {
+  #failed(operation: Circuit, error: Error, previous: Failure | undefined): void {
     // Earlier failures may have been forgotten without a retry.
     if (this.failure === null) this.#logged.clear()
     if (error instanceof NewerFormatError) this.#refusal = error
@@ -136,7 +145,7 @@ export class Breakers {
     this.#logged.add(kind)
   }
 
-  #recovered(operation: keyof Database): void {
+  #recovered(operation: Circuit): void {
     // The end of an outage explains the failures of the other operations too.
     if (operation === 'heartbeat') this.#failures.clear()
     else this.#failures.delete(operation)

@@ -21,8 +21,10 @@ export interface Engine {
   readonly leaseMs: number
   /** The deadline of each query. */
   readonly timeoutMs: number
-  /** The number of queries that a node can run concurrently. Default 10. */
+  /** The size of a node's pool of connections. Default 10. */
   readonly connections?: number | undefined
+  /** The number of those that a node uses. Default: 1 to 4, by the number of nodes and the limit of the server. */
+  readonly share?: number | undefined
   /** The time between two reads of an idle outbox. Absent if the engine has none. */
   readonly outboxPollMs?: number | undefined
   /**
@@ -77,6 +79,12 @@ export interface Database {
    */
   claim(space: number, claims: readonly ShardClaim[]): Promise<readonly number[]>
   commit(space: number, commit: Commit): Promise<Committed>
+  /**
+   * Applies the commits of several spaces in one transaction.
+   *
+   * @param commits in ascending order of their spaces @param timeoutMs shortens the deadline
+   */
+  commitAll(commits: readonly SpaceCommit[], timeoutMs: number): Promise<readonly Committed[]>
   /** Reads the states of `shards`, and as many of the first keys as fit in `maxBytes`, but at least one. */
   read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read>
   /**
@@ -143,6 +151,8 @@ export interface Database {
    * @param which `requests` includes the idle connections, and spares those with a lease query
    */
   dropSilent?(sinceMs: number, which: 'idle' | 'requests' | 'all'): void
+  /** From now on, closes each connection above this number when its query has ended. */
+  keepConnections?(count: number): void
 }
 
 /** The result of one check. */
@@ -201,6 +211,8 @@ export interface NodeLease extends Omit<Heartbeat, 'leaseMs' | 'release'> {
 export interface Leases extends Pick<MemberChanges, 'version' | 'isComplete' | 'nextExpiryMs'> {
   /** The time of the database. */
   readonly nowUs: number
+  /** The number of connections that the server accepts from all nodes and other clients together. */
+  readonly maxConnections: number
   /** The release of the cluster, and the names of the nodes that hold it back. */
   readonly release: { readonly stored: number; readonly waitingFor: readonly string[] }
   /** The nodes that have changed after `since`. A renewed lease is not a change. */
@@ -258,6 +270,11 @@ export interface Commit {
   readonly shards: readonly (ShardState & { readonly shard: number; readonly next?: number })[]
   /** Each batch is applied if its revisions match. That also settles the calls that its changes name. */
   readonly batches: readonly { readonly shard: number; readonly changes: readonly Change[] }[]
+}
+
+export interface SpaceCommit {
+  readonly space: number
+  readonly commit: Commit
 }
 
 export interface Committed {

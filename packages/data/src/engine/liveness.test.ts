@@ -135,11 +135,11 @@ slowTest('the queries of an idle node do not depend on its types, keyspaces, ala
 })
 
 /** A scheduler whose queries end when the test says so. */
-async function scheduled(connections) {
+async function scheduled(connections, share = connections) {
   const { world, system } = await oneNode()
   const [running, drops] = [[], []]
   const dropSilent = (_, which) => drops.push(which)
-  const scheduler = new Scheduler(system, { name: 'the database', leaseMs: 5_000, connections }, { dropSilent })
+  const scheduler = new Scheduler(system, { name: 'the database', leaseMs: 5_000, connections, share }, { dropSilent })
   const run = (operation) =>
     scheduler.run(operation, () => new Promise((end) => running.push({ operation, end })), Number.POSITIVE_INFINITY)
   const endAll = (operation) => {
@@ -150,7 +150,7 @@ async function scheduled(connections) {
   return { world, run, endAll, drops, running: () => running.map(({ operation }) => operation).join() }
 }
 
-test('leases never wait in the scheduler, claims overtake requests, and the waiting requests are bounded', async (t) => {
+test('requests leave two connections of the pool to leases, claims overtake requests, and the waiting requests are bounded', async (t) => {
   const { run, endAll, running } = await scheduled(4)
   for (let i = 0; i < 2 + 4_096; i++) void run('list')
   t.like(await t.throwsAsync(run('list')), { reason: 'overloaded' })
@@ -158,6 +158,39 @@ test('leases never wait in the scheduler, claims overtake requests, and the wait
   t.is(running(), 'list,list,members,heartbeat')
   await endAll('list')
   t.is(running(), 'members,heartbeat,claim,list')
+})
+
+test('a lease query gets the next free connection, or one of two spare ones before it is late', async (t) => {
+  const { world, run, endAll, running } = await scheduled(10, 1)
+  for (const operation of ['list', 'commit', 'members']) void run(operation)
+  t.is(running(), 'list')
+  await endAll('list')
+  t.is(running(), 'members')
+  await endAll('members')
+  for (const operation of ['members', 'heartbeat']) void run(operation)
+  await world.advance(790)
+  void run('heartbeat')
+  t.is(running(), 'commit,members,heartbeat')
+})
+
+test('nodes divide half of the connections of the server, and each has 1 to 4', async (t) => {
+  const { system } = await oneNode()
+  const kept = []
+  const scheduler = new Scheduler(system, { leaseMs: 5_000 }, { keepConnections: (count) => kept.push(count) })
+  for (const nodes of [1, 1, 1, 1, 12, 25, 26, 70]) scheduler.divide(100, nodes)
+  t.deepEqual(kept, [1, 2, 3, 4, 2, 1])
+})
+
+test('the commits of different types share their round trips, and are applied once if an answer is lost', async (t) => {
+  const node = await oneNode()
+  const types = Array.from({ length: 20 }, (_, i) => node.rooms(`room-${i}`, { shards: 1 }))
+  const addAll = () => node.world.during(Promise.all(types.map((rooms) => rooms.get('x').ask('add'))))
+  await addAll()
+  node.queries.length = 0
+  await addAll()
+  t.true(node.queries.filter((name) => name.startsWith('commit')).length <= 5)
+  node.world.at(node.world.nowMs + 300, node.database.inject('lost-answers'))
+  t.deepEqual(new Set(await addAll()), new Set([3]))
 })
 
 test('the scheduler does not send a request whose deadline has passed behind a query that fails', async (t) => {

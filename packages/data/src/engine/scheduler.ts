@@ -1,16 +1,27 @@
-import type { ActorSystem, Cancellable } from '@troupe/core'
+import { type ActorSystem, type Cancellable, hash32 } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 
-/** The operations that keep a node alive. They never wait in the scheduler. */
+/** The operations that keep a node alive. They overtake all others. */
 const LEASES: readonly (keyof Database)[] = ['members', 'heartbeat', 'leave']
 /** The operations that give shards an owner. They overtake users' requests. */
 const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'claim', 'drain', 'expireIfDisconnected']
 
 const DEFAULT_CONNECTIONS = 10
-/** One for the membership, and one for the heartbeat. */
+/** The default maximum of a node's share: two for commits, and two for reads. */
+const MAX_SHARE = 4
+/** The shares of all nodes add up to at most this part of the server's connections, unless that leaves a node none. */
+const CLUSTER_PART = 0.5
+/** A node warns if the shares add up to more than this part. */
+const CROWDED_PART = 0.8
+/** Leases may open this many connections above the share: one for the membership, and one for the heartbeat. */
 export const RESERVED_CONNECTIONS = 2
 const MAX_WAITING = 4_096
+/** A node repeats a lease query that has no answer, so more of them would only be stale when they are sent. */
+const MAX_WAITING_LEASES = 4
+/** A lease query opens a spare connection after it has waited for about this part of the lease. */
+const URGENT = 0.1
 /** A lease query is late after this part of the lease: shortly before it is sent again, after a fifth. */
 const LATE = 0.16
 /** The lease is at risk after this multiple of that time, which leaves 1.6 s of a lease of 5 s for a new connection. */
@@ -25,20 +36,28 @@ interface Waiting {
 }
 
 /**
- * Decides when the queries of a node reach its database, so that leases never wait behind users' requests.
+ * Decides when the queries of a node reach its database, so that the node keeps to its share of the server's connections, and keeps
+ * its lease whatever its other queries do.
  *
- * The other queries leave two connections unused, and wait here instead of in the pool. A pooler or the server may have a queue of its
- * own, which only the latency shows. So a late lease query halves their concurrency, and a timely one raises it by one.
+ * Queries wait here instead of in the pool. A lease query gets the next free connection, or opens a spare one rather than be late.
+ * A pooler or the server may have a queue of its own, which only the latency shows. So a late lease query halves the concurrency of
+ * the others, and a timely one raises it by one.
  */
 export class Scheduler {
   readonly #system: ActorSystem
   readonly #engine: Engine
   readonly #database: Database
   readonly #connections: number
-  readonly #maxLimit: number
+  /** The number of connections that this node keeps open. */
+  #share: number
   /** The number of queries that may run besides leases: `1 <= limit <= maxLimit`. */
   #limit: number
   #running = 0
+  #runningLeases = 0
+  /** The operations of the lease queries that wait or run. */
+  readonly #unanswered: (keyof Database)[] = []
+  /** The waiting lease queries. An urgent one may open a spare connection. */
+  readonly #leases: { isUrgent: boolean; start(): void }[] = []
   readonly #placements: Waiting[] = []
   #requests: Waiting[] = []
   /** The duration of the latest lease query that had no queue ahead of it. A distant or slow database does not make a query late. */
@@ -49,17 +68,52 @@ export class Scheduler {
     this.#engine = engine
     this.#database = database
     this.#connections = engine.connections ?? DEFAULT_CONNECTIONS
-    this.#maxLimit = Math.max(1, this.#connections - RESERVED_CONNECTIONS)
+    this.#share = engine.share ?? 1
     this.#limit = this.#maxLimit
+    database.keepConnections?.(this.#share)
+  }
+
+  /** Adapts the share after a heartbeat. It grows by one at a time, because further nodes may be starting. */
+  divide(maxConnections: number, nodes: number): void {
+    const fair = Math.max(1, Math.floor((CLUSTER_PART * maxConnections) / nodes))
+    const share = this.#engine.share ?? Math.min(fair, MAX_SHARE, this.#share + 1)
+    if (this.#engine.share === undefined && nodes > CROWDED_PART * maxConnections) this.#warn(maxConnections, nodes)
+    if (share === this.#share) return
+    const growth = Math.max(0, share - this.#share)
+    this.#share = share
+    this.#limit = Math.min(this.#maxLimit, this.#limit + growth)
+    this.#database.keepConnections?.(share)
+    this.#startWaiting()
+  }
+
+  #warn(maxConnections: number, nodes: number): void {
+    const what = `${this.#engine.name} accepts ${maxConnections} connections, and each of ${nodes} nodes needs one`
+    const wayOut = 'raise max_connections, or connect through a pooler and set "connections"'
+    warnLimited(this.#system, `${what}; ${wayOut}`, undefined, wayOut)
+  }
+
+  /** The pool keeps room for the spare connections. */
+  get #maxLimit(): number {
+    return Math.max(1, Math.min(this.#share, this.#connections - RESERVED_CONNECTIONS))
+  }
+
+  /** Negative while spare connections are open. */
+  get #free(): number {
+    return this.#share - this.#running - this.#runningLeases
+  }
+
+  get #hasRoom(): boolean {
+    return this.#running < this.#limit && this.#free > 0
   }
 
   /**
    * @param untilMs the deadline of the caller, in ms of the system's clock
    * @returns rejects with the reason `overloaded` if the query was not sent
    */
-  run<T>(operation: keyof Database, query: () => Promise<T>, untilMs: number): Promise<T> {
-    if (LEASES.includes(operation)) return this.#runLease(query)
-    if (this.#running < this.#limit) return this.#runCounted(query)
+  run<T>(operation: keyof Database, query: () => Promise<T>, untilMs: number = Number.POSITIVE_INFINITY): Promise<T> {
+    if (LEASES.includes(operation))
+      return this.#leases.length < MAX_WAITING_LEASES ? this.#runLease(operation, query) : Promise.reject(overloadOf(this.#engine))
+    if (this.#hasRoom) return this.#runCounted(query)
     const queue = PLACEMENTS.includes(operation) ? this.#placements : this.#requests
     if (queue.length >= MAX_WAITING) return Promise.reject(overloadOf(this.#engine))
     return new Promise((resolve, reject) => {
@@ -82,7 +136,11 @@ export class Scheduler {
   }
 
   #startWaiting(): void {
-    while (this.#running < this.#limit) {
+    while (this.#leases.length > 0 && this.#free > (this.#leases[0]!.isUrgent ? -RESERVED_CONNECTIONS : 0)) {
+      this.#runningLeases++
+      this.#leases.shift()!.start()
+    }
+    while (this.#hasRoom) {
       const next = this.#placements.shift() ?? this.#requests.shift()
       if (next === undefined) return
       // A failed query has not rejected the requests behind it.
@@ -104,12 +162,12 @@ export class Scheduler {
     return Math.max(LATE * this.#engine.leaseMs, 2 * this.#baselineMs)
   }
 
-  async #runLease<T>(query: () => Promise<T>): Promise<T> {
+  async #runLease<T>(operation: keyof Database, query: () => Promise<T>): Promise<T> {
     const { clock } = this.#system
     const sentMs = clock.now()
     const lateMs = this.#lateMs
     // One other query is the minimum, and it makes no queue unless it has the only connection.
-    const isUnhindered = this.#running < Math.min(2, this.#connections)
+    const isUnhindered = this.#running < Math.min(2, this.#connections, this.#share)
     let isLate = false
     let timer = afterSilence(this.#system, lateMs, () => {
       isLate = true
@@ -118,15 +176,39 @@ export class Scheduler {
       this.#database.dropSilent?.(sentMs, 'idle')
       timer = afterSilence(this.#system, (AT_RISK - 1) * lateMs, () => this.#makeRoom(sentMs, isUnhindered))
     })
+    // A node repeats a lease query only if the previous one is late.
+    const isRepeated = this.#unanswered.includes(operation)
+    this.#unanswered.push(operation)
+    if (this.#free > (isRepeated ? -RESERVED_CONNECTIONS : 0)) this.#runningLeases++
+    else await this.#connectionForLease()
     try {
       const result = await query()
       if (isUnhindered) this.#baselineMs = clock.now() - sentMs
       if (!isLate) this.#limit = Math.min(this.#maxLimit, this.#limit + 1)
-      this.#startWaiting()
       return result
     } finally {
       timer.cancel()
+      this.#runningLeases--
+      this.#unanswered.splice(this.#unanswered.indexOf(operation), 1)
+      this.#startWaiting()
     }
+  }
+
+  #connectionForLease(): Promise<void> {
+    return new Promise((resolve) => {
+      const start = (): void => {
+        timer.cancel()
+        resolve()
+      }
+      const waiting = { isUrgent: false, start }
+      // A lock may block all nodes at the same moment. The server has no room for all their spare connections together.
+      const jitter = 0.5 + hash32(`${this.#system.uid} ${this.#system.clock.now()}`) / 2 ** 32
+      const timer = afterSilence(this.#system, jitter * URGENT * this.#engine.leaseMs, () => {
+        waiting.isUrgent = true
+        this.#startWaiting()
+      })
+      this.#leases.push(waiting)
+    })
   }
 
   /** Interrupts the queries that may hold up a lease. Their callers retry. */

@@ -41,6 +41,8 @@ const SLOW_LATENCY_MS = 100
 const TIMEOUT_MS = 1_000
 /** A delayed query takes effect after its caller has retried. */
 const DELAY_MS = 1_500
+/** The default of PostgreSQL. It decides on the share of each node, but this engine refuses no connection. */
+const MAX_CONNECTIONS = 100
 
 interface Shard {
   owner: string | null
@@ -147,6 +149,7 @@ export class MemoryEngine implements Engine {
       open: query((name, shards, partition) => this.#open(name, shards, partition)),
       heartbeat: query((node, spaces, since = 0) => ({
         ...this.#tables.members.heartbeat(node, since, this.#moment),
+        maxConnections: MAX_CONNECTIONS,
         spaces: spaces.flatMap(({ id, digest: known }) => {
           const stored = this.#tables.shards.get(id) ?? []
           const shards = stored.map(({ owner, holder, fence, revision }) => ({ owner, holder, fence, revision }))
@@ -179,6 +182,7 @@ export class MemoryEngine implements Engine {
         }),
       ),
       commit: query((space, commit) => this.#commit(space, commit)),
+      commitAll: query((commits) => commits.map(({ space, commit }) => this.#commit(space, commit))),
       read: query((space, shards, keys, maxBytes) => {
         const rows = keys.map(([shard, key]) => this.#shard(space, shard)?.rows.get(key) ?? null)
         let bytes = 0

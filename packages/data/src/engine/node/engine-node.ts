@@ -16,6 +16,7 @@ import { sleep } from '../../time/sleep.ts'
 import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '../engine.ts'
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
 import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
+import { GroupCommit } from './group-commit.ts'
 import { Lease } from './lease.ts'
 import { watchLostNodes } from './lost-nodes.ts'
 import { SharedSpace } from './shared-space.ts'
@@ -54,6 +55,7 @@ export function checkNoReplicaOptions(call: string, options: object): void {
  */
 export class EngineNode {
   readonly lease: Lease
+  readonly commits: GroupCommit
   /** The entity types and keyspaces, by name. */
   readonly spaces: Map<string, EngineSpace> = new Map()
   readonly #system: ActorSystem
@@ -76,6 +78,7 @@ export class EngineNode {
     this.#system = system
     this.#drainedUid = system.uid
     this.lease = new Lease(system, engine)
+    this.commits = new GroupCommit(this.lease)
     this.#sweeper = new Sweeper(this.lease)
     const receiver = actor(Wakeup, (ctx) => {
       ctx.register(Wakeup)

@@ -148,7 +148,7 @@ export class EngineShards implements Shards {
     if (writes.length === 0) return writes
     const { lease, claimed } = this.#space
     const id = this.#space.id
-    const { fences, batches } = packed(writes)
+    const { fences, batches, bytes } = packed(writes)
     const shards = [...fences]
       .sort(([a], [b]) => a - b)
       .map(([shard, fence]) => {
@@ -159,7 +159,7 @@ export class EngineShards implements Shards {
         return { shard, fence, revision: claim.revision, next }
       })
     const commit: Commit = { serial: ++this.#serial, nowMs: lease.clock.wall(), shards, batches }
-    const committed = await lease.breakers.call('commit', (database) => database.commit(id, commit))
+    const committed = await this.#node.commits.commit(id, commit, bytes)
     const revisions = new Map(shards.map(({ shard }, i) => [shard, committed.revisions[i]!]))
     for (const { shard, fence } of shards) {
       const revision = revisions.get(shard)!
@@ -184,6 +184,8 @@ interface Packed {
   /** By shard. */
   readonly fences: ReadonlyMap<number, number>
   readonly batches: readonly (Commit['batches'][number] & { readonly write: PendingWrite })[]
+  /** At least the size of the batches. */
+  readonly bytes: number
 }
 
 /** Takes batches in order, until the commit is full, a key repeats, or a shard would have two fences. */
@@ -198,14 +200,14 @@ function packed(writes: readonly PendingWrite[]): Packed {
     for (const batch of write.batches.slice(write.results.length)) {
       for (const { key, value } of batch) bytes += bytesOfChange(key, value?.length ?? 0)
       if (batches.length > 0 && (bytes > MAX_WRITE_BYTES || batch.some(({ key }) => keys.has(key))))
-        return { fences, batches }
+        return { fences, batches, bytes }
       const before = keys.size
       for (const { key } of batch) keys.add(key)
       fences.set(shard, fence)
       batches.push({ shard, write, changes: keys.size - before === batch.length ? batch : merged(batch) })
     }
   }
-  return { fences, batches }
+  return { fences, batches, bytes }
 }
 
 /** Keeps the last change of each key, with the revision that an earlier change requires. */

@@ -88,6 +88,10 @@ export class Lease {
     this.#times = { databaseUs: answer.nowUs, ownMs: this.clock.now() }
     if (this.hasTable) this.clock.follow(answer.nowUs / 1_000, sentMs)
     this.peers.apply(answer)
+    const { live, members } = this.peers.census
+    // A member without a store has no row among the nodes, but it has a connection.
+    const connected = this.hasTable ? members.filter(({ state }) => state !== 'down').length : 1
+    this.breakers.scheduler.divide(answer.maxConnections, Math.max(live.size, connected))
   }
 
   beginLeaving(): void {

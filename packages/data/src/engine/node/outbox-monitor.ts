@@ -14,7 +14,7 @@ export async function backlogOf(lease: Lease): Promise<readonly OutboxBacklog[] 
   if (engine.outboxPollMs === undefined || lease.hasLapsed || breakers.problem !== null) return null
   try {
     // Counting a huge backlog may time out, which must not make the node unready.
-    const backlog = await breakers.unguarded.backlog()
+    const backlog = await breakers.callUnguarded('backlog', (database) => database.backlog())
     const relays = [...peers.census.live.values()].filter(({ offers }) => offers.includes(RELAYS))
     return backlog.map(({ space, ...calls }) => {
       const hasRelay = space !== null && relays.some(({ offers }) => offers.includes(space))

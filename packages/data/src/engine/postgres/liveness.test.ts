@@ -14,13 +14,16 @@ const PATIENT = { timeoutMs: 100_000 }
 const notSlow = isSlow ? null : 'npm run test:slow'
 
 /** The tests mostly wait, so they run concurrently. */
-function slowTest(title, run, reason = noPostgres ?? notSlow) {
+function slowTest(title, run, reason = noPostgres ?? notSlow, declare = test) {
   if (reason !== null) return test.skip(`${title} [${reason}]`, run)
-  test(title, (t) => {
+  declare(title, (t) => {
     t.timeout(180_000)
     return run(t)
   })
 }
+
+/** For a test whose work would cost the nodes of the others their leases on a slow machine. */
+const serialTest = (title, run) => slowTest(title, run, undefined, test.serial)
 
 let server: PostgresServer
 let admin: pg.Pool
@@ -54,19 +57,19 @@ const room = (name) =>
   })
 
 /** A node behind its own proxy. */
-async function nodeOf(t, { port = server.port, max = 10, ...options } = {}) {
+async function nodeOf(t, { port = server.port, max = 10, database = 'postgres', network = memoryNetwork(), name = 'a', ...options } = {}) {
   const [proxy, schema] = [await TcpProxy.to(port), `live_${++schemas}`]
   const pool = new pg.Pool({
     host: '127.0.0.1',
     port: proxy.port,
     user: 'troupe',
-    database: 'postgres',
+    database,
     max,
     idleTimeoutMillis: 0,
   })
   const engine = postgres(pool, { schema, ...options })
-  const transport = memoryNetwork().transport()
-  const system = await createSystem({ name: 'a', transport, membership: engine.membership, log: false })
+  const transport = network.transport()
+  const system = await createSystem({ name, transport, membership: engine.membership, log: false })
   t.teardown(async () => {
     await system.stop()
     proxy.close()
@@ -149,6 +152,52 @@ for (const hasBouncer of [false, true]) {
     reason,
   )
 }
+
+slowTest('a node with one connection keeps its lease while a lock blocks its commit (liveness)', async (t) => {
+  const node = await nodeOf(t, { connections: 1, leaseMs: 10_000 })
+  const ref = entities(node.system, room('room')).get('x')
+  await ref.ask('say', 'first', PATIENT)
+  const locker = await admin.connect()
+  await locker.query(`BEGIN; LOCK ${node.schema}.troupe_rows`)
+  const said = ref.ask('say', 'second', PATIENT)
+  await sleep(11_000)
+  await locker.query('COMMIT').finally(() => locker.release())
+  await said
+  await until('a spare connection stays open', () => node.pool.totalCount === 1)
+  t.is(node.lapses, 0)
+})
+
+for (const [fault, statement] of [
+  ['fail', 'RAISE disk_full'],
+  ['hang', 'PERFORM pg_sleep(600)'],
+])
+  serialTest(`other types keep saving while the commits of one type ${fault}`, async (t) => {
+    const { system, schema } = await nodeOf(t)
+    const refs = await times(12, (i) => entities(system, room(`room-${i}`), { shards: 1 }).get('x'))
+    const say = (ref) => ref.ask('say', 'hello', PATIENT)
+    await Promise.all(refs.map(say))
+    await admin.query(`CREATE TABLE ${schema}.faulty AS SELECT id FROM ${schema}.troupe_spaces WHERE name = 'room-11';
+      CREATE FUNCTION ${schema}.fault() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN IF NEW.space IN (TABLE ${schema}.faulty) THEN ${statement}; END IF; RETURN NEW; END';
+      CREATE TRIGGER fault BEFORE INSERT ON ${schema}.troupe_rows FOR EACH ROW EXECUTE FUNCTION ${schema}.fault()`)
+    const said = refs.map(say)
+    await Promise.all(said.slice(0, -1))
+    await admin.query(`DELETE FROM ${schema}.faulty`)
+    await said.at(-1)
+    for (const ref of refs) t.is((await ref.ask('page', undefined, PATIENT)).length, 2)
+  })
+
+serialTest('the nodes leave half of the CONNECTION LIMIT of their database to other clients', async (t) => {
+  await admin.query('CREATE DATABASE small CONNECTION LIMIT 6')
+  const network = memoryNetwork()
+  const nodes = await times(3, (i) => nodeOf(t, { name: `n${i}`, network, database: 'small', schema: 'shared', leaseMs: 20_000 }))
+  const keyspaces = nodes.map(({ system }) => keyspace(system, 'rows'))
+  await until('a node keeps several connections', async () => {
+    await times(90, (key) => keyspaces[key % 3].put(key, 1, PATIENT))
+    return nodes.every(({ pool }) => pool.totalCount === 1)
+  })
+  t.pass()
+})
 
 slowTest('an idle node with 30 entity types sends at most 3 queries, and reads at most 5 kB, a second', async (t) => {
   const node = await nodeOf(t)

@@ -855,6 +855,15 @@ slowTest('deleteType removes all rows of a dropped type, and refuses one that an
     t.is((await pool.query(`SELECT FROM ${schema}.troupe_${table}`)).rowCount, 0)
 })
 
+test('postgres refuses several hosts with the way out, and does not show the password', (t) => {
+  const engineOf = (url) => postgres(new pg.Pool({ connectionString: `postgres://u:se,cret@${url}` }))
+  const message = /^(?!.*cret).*one host.*follows the primary/
+  for (const url of ['a:1,b:2/d?target_session_attrs=read-write', 'a,b', '[::1]:1,[::2]/d', '/d?host=a,b'])
+    t.throws(() => engineOf(url), { code: 'INVALID_OPTION', message })
+  t.throws(() => postgres(new pg.Pool({ host: 'a,b' })), { message })
+  for (const url of ['a/d,e?options=-c%20search_path=x,y', '/d?host=/run/a,b']) t.notThrows(() => engineOf(url))
+})
+
 test('postgres rejects a value that is no pool without showing it, and an invalid schema', (t) => {
   for (const value of ['postgres://u:secret@h/d', { password: 'secret' }, new pg.Client(), undefined])
     t.notRegex(t.throws(() => postgres(value), { message: /a Pool from the pg package/ }).message, /secret/)

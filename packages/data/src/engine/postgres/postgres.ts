@@ -25,6 +25,7 @@ import type {
   ShardListing,
   Snapshot,
   Space,
+  SpaceCommit,
   Swept,
   Write,
 } from '../engine.ts'
@@ -33,14 +34,15 @@ import { type Call, type CallKind, Outbox, POLL_MS } from '../outbox.ts'
 import { isLease } from '../scheduler.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { diagnose } from './diagnosis.ts'
-import { codeOf, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
+import { codeOf, ONE_HOST, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
 import { releaseOfFormat, SchemaRelease } from './release.ts'
 import { DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, scriptOf, stepOf } from './schema.ts'
 import {
   allSpaces,
   BINDINGS,
+  CONNECTION_LIMIT,
   claimAll,
-  commitAndSettle,
+  commitOf,
   eraseSpace,
   expireIfDisconnected,
   expiriesOf,
@@ -59,6 +61,8 @@ export interface PostgresOptions {
   readonly leaseMs?: number
   /** The deadline of each query, including the wait for a connection. Default 5,000. */
   readonly timeoutMs?: number
+  /** The number of connections that this node keeps. Default: 1 to 4, so that all nodes together take at most half of the server's. */
+  readonly connections?: number
   /** Creates the table and the functions of the transactional {@link outbox}, and delivers its calls. Default false. */
   readonly outbox?: boolean
   /** Lets the SQL functions of the outbox take integer and uuid ids, and `json`. It needs `outbox`. Default false. */
@@ -90,7 +94,10 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
       'a Pool from the pg package, as in new pg.Pool(options)',
       typeof pool,
     )
+  const hosts = countHosts(pool)
+  if (hosts > 1) throw new InvalidOptionError('postgres', 'pool', ONE_HOST, `${hosts} hosts`)
   checkOptions('postgres', options, {
+    connections: is.integer(1),
     schema: is.string,
     leaseMs: is.number(100, 3_600_000),
     timeoutMs: is.number(1),
@@ -108,6 +115,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
     leaseMs,
     timeoutMs,
     connections: pool.options?.max,
+    share: options.connections,
     outboxPollMs: outbox === true ? outboxPollMs : undefined,
     get membership() {
       return membershipOf(this)
@@ -120,6 +128,16 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
         system.log,
       ),
   }
+}
+
+/** libpq takes a list of hosts ("Specifying Multiple Hosts"). `pg` takes it for one name, or for an invalid URL. */
+function countHosts({ options = {} }: PostgresPool): number {
+  // Another client or socket may understand the list.
+  if ('Client' in options || 'stream' in options) return 1
+  const [, authority, query] = /^\s*\w+:\/\/(?:[^/?]*@)?([^/?]*)[^?]*(.*)/.exec(options.connectionString ?? '') ?? []
+  const host = new URLSearchParams(query).getAll('host').at(-1) ?? authority ?? String(options.host)
+  // The path of a Unix socket may have a comma.
+  return /^(\/|%2f)/i.test(host) ? 1 : host.split(/,|%2c/i).length
 }
 
 export interface OutboxOptions extends Pick<PostgresOptions, 'schema'> {
@@ -191,7 +209,7 @@ const END = '\uffff'.repeat(1_025)
 
 /** The name of a function without its prefix. */
 type Operation =
-  | Exclude<keyof Database, 'revisionAt' | 'expiries' | 'expireIfDisconnected' | 'dropSilent' | 'diagnose'>
+  | Exclude<keyof Database, 'revisionAt' | 'expiries' | 'expireIfDisconnected' | 'dropSilent' | 'keepConnections' | 'commitAll' | 'diagnose'>
   | 'revision_at'
   | 'settle_commit'
 type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
@@ -211,6 +229,7 @@ class PostgresDatabase implements Database {
   #isMigrated = false
   /** Whether `text` can store every character. Only a node with an outbox finds out. */
   #isUnicode = false
+  #connectionLimit = Number.POSITIVE_INFINITY
 
   constructor(
     queries: Queries,
@@ -288,6 +307,10 @@ class PostgresDatabase implements Database {
       const wayOut = 'its calls wait until a node has it, so pass { outbox: true } to postgres(...)'
       this.#log.warn(`${this.#title} has an outbox, but this node lacks that option; ${wayOut}`)
     }
+    const limit = await this.#queries.run(CONNECTION_LIMIT).catch((error: EngineError) => {
+      if (error.reason !== 'privilege') throw error
+    })
+    this.#connectionLimit = Number(limit ?? Number.POSITIVE_INFINITY)
     this.#isMigrated = true
   }
 
@@ -333,10 +356,10 @@ class PostgresDatabase implements Database {
   async heartbeat(heartbeat: Heartbeat, known: readonly KnownSpace[], since = 0): Promise<Leases> {
     const { uid, name, leaseMs, offers, problem } = heartbeat
     const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
-    type Answer = [Omit<Leases, 'release'> & { readonly format: number }, Leases['spaces']]
+    type Answer = [Omit<Leases, 'release'> & { readonly format: number }, Leases['spaces'], number]
     const send = (locks: boolean): Promise<Answer> =>
       this.#select('heartbeat', heartbeatWithChanges(this.#quoted, locks), locks ? [...values, PROCESS_ID] : values)
-    const [leases, spaces] = await send(this.#locks).catch(async (error: EngineError) => {
+    const [leases, spaces, maxConnections] = await send(this.#locks).catch(async (error: EngineError) => {
       if (!this.#locks || error.reason !== 'privilege') throw error
       // The user may lack only the privilege for advisory locks.
       const answer = await send(false)
@@ -350,7 +373,7 @@ class PostgresDatabase implements Database {
       drained: node.drained.filter((id) => id > 0),
     }))
     const release = await this.#release.after(heartbeat, leases)
-    return { ...leases, nodes, spaces, release }
+    return { ...leases, nodes, spaces, release, maxConnections: Math.min(maxConnections, this.#connectionLimit) }
   }
 
   async expireIfDisconnected(uid: string): Promise<boolean> {
@@ -373,33 +396,30 @@ class PostgresDatabase implements Database {
     return this.#select('claim', claimAll(this.#quoted), [space, ...columnsOf(claims, 'shard', 'holder')])
   }
 
-  async commit(space: number, { serial, nowMs, shards, batches }: Commit): Promise<Committed> {
-    const slots = new Map(shards.map(({ shard }, i) => [shard, i + 1]))
-    const changes = batches.flatMap(({ shard, changes }, batch) =>
-      changes.map(({ key, value, revision, expiresAtMs, settles }) => {
-        return { slot: slots.get(shard), batch, key, bytes: bytesOf(key), value, revision, expiresAtMs, settles }
-      }),
-    )
-    const values = [
-      ...[space, serial, nowMs],
-      ...columnsOf(shards, 'shard', 'fence', 'revision', 'next'),
-      ...columnsOf(changes, 'slot', 'batch', 'bytes'),
-      valuesOf(changes),
-      ...columnsOf(changes, 'revision', 'expiresAtMs'),
-    ]
-    const settling = changes.flatMap(({ settles }, i) => (settles === undefined ? [] : { ...settles, number: i + 1 }))
-    type Answer = [revisions: number[], conflicts: [change: number, revision: number][]]
-    const [revisions, conflicts] = await (settling.length === 0
-      ? this.#call<Answer>('commit', ...values)
-      : this.#select<Answer>('settle_commit', commitAndSettle(this.#quoted), [
-          ...values,
-          ...columnsOf(settling, 'number'),
-          ...settlementColumns(settling, this.#isUnicode),
-        ]))
-    return {
-      revisions,
-      conflicts: conflicts.map(([i, revision]) => ({ batch: changes[i]!.batch, key: changes[i]!.key, revision })),
+  async commit(space: number, commit: Commit): Promise<Committed> {
+    const [committed] = await this.commitAll([{ space, commit }])
+    return committed!
+  }
+
+  async commitAll(commits: readonly SpaceCommit[], timeoutMs?: number): Promise<readonly Committed[]> {
+    const encoded = commits.map((commit) => encodeCommit(commit, this.#isUnicode))
+    const all: unknown[] = []
+    const calls: string[] = []
+    for (const { values, settles } of encoded) {
+      calls.push(commitOf(this.#quoted, all.length, settles))
+      all.push(...values)
     }
+    const operation = encoded.some(({ settles }) => settles) ? 'settle_commit' : 'commit'
+    const runner: Runner = { run: (text, values) => this.#queries.run(text, values, false, timeoutMs) }
+    type Answer = [revisions: number[], conflicts: [change: number, revision: number][]]
+    const answers = await this.#select<Answer[]>(operation, `json_build_array(${calls.join()})`, all, runner)
+    return answers.map(([revisions, conflicts], n) => {
+      const { changes } = encoded[n]!
+      return {
+        revisions,
+        conflicts: conflicts.map(([i, revision]) => ({ batch: changes[i]!.batch, key: changes[i]!.key, revision })),
+      }
+    })
   }
 
   async read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read> {
@@ -537,6 +557,10 @@ class PostgresDatabase implements Database {
     this.#queries.dropSilent(sinceMs, which)
   }
 
+  keepConnections(count: number): void {
+    this.#queries.maxOpen = count
+  }
+
   #call<T>(operation: Operation, ...values: unknown[]): Promise<T> {
     return this.#callOn(this.#queries, operation, values)
   }
@@ -580,6 +604,33 @@ class PostgresDatabase implements Database {
     const what = `${this.#title} was renamed, and its functions still refer to the former name`
     return new EngineError('schema', `${what}; start one node as the owner of the functions, which updates them`, cause)
   }
+}
+
+interface EncodedCommit {
+  /** The parameters of `commitOf`. */
+  readonly values: readonly unknown[]
+  readonly settles: boolean
+  readonly changes: readonly { readonly batch: number; readonly key: string }[]
+}
+
+function encodeCommit({ space, commit }: SpaceCommit, isUnicode: boolean): EncodedCommit {
+  const { serial, nowMs, shards, batches } = commit
+  const slots = new Map(shards.map(({ shard }, i) => [shard, i + 1]))
+  const changes = batches.flatMap(({ shard, changes }, batch) =>
+    changes.map(({ key, value, revision, expiresAtMs, settles }) => {
+      return { slot: slots.get(shard), batch, key, bytes: bytesOf(key), value, revision, expiresAtMs, settles }
+    }),
+  )
+  const values = [
+    ...[space, serial, nowMs],
+    ...columnsOf(shards, 'shard', 'fence', 'revision', 'next'),
+    ...columnsOf(changes, 'slot', 'batch', 'bytes'),
+    valuesOf(changes),
+    ...columnsOf(changes, 'revision', 'expiresAtMs'),
+  ]
+  const settling = changes.flatMap(({ settles }, i) => (settles === undefined ? [] : { ...settles, number: i + 1 }))
+  if (settling.length > 0) values.push(...columnsOf(settling, 'number'), ...settlementColumns(settling, isUnicode))
+  return { values, settles: settling.length > 0, changes }
 }
 
 function boundsOf({ start, end, reverse, limit }: Listing): {

@@ -11,7 +11,12 @@ export interface PostgresPool {
   readonly waitingCount: number
   readonly idleCount?: number
   readonly ending?: boolean
-  readonly options?: { readonly max?: number | undefined; readonly idleTimeoutMillis?: number | null | undefined }
+  readonly options?: {
+    readonly max?: number | undefined
+    readonly idleTimeoutMillis?: number | null | undefined
+    readonly connectionString?: string | undefined
+    readonly host?: string | undefined
+  }
 }
 
 export type Runner = Pick<Queries, 'run'>
@@ -39,6 +44,13 @@ interface Running {
   readonly client: PostgresClient
   readonly isLease: boolean
   fail(error: Error): void
+}
+
+interface AttemptOptions {
+  readonly isLease?: boolean
+  readonly timeoutMs?: number
+  /** Receives the connection after a success, instead of the pool. */
+  readonly keep?: (client: PostgresClient) => void
 }
 
 /** One for requests, and those that the scheduler leaves to leases. */
@@ -78,11 +90,17 @@ let labels = 0
 
 /** Runs queries on a pool, each with a deadline, and explains their failures. */
 export class Queries {
+  /** See `Database.keepConnections`. */
+  maxOpen: number = Number.POSITIVE_INFINITY
   readonly #system: ActorSystem
   readonly #pool: PostgresPool
   readonly #title: string
   readonly #timeoutMs: number
   #abandoned = 0
+  /** The number of queries that have a connection or wait for one. */
+  #active = 0
+  /** The connections that the pool keeps for this node. The pool's own count includes those of the application and of other nodes. */
+  #open = 0
   /** Ends each open snapshot. */
   readonly #snapshots = new Set<() => void>()
   readonly #running = new Set<Running>()
@@ -113,11 +131,11 @@ export class Queries {
   }
 
   /** @returns the column `result` of the first row, if the query has one statement. Rejects with {@link EngineError} */
-  async run(text: string, values: unknown[] = [], isLease = false): Promise<unknown> {
+  async run(text: string, values: unknown[] = [], isLease = false, timeoutMs: number = this.#timeoutMs): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       const sentMs = this.#system.clock.now()
       try {
-        const result = await this.#attempt(text, values, { isLease })
+        const result = await this.#attempt(text, values, { isLease, timeoutMs: Math.min(timeoutMs, this.#timeoutMs) })
         void this.#cancelAbandoned()
         return result
       } catch (cause) {
@@ -226,11 +244,10 @@ export class Queries {
     return { run, end }
   }
 
-  /** @param keep receives the connection after a success, instead of the pool */
   async #attempt(
     text: string,
     values: unknown[],
-    { isLease = false, keep }: { readonly isLease?: boolean; readonly keep?: (client: PostgresClient) => void } = {},
+    { isLease = false, timeoutMs = this.#timeoutMs, keep }: AttemptOptions = {},
   ): Promise<unknown> {
     if (this.#pool.ending) {
       const wayOut = 'call pool.end() only after the system has stopped, and restart this node'
@@ -238,13 +255,14 @@ export class Queries {
     }
     if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
     let connecting = this.#pool.connect()
+    this.#open = Math.max(this.#open, ++this.#active)
     let client: PostgresClient | null = null
     let fail: (error: Error) => void
     const failed = new Promise<never>((_, reject) => {
       fail = reject
     })
-    const timer = afterSilence(this.#system, this.#timeoutMs, () => {
-      if (client !== null) return fail(this.#noAnswer())
+    const timer = afterSilence(this.#system, timeoutMs, () => {
+      if (client !== null) return fail(this.#noAnswer(timeoutMs))
       this.#abandon(connecting)
       fail(this.#noConnection())
     })
@@ -285,8 +303,11 @@ export class Queries {
       timer.cancel()
       if (running !== null) this.#running.delete(running)
       // A connection that has failed may lead to a former primary, or still run the query.
+      const staysInPool = isUsable && keep === undefined && this.#open <= this.maxOpen
+      this.#active--
+      if (!staysInPool) this.#open--
       if (isUsable && keep !== undefined) keep(client!)
-      else client?.release(!isUsable)
+      else client?.release(!staysInPool)
       client?.off('error', fail!)
     }
   }
@@ -294,13 +315,13 @@ export class Queries {
   #abandon(connecting: Promise<PostgresClient>): void {
     this.#abandoned++
     connecting
-      .then((client) => client.release())
+      .then((client) => client.release(this.#open >= this.maxOpen))
       .catch((error) => this.#system.log.debug('a database connection failed after its deadline', error))
       .finally(() => this.#abandoned--)
   }
 
-  #noAnswer(): EngineError {
-    return this.#error('timeout', `no answer within ${this.#timeoutMs} ms`)
+  #noAnswer(timeoutMs = this.#timeoutMs): EngineError {
+    return this.#error('timeout', `no answer within ${timeoutMs} ms`)
   }
 
   #noConnection(cause?: Error): EngineError {
@@ -318,6 +339,9 @@ export class Queries {
     const code = codeOf(error)
     // A host with several addresses fails with an `AggregateError`, which has no message.
     const what = error.message || code
+    // The variable PGHOST may name several hosts.
+    if ('hostname' in error && String(error.hostname).includes(','))
+      return new EngineError('unreachable', `${this.#title}: ${what}; the pool must be ${ONE_HOST}`, error)
     if (!isFromServer(error) && /SSL|TLS|certificate/.test(what))
       return new EngineError(
         'unreachable',
@@ -377,6 +401,9 @@ const REASONS: Readonly<Record<string, Reason>> = {
   '42883': 'schema',
   P0002: 'schema',
 }
+
+export const ONE_HOST =
+  'configured with one host, because pg cannot choose among several; use an address that follows the primary, such as the writer endpoint of your provider, a DNS name or HAProxy'
 
 export const WAYS_OUT: Readonly<Record<Reason, string>> = {
   unreachable: 'check that the server is running, and check the host, port and database of the pool',

@@ -64,14 +64,28 @@ export const heartbeatWithChanges = (schema: string, locks: boolean): string => 
         FROM ${schema}.troupe_shards, LATERAL (SELECT owner, holder, fence, revision) s WHERE space = id) AS shards
       FROM unnest($7::bigint[], $8::text[]) k(id, known) OFFSET 0) spaces,
     left(encode(sha256(convert_to(shards::text, 'UTF8')), 'base64'), 12) digest
-    WHERE digest <> known))`
+    WHERE digest <> known),
+  current_setting('max_connections')::integer)`
+
+/** A whole statement. Its result is the lower CONNECTION LIMIT of the user and the database; null for none. */
+export const CONNECTION_LIMIT = `SELECT least(
+  (SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user),
+  (SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database WHERE datname = current_database()))::text AS result`
 
 export const claimAll = (schema: string): string =>
   `SELECT json_agg(${schema}.troupe_claim($1, shard, holder)) FROM unnest($2::integer[], $3::text[]) c(shard, holder)`
 
-/** The 13 parameters of a commit, and the calls that its changes settle. */
-export const commitAndSettle = (schema: string): string => `${schema}.troupe_settle_commit(
-  ${schema}.troupe_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13), $8, $9, $14, $15, $16, $17)`
+/**
+ * A commit, which has 13 parameters. Four more have the calls that its changes settle.
+ *
+ * @param offset the number of parameters before its own
+ */
+export function commitOf(schema: string, offset: number, settles: boolean): string {
+  const parameters = (first: number, length: number): string =>
+    Array.from({ length }, (_, i) => `$${offset + first + i}`).join()
+  const commit = `${schema}.troupe_commit(${parameters(1, 13)})`
+  return settles ? `${schema}.troupe_settle_commit(${commit}, ${parameters(8, 2)}, ${parameters(14, 4)})` : commit
+}
 
 /** Reads one page after the other, until their JSON has `$7` bytes. */
 export const listAll = (schema: string): string => `
