@@ -192,6 +192,7 @@ function build<P>(
     read: () => ({
       ...residents.counts(),
       suspects: residents.suspects(),
+      hotKeys: residents.hotKeys(),
       requests: { ask: router.asks.view },
       ...(system.extension(localData).defaults?.rehearsal === true && { isRehearsal: true }),
     }),

@@ -1,5 +1,6 @@
 import { MAX_BATCH_BYTES } from '../rows/limits.ts'
 import type { Batch, BatchResult, Found, Listing, Page } from '../rows/operations.ts'
+import type { ShardWork } from './busy-time.ts'
 import type { Range } from './shard-map.ts'
 
 /** The maximum size of an ordinary write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
@@ -90,6 +91,8 @@ export interface ShardListener {
    * @returns whether the move can happen now: the running jobs have ended and are saved, or their time is over
    */
   drain?(shard: number): boolean
+  /** The work of the shards that this node has claimed. */
+  work?(withCuts: boolean): readonly ShardWork[]
   /** Reports a claim that the storage has published. */
   claimedElsewhere?(shard: number, fence: number, description: string): void
   /** This node cannot use the storage until it is restarted. */

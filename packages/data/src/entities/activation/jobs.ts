@@ -128,7 +128,11 @@ export class Jobs {
     const activation = this.#activation
     if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
     const begin = (): void => {
-      if (this.runs(run.alarm)) void this.#run(run, handler)
+      if (!this.runs(run.alarm)) return
+      const { busy } = activation.shard
+      const isTimed = busy.start()
+      const ended = this.#run(run, handler)
+      if (isTimed) busy.returned(activation.key, 'job', ended)
     }
     activation.gate.release(() => runDetached(internalsOf(activation.type.system).runtime.scheduler, begin))
   }

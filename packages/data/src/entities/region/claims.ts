@@ -2,6 +2,7 @@ import type { Ref } from '@troupe/core'
 import { withLag } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
+import type { ShardWork } from '../../shards/busy-time.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
 import { fire } from '../activation/alarms.ts'
@@ -83,6 +84,13 @@ export class Claims implements ShardListener, ShardOwner {
     if (shard !== undefined) return shard.drain.poll()
     if (this.#assigned.has(number) || this.#claiming.has(number)) this.#drainedMs.set(number, this.#type.clock.now())
     return true
+  }
+
+  work(withCuts: boolean): readonly ShardWork[] {
+    return Array.from(this.claimed.values(), ({ shard: { number, fence, busy } }) => {
+      busy.update()
+      return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts: withCuts ? busy.cuts : [] }
+    })
   }
 
   refused(error: Error): void {

@@ -1,4 +1,5 @@
 import { asGrace, internalsOf, type KeyedActor } from '@troupe/core/internal'
+import type { HotKey } from '../../shards/busy-time.ts'
 import type { SuspectView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
@@ -90,6 +91,7 @@ export class Residents {
     const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
     if (isTidying) this.#tidiedMs = nowMs
     if (isTidying) for (const entities of this.#shards.values()) entities.tidy(nowMs, clock.wall())
+    for (const { shard } of this.#shards.values()) shard.busy.age(nowMs)
     const idleMs = this.#crowdHeap() ? Math.min(CROWDED_IDLE_MS, this.#limits.idleMs) : this.#limits.idleMs
     this.#evictOldest(nowMs - idleMs, nowMs)
   }
@@ -161,6 +163,10 @@ export class Residents {
         if (atMs < overdueMs && !isRunning) counts.overdueAlarms++
     }
     return counts
+  }
+
+  hotKeys(): readonly HotKey[] {
+    return [...this.#shards.values()].flatMap(({ shard }) => shard.busy.hotKeys)
   }
 
   /** The jobs, alarms and messages that were running in the most crashes. */

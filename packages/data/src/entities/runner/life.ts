@@ -219,13 +219,17 @@ export class Life {
     this.#enter('running')
     this.message = message
     this.#workBefore = message?.tracksChanges === true ? { open: new Set(this.#openWork), pipes: this.#pipes } : null
-    let promise: Promise<unknown> | null
+    const { shard, key } = this.activation
+    const isTimed = shard.busy.start()
+    let promise: Promise<unknown> | null = null
     try {
       const result = handler.call(this.handlers, payload)
       promise = promiseOf(result)
       if (promise === null) return this.#finish(result, false, role)
     } catch (error) {
       return this.#abort(error, origin)
+    } finally {
+      if (isTimed) shard.busy.returned(key, 'turn', promise)
     }
     return promise.then((result) => this.#finish(result, isShared, role)).catch((error) => this.#abort(error, origin))
   }

@@ -2,6 +2,7 @@ import type { Cancellable, Ref } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import type { Batch, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
+import { BusyTime } from '../../shards/busy-time.ts'
 import { bytesOfChange, type WriteResult } from '../../shards/shards.ts'
 import { MovedError, type Region } from '../format/region-protocol.ts'
 import { generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
@@ -71,6 +72,7 @@ export class ClaimedShard {
   readonly deletions: Deletions = new Deletions(this, () => this.#wake())
   readonly drain: Drain = new Drain(this)
   readonly alarms: AlarmClock
+  readonly busy: BusyTime
   readonly outbox: Outbox
   readonly backlog: Backlog
   /** The time at which the fencing token was last confirmed, in ms of the system's clock. */
@@ -125,6 +127,7 @@ export class ClaimedShard {
     this.spans = spans
     this.claimedAtMs = type.clock.wall()
     this.#revision = fence
+    this.busy = new BusyTime(type.system)
     this.alarms = new AlarmClock(this, (key, atMs) => owner.fire(this, key, atMs))
     this.backlog = new Backlog(type.clock)
     const messages = rows.filter(([row]) => row >= OUTBOX)
@@ -196,6 +199,7 @@ export class ClaimedShard {
     if (this.isOver) return
     this.#phase = 'over'
     this.alarms.end()
+    this.busy.close()
     const moved = new MovedError('the entity may have moved to another node')
     this.streams.moveAll(moved)
     this.#owner.ended(this, moved)

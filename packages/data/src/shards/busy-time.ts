@@ -1,0 +1,231 @@
+/*
+ * Measures the time for which the handlers of each shard and key keep their node busy, on both stores.
+ *
+ * The time of a handler until its first `await` is exact. The runtime cannot see which handler continues after one, so that time is
+ * estimated: a handler that ends gets the node's busy time since the previous start or end, and all waiting handlers share the rest.
+ */
+import { type ActorSystem, type Clock, type Extension, extension } from '@troupe/core'
+import { hashOf } from '../rows/partition.ts'
+
+/** The work of a shard since its claim. */
+export interface ShardWork {
+  readonly shard: number
+  /** Identifies the claim. */
+  readonly fence: number
+  readonly busyMs: number
+  readonly calls: number
+  /** In ascending order. Empty unless they were requested. */
+  readonly cuts: readonly Cut[]
+}
+
+/** A position at which a shard can be split, and the share of its recent busy time that lies before that position. */
+export type Cut = readonly [at: string, share: number]
+
+/** A key that takes most of a node. More nodes cannot help it, because an entity handles one message at a time. */
+export interface HotKey {
+  readonly key: string
+  /** Its share of the node's time, from 0 to 1. */
+  readonly busy: number
+}
+
+/** A handler that has returned a promise. */
+interface Waiting {
+  readonly key: string
+  readonly isTurn: boolean
+  /** The value of `NodeTime.sharedMs` up to which it is charged. */
+  sharedMs: number
+}
+
+/** Routing and saving take at least this long, however cheap the handler is. */
+const CALL_MS = 0.01
+/** Of cheaper handlers, only one in `SAMPLING` is timed. */
+const CHEAP_MS = 0.1
+const SAMPLING = 32
+/** Steps of this size never fall into the rhythm of a periodic load. */
+const GOLDEN_RATIO = 0.618_033_988_75
+/** A period ends after this time, or with this many keys. */
+const PERIOD_MS = 10_000
+const PERIOD_KEYS = 1_024
+const MAX_CUTS = 32
+/** A key is hot if it takes this share of the time, for `HOT_MS` or longer. */
+const HOT = 0.6
+const HOT_MS = 5_000
+
+/** The busy time of a node, divided at each start and end of a handler. */
+class NodeTime {
+  /** The number of waiting handlers. */
+  waiting = 0
+  /** The time that a handler would have got if it had always been waiting. */
+  sharedMs = 0
+  readonly #clock: Clock
+  #lastMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** The busy time since the previous call. Always 0 if the runtime does not measure it. */
+  take(): number {
+    const beforeMs = this.#lastMs
+    this.#lastMs = this.#clock.busyMs?.() ?? 0
+    return Math.max(0, this.#lastMs - beforeMs)
+  }
+
+  /** Gives that time to the waiting handlers. */
+  share(): void {
+    const tookMs = this.take()
+    if (this.waiting > 0) this.sharedMs += tookMs / this.waiting
+  }
+}
+
+const nodeTime: Extension<NodeTime> = /* @__PURE__ */ extension('node-time', (system) => new NodeTime(system.clock))
+
+/** Calls a handler that belongs to no shard, so that its time is not taken for that of a waiting entity. */
+export function outsideOfShards<T>(system: ActorSystem, handler: () => Promise<T>): Promise<T> {
+  const node = system.extension(nodeTime)
+  node.share()
+  const result = handler()
+  node.take()
+  node.waiting++
+  const end = (): void => {
+    node.take()
+    node.waiting--
+  }
+  result.then(end, end)
+  return result
+}
+
+class Period {
+  readonly sinceMs: number
+  /** `turnMs` leaves out jobs, which may wait for long while other code keeps the node busy. */
+  readonly keys: Map<string, { busyMs: number; turnMs: number }> = new Map()
+
+  constructor(sinceMs: number) {
+    this.sinceMs = sinceMs
+  }
+}
+
+/** Times the handlers of one claimed shard. It has no timer. */
+export class BusyTime {
+  busyMs = 0
+  calls = 0
+  readonly #clock: Clock
+  readonly #node: NodeTime
+  readonly #waiting = new Set<Waiting>()
+  #previous: Period
+  #current: Period
+  /** The number of calls for which a timed one stands. */
+  #weight = 1
+  #phase = 0
+  /** The timed calls since `#weight` was chosen, and the totals at that time. */
+  #timed = 0
+  #before = { busyMs: 0, calls: 0 }
+
+  constructor(system: ActorSystem) {
+    this.#clock = system.clock
+    this.#node = system.extension(nodeTime)
+    this.#current = new Period(system.clock.now())
+    this.#previous = new Period(this.#current.sinceMs)
+  }
+
+  /** Call it before a handler. @returns whether that call is timed; `returned` must then follow */
+  start(): boolean {
+    this.calls++
+    this.#phase = (this.#phase + GOLDEN_RATIO) % 1
+    if (this.#phase * this.#weight >= 1) return false
+    this.#node.share()
+    return true
+  }
+
+  /** Call it when a timed handler has returned or thrown. @param rest the promise that it has returned, if any */
+  returned(key: string, kind: 'turn' | 'job', rest: Promise<unknown> | null): void {
+    const node = this.#node
+    const isTurn = kind === 'turn'
+    const tookMs = node.take()
+    this.#charge(key, isTurn, this.#weight * (CALL_MS + tookMs))
+    if (++this.#timed === SAMPLING) this.#chooseWeight()
+    if (tookMs > SAMPLING * CHEAP_MS) this.#weight = 1
+    if (rest === null) return
+    const waiting: Waiting = { key, isTurn, sharedMs: node.sharedMs }
+    this.#waiting.add(waiting)
+    node.waiting++
+    const end = (): void => {
+      if (!this.#waiting.delete(waiting)) return
+      node.waiting--
+      this.#charge(key, isTurn, node.take() + node.sharedMs - waiting.sharedMs)
+    }
+    rest.then(end, end)
+  }
+
+  /** Call it when the claim has ended. Its handlers may never end. */
+  close(): void {
+    this.#node.waiting -= this.#waiting.size
+    this.#waiting.clear()
+  }
+
+  /** Charges the waiting handlers for their time so far. Call it before reading `busyMs`. */
+  update(): void {
+    const { sharedMs } = this.#node
+    for (const waiting of this.#waiting) {
+      if (sharedMs > waiting.sharedMs) this.#charge(waiting.key, waiting.isTurn, sharedMs - waiting.sharedMs)
+      waiting.sharedMs = sharedMs
+    }
+  }
+
+  /** Forgets the keys of earlier periods. Call it about every second while the shard has entities in memory. */
+  age(nowMs: number): void {
+    if (nowMs - this.#current.sinceMs >= PERIOD_MS) this.#startPeriod(nowMs)
+  }
+
+  /** About `MAX_CUTS` cuts at even steps of busy time. A key with more than one step has a cut on each side. */
+  get cuts(): readonly Cut[] {
+    const byPosition = new Map<string, number>()
+    let totalMs = 0
+    for (const [key, { busyMs }] of [...this.#previous.keys, ...this.#current.keys]) {
+      const position = hashOf(key)
+      byPosition.set(position, (byPosition.get(position) ?? 0) + busyMs)
+      totalMs += busyMs
+    }
+    const cuts: Cut[] = []
+    let before = 0
+    for (const position of [...byPosition.keys()].sort()) {
+      const after = before + byPosition.get(position)! / totalMs
+      if (before > 0 && after - (cuts.at(-1)?.[1] ?? 0) > 1 / MAX_CUTS) cuts.push([position, before])
+      before = after
+    }
+    return cuts
+  }
+
+  get hotKeys(): readonly HotKey[] {
+    const elapsedMs = this.#clock.now() - this.#previous.sinceMs
+    const isShort = elapsedMs < HOT_MS && this.#previous.keys.size < PERIOD_KEYS
+    const periods = isShort ? [] : [this.#previous.keys, this.#current.keys]
+    return [...new Set(periods.flatMap((keys) => [...keys.keys()]))].flatMap((key) => {
+      const busy = periods.reduce((sum, keys) => sum + (keys.get(key)?.turnMs ?? 0), 0) / elapsedMs
+      return busy >= HOT ? { key, busy: Math.min(1, busy) } : []
+    })
+  }
+
+  #charge(key: string, isTurn: boolean, busyMs: number): void {
+    const { keys } = this.#current
+    const sum = keys.get(key) ?? { busyMs: 0, turnMs: 0 }
+    keys.set(key, sum)
+    this.busyMs += busyMs
+    sum.busyMs += busyMs
+    if (isTurn) sum.turnMs += busyMs
+    if (keys.size === PERIOD_KEYS) this.#startPeriod(this.#clock.now())
+  }
+
+  #startPeriod(nowMs: number): void {
+    this.#previous = this.#current
+    this.#current = new Period(nowMs)
+  }
+
+  #chooseWeight(): void {
+    const { busyMs, calls } = this
+    const isCheap = busyMs - this.#before.busyMs < CHEAP_MS * (calls - this.#before.calls)
+    this.#weight = isCheap ? SAMPLING : 1
+    this.#timed = 0
+    this.#before = { busyMs, calls }
+  }
+}
