@@ -162,7 +162,9 @@ export async function restoreEngine(node: EngineNode, backup: BackupSource, time
   let serial = 0
   const apply = async (step: RestoreStep): Promise<Restored> => {
     serial++
-    const result = await retried(lease, clock.now() + timeoutMs, () => breakers.callUnguarded('restore', (database) => database.restore(id, serial, step)))
+    const result = await retried(lease, clock.now() + timeoutMs, () =>
+      breakers.callUnguarded('restore', (database) => database.restore(id, serial, step)),
+    )
     if (result !== 'replaced') return result
     throw new BackupError('unavailable', 'another restore has started, or the database has lost writes')
   }

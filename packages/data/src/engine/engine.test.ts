@@ -11,9 +11,9 @@ import { byEntity, stateRow } from '../entities/format/row-keys.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { Notices, shardsContract } from '../shards/shards.contract.ts'
 import { keyspaceContract } from './keyspace.contract.ts'
-import { movesOf } from './node/assignment.ts'
 import { EngineNode } from './node/engine-node.ts'
 import { EngineShards } from './node/engine-shards.ts'
+import { movesOf } from './placement/assignment.ts'
 
 const PATIENT = { timeoutMs: 120_000 }
 const KEYS = Array.from({ length: 40 }, (_, i) => `${i}`)

@@ -72,8 +72,14 @@ export interface Database {
   /** Applies each move whose shard still belongs to `from`. */
   assign(space: number, moves: readonly Move[]): Promise<void>
   /**
+   * Replaces a shard with its parts, if it is open and still belongs to `from`. That ends its claim, and the parts start above its
+   * revision. Their rows stay under their root, as `splits.ts` describes, so a listing of a part also has the rows of the others.
+   */
+  split(space: number, shard: number, from: string, parts: readonly ShardPart[]): Promise<void>
+  /**
    * Sets the fence and the revision of each shard to a number above its revision, and not below the database's time in µs. So fences
    * also grow after the database has lost its latest writes. Returns {@link CLOSED} for a closed shard, and leaves it so.
+   * Returns 0 for a shard that was split, and for a part that the database has lost.
    *
    * @param claims in ascending order
    */
@@ -184,7 +190,7 @@ export interface Backlog extends Omit<OutboxBacklog, 'hasRelay' | 'problem'> {
 export interface Space {
   /** Differs from the id of any earlier space, also one with the same name. */
   readonly id: number
-  /** The shards are numbered from 1 to this. */
+  /** The shards with which it was created are numbered from 1 to this. */
   readonly shards: number
   /** The name of its partition. */
   readonly partition: string
@@ -194,7 +200,7 @@ export interface Heartbeat {
   readonly uid: string
   readonly name: string
   readonly leaseMs: number
-  /** The spaces whose shards the node accepts, and `LARGE_VALUES` and `RELAYS` if there are any. */
+  /** The spaces whose shards the node accepts, and `LARGE_VALUES`, `RELAYS` and its `LoadReport` if there are any. */
   readonly offers: readonly number[]
   readonly problem: string | null
   /** See `ClusterRelease.accepted`. Default: 0.2. */
@@ -245,10 +251,16 @@ export interface ShardState {
 }
 
 export interface OwnedShard extends ShardState {
+  readonly shard: number
   /** The uid of a node, which may have left. */
   readonly owner: string | null
   /** The `holder` of the latest claim. */
   readonly holder: string | null
+}
+
+export interface ShardPart {
+  readonly shard: number
+  readonly owner: string
 }
 
 export interface Move {

@@ -6,7 +6,7 @@ import type { Database, Engine } from './engine.ts'
 /** The operations that keep a node alive. They overtake all others. */
 const LEASES: readonly (keyof Database)[] = ['members', 'heartbeat', 'leave']
 /** The operations that give shards an owner. They overtake users' requests. */
-const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'claim', 'drain', 'expireIfDisconnected']
+const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'split', 'claim', 'drain', 'expireIfDisconnected']
 
 const DEFAULT_CONNECTIONS = 10
 /** The default maximum of a node's share: two for commits, and two for reads. */
@@ -112,7 +112,9 @@ export class Scheduler {
    */
   run<T>(operation: keyof Database, query: () => Promise<T>, untilMs: number = Number.POSITIVE_INFINITY): Promise<T> {
     if (LEASES.includes(operation))
-      return this.#leases.length < MAX_WAITING_LEASES ? this.#runLease(operation, query) : Promise.reject(overloadOf(this.#engine))
+      return this.#leases.length < MAX_WAITING_LEASES
+        ? this.#runLease(operation, query)
+        : Promise.reject(overloadOf(this.#engine))
     if (this.#hasRoom) return this.#runCounted(query)
     const queue = PLACEMENTS.includes(operation) ? this.#placements : this.#requests
     if (queue.length >= MAX_WAITING) return Promise.reject(overloadOf(this.#engine))

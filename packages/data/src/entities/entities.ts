@@ -152,8 +152,7 @@ function build<P>(
   const { engine } = system.extension(localData)
   const router = new Router(system, types.carrier, name)
   const takes = definition.calls?.kind ?? 'message'
-  const space =
-    engine === null ? null : joinEngine(engine, router, takes, { ...options, ...(shards !== undefined && { shards }) })
+  const space = engine === null ? null : joinEngine(engine, router, takes, options, shards)
   const startsWithOneShard = options.shards === undefined && spread === undefined
   const storage =
     engine === null || space === null
@@ -210,10 +209,16 @@ function build<P>(
   return { all, region }
 }
 
-function joinEngine(engine: EngineNode, router: Router, takes: CallKind, options: EntitiesOptions): EntitySpace {
-  const { name, idleMs, maxActive, stopTimeoutMs, shards = 16, runsEntities = true, ...replicaOptions } = options
+function joinEngine(
+  engine: EngineNode,
+  router: Router,
+  takes: CallKind,
+  options: EntitiesOptions,
+  shards = 16,
+): EntitySpace {
+  const { name, idleMs, maxActive, stopTimeoutMs, shards: minShards, runsEntities = true, ...replicaOptions } = options
   checkNoReplicaOptions('entities', replicaOptions)
-  const type = engine.joinEntities({ name: router.type, partition: byEntity, shards, takes, runsEntities })
+  const type = engine.joinEntities({ name: router.type, partition: byEntity, shards, minShards, takes, runsEntities })
   router.problem = () => type.problem
   router.stallReason = 'call status() to check that its shard is running on a node'
   return type

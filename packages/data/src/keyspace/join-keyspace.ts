@@ -227,7 +227,7 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
   const { partition = byHash(), shards = 16, holdsCopies, ...replicaOptions } = options
   checkNoReplicaOptions('keyspace', replicaOptions)
   const { system, clock } = engine.lease
-  const space = engine.joinKeyspace({ name, partition, shards })
+  const space = engine.joinKeyspace({ name, partition, shards, minShards: options.shards })
   const rows = new EngineKeyspace(space)
   const { holds } = system.extension(localData)
   let refusal: Error | null = null

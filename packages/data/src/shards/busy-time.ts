@@ -177,7 +177,7 @@ export class BusyTime {
     if (nowMs - this.#current.sinceMs >= PERIOD_MS) this.#startPeriod(nowMs)
   }
 
-  /** About `MAX_CUTS` cuts at even steps of busy time. A key with more than one step has a cut on each side. */
+  /** About `MAX_CUTS` cuts at even steps of busy time, from the first key on. A key with more than one step has a cut on each side. */
   get cuts(): readonly Cut[] {
     const byPosition = new Map<string, number>()
     let totalMs = 0
@@ -190,7 +190,7 @@ export class BusyTime {
     let before = 0
     for (const position of [...byPosition.keys()].sort()) {
       const after = before + byPosition.get(position)! / totalMs
-      if (before > 0 && after - (cuts.at(-1)?.[1] ?? 0) > 1 / MAX_CUTS) cuts.push([position, before])
+      if (cuts.length === 0 || after - cuts.at(-1)![1] > 1 / MAX_CUTS) cuts.push([position, before])
       before = after
     }
     return cuts

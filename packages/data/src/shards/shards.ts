@@ -36,6 +36,8 @@ export interface Shards {
   readonly lookUpClaims?: (() => void) | undefined
   /** Whether `write` settles the calls that its changes name. */
   readonly hasOutbox?: boolean
+  /** The shards to list for the rows of all entities, if they are not those of the layout. */
+  readonly storedRanges?: readonly Range[] | undefined
   /** Starts sending this node's notifications to `listener`. Call it once. */
   start(listener: ShardListener): void
   /**

@@ -21,6 +21,8 @@ export const UNNAMED = 2
 export const FORMATS = {
   /** The rows of a backup in format 2, which may have any format of that release. */
   'backup-2': 3,
+  /** In an engine: split shards, and shards that are placed by load, which 0.2.0 would move back. */
+  'engine-splits': 3,
 } as const
 
 export type Format = keyof typeof FORMATS

@@ -19,10 +19,12 @@ import {
   type Listed,
   type Restored,
   type RestoreStep,
+  type ShardPart,
   type Space,
   type Write,
 } from '../engine.ts'
 import { type Outbox, POLL_MS } from '../outbox.ts'
+import { isRoot, RETIRED, rootOf } from '../splits.ts'
 import { MemoryMembers, type Moment } from './memory-members.ts'
 import { inTransaction, MemoryOutbox } from './memory-outbox.ts'
 
@@ -45,11 +47,13 @@ const DELAY_MS = 1_500
 const MAX_CONNECTIONS = 100
 
 interface Shard {
+  readonly shard: number
   owner: string | null
   holder: string | null
   fence: number
   revision: number
   serial: number
+  /** Empty unless it is a root. */
   readonly rows: Map<string, StoredRow>
   /** The changes of a keyspace, in order. One without a key has deleted a missing row. */
   log: { readonly revision: number; readonly key: string | null; readonly row: StoredRow | null }[]
@@ -61,7 +65,7 @@ interface Tables {
   readonly members: MemoryMembers
   readonly outbox: MemoryOutbox
   readonly spaces: Map<string, Space>
-  /** By the id of their space. */
+  /** By the id of their space, and in the order of their numbers. */
   readonly shards: Map<number, readonly Shard[]>
   /** The latest restore, and its latest step. */
   restore?: { readonly id: string; readonly serial: number }
@@ -151,10 +155,16 @@ export class MemoryEngine implements Engine {
         ...this.#tables.members.heartbeat(node, since, this.#moment),
         maxConnections: MAX_CONNECTIONS,
         spaces: spaces.flatMap(({ id, digest: known }) => {
-          const stored = this.#tables.shards.get(id) ?? []
-          const shards = stored.map(({ owner, holder, fence, revision }) => ({ owner, holder, fence, revision }))
+          const stored = this.#tables.shards.get(id)?.filter(({ owner }) => owner !== RETIRED) ?? []
+          const shards = stored.map(({ shard, owner, holder, fence, revision }) => ({
+            shard,
+            owner,
+            holder,
+            fence,
+            revision,
+          }))
           // The holder changes only with the fence.
-          const digest = `[${shards.map(({ owner, fence, revision }) => `${owner} ${fence} ${revision}`)}]`
+          const digest = `[${shards.map(({ shard, owner, fence, revision }) => `${shard} ${owner} ${fence} ${revision}`)}]`
           return digest === known ? [] : { id, digest, shards }
         }),
       })),
@@ -172,9 +182,11 @@ export class MemoryEngine implements Engine {
           if (shard?.owner === from) shard.owner = to
         }
       }),
+      split: query((space, shard, from, parts) => this.#split(space, shard, from, parts)),
       claim: query((space, claims) =>
         claims.map(({ shard: number, holder }) => {
-          const shard = this.#existing(space, number)
+          const shard = isRoot(number) ? this.#existing(space, number) : this.#shard(space, number)
+          if (shard === undefined || shard.owner === RETIRED) return 0
           if (shard.fence === CLOSED) return CLOSED
           const fence = Math.max(shard.revision + 1, this.#nowUs)
           Object.assign(shard, { fence, revision: fence, serial: 0, holder: holder ?? null })
@@ -184,7 +196,7 @@ export class MemoryEngine implements Engine {
       commit: query((space, commit) => this.#commit(space, commit)),
       commitAll: query((commits) => commits.map(({ space, commit }) => this.#commit(space, commit))),
       read: query((space, shards, keys, maxBytes) => {
-        const rows = keys.map(([shard, key]) => this.#shard(space, shard)?.rows.get(key) ?? null)
+        const rows = keys.map(([shard, key]) => this.#shard(space, rootOf(shard))?.rows.get(key) ?? null)
         let bytes = 0
         return {
           shards: shards.map((number) => this.#shard(space, number)).map((shard) => (shard ? { ...shard } : null)),
@@ -198,7 +210,8 @@ export class MemoryEngine implements Engine {
         let bytes = 0
         return listings.flatMap(({ shard, listing }) => {
           if (bytes >= maxBytes) return []
-          const page = pageOf(this.#shard(space, shard), listing, maxBytes)
+          const revision = this.#shard(space, shard)?.revision ?? 0
+          const page = { ...pageOf(this.#shard(space, rootOf(shard)), listing, maxBytes), revision }
           for (const [, { value }] of page.rows) bytes += value.length
           return page
         })
@@ -290,7 +303,8 @@ export class MemoryEngine implements Engine {
   }
 
   #shard(space: number, number: number): Shard | undefined {
-    return this.#tables.shards.get(space)?.[number - 1]
+    const shards = this.#tables.shards.get(space)
+    return isRoot(number) ? shards?.[number - 1] : shards?.find(({ shard }) => shard === number)
   }
 
   #existing(space: number, number: number): Shard {
@@ -357,19 +371,25 @@ export class MemoryEngine implements Engine {
     // As in PostgreSQL, the time tells the spaces of two databases apart.
     this.#lastId = Math.max(this.#lastId + 1, this.#nowUs)
     const space = { id: this.#lastId, shards: count, partition }
-    const empty = (): Shard => ({
-      owner: null,
-      holder: null,
-      fence: 0,
-      revision: 0,
-      serial: 0,
-      rows: new Map(),
-      log: [{ revision: 0, key: null, row: null }],
-      writers: new Map(),
-    })
     spaces.set(name, space)
-    shards.set(space.id, Array.from({ length: count }, empty))
+    shards.set(
+      space.id,
+      Array.from({ length: count }, (_, i) => emptyShard(i + 1)),
+    )
     return space
+  }
+
+  #split(space: number, number: number, from: string, parts: readonly ShardPart[]): void {
+    const { shards } = this.#tables
+    const shard = this.#shard(space, number)
+    if (shard?.owner !== from || shard.fence === CLOSED) return
+    const revision = shard.revision + 1
+    Object.assign(shard, { owner: RETIRED, holder: null, fence: revision, revision })
+    const added = parts.map(({ shard, owner }) => ({ ...emptyShard(shard), owner, revision }))
+    shards.set(
+      space,
+      [...shards.get(space)!, ...added].sort((a, b) => a.shard - b.shard),
+    )
   }
 
   #commit(space: number, { serial, nowMs, shards, batches }: Commit): Committed {
@@ -377,9 +397,9 @@ export class MemoryEngine implements Engine {
     const revisions = shards.map(({ shard: number, fence, revision, next = 0 }) => {
       const shard = this.#shard(space, number)
       if (shard?.fence !== fence || shard.revision < revision || shard.serial >= serial) return 0
-      accepted.set(number, shard)
       shard.serial = serial
       shard.revision = Math.max(shard.revision + 1, next)
+      accepted.set(number, { ...shard, rows: this.#existing(space, rootOf(number)).rows })
       return shard.revision
     })
     const conflicts = batches.flatMap(({ shard: number, changes }, batch) => {
@@ -434,6 +454,21 @@ class MemoryPool {
       }
       this.#waiting.add(connected)
     })
+  }
+}
+
+function emptyShard(shard: number): Shard {
+  const log = [{ revision: 0, key: null, row: null }]
+  return {
+    shard,
+    owner: null,
+    holder: null,
+    fence: 0,
+    revision: 0,
+    serial: 0,
+    rows: new Map(),
+    log,
+    writers: new Map(),
   }
 }
 

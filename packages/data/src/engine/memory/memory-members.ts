@@ -136,7 +136,11 @@ export class MemoryMembers {
       this.#registrations.set(`${uid} ${row.protocol}`, { ...row, uid }, this.#next(moment))
   }
 
-  heartbeat({ leaseMs, release = UNNAMED, ...node }: Heartbeat, since: number, moment: Moment): Omit<Leases, 'spaces' | 'maxConnections'> {
+  heartbeat(
+    { leaseMs, release = UNNAMED, ...node }: Heartbeat,
+    since: number,
+    moment: Moment,
+  ): Omit<Leases, 'spaces' | 'maxConnections'> {
     const { uid, offers, problem } = node
     const nodes = this.#nodes
     const own = nodes.byKey.get(uid)

@@ -19,6 +19,7 @@ import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
 import { GroupCommit } from './group-commit.ts'
 import { Lease } from './lease.ts'
 import { watchLostNodes } from './lost-nodes.ts'
+import { Rebalancer } from './rebalancer.ts'
 import { SharedSpace } from './shared-space.ts'
 import { Sweeper } from './sweeper.ts'
 
@@ -60,6 +61,7 @@ export class EngineNode {
   readonly spaces: Map<string, EngineSpace> = new Map()
   readonly #system: ActorSystem
   readonly #sweeper: Sweeper
+  readonly #rebalancer: Rebalancer
   /** Starts the next round, or a renewal while a round is slow. */
   #timer: Cancellable | null = null
   /** Runs while lookups are suppressed. */
@@ -79,6 +81,7 @@ export class EngineNode {
     this.#drainedUid = system.uid
     this.lease = new Lease(system, engine)
     this.commits = new GroupCommit(this.lease)
+    this.#rebalancer = new Rebalancer(this.lease)
     this.#sweeper = new Sweeper(this.lease)
     const receiver = actor(Wakeup, (ctx) => {
       ctx.register(Wakeup)
@@ -240,7 +243,8 @@ export class EngineNode {
       .filter(({ isOpen, isOffered }) => isOpen && isOffered)
       .map(({ id }) => id)
       .filter((id) => !withheld.includes(id))
-    if (offers.length > 0) offers.push(LARGE_VALUES, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]))
+    if (offers.length > 0)
+      offers.push(LARGE_VALUES, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]), ...this.#rebalancer.offers)
     return {
       uid,
       name,
@@ -261,6 +265,7 @@ export class EngineNode {
     if (spaces.length === 0) return
 
     peers.checkMismatch()
+    this.#rebalancer.beforeHeartbeat(this.#entitySpaces)
     const heartbeat = this.#describe()
     const { uid, offers } = heartbeat
     const before = peers.nodes.find((node) => node.uid === uid)
@@ -279,8 +284,9 @@ export class EngineNode {
     void this.#sweeper.check(spaces.flatMap(({ sweepable }) => sweepable ?? []))
     const moved = await applied
     // All nodes see the shards of a lost node move, and must not all dial the new owners.
-    if (moved.includes(true) || before?.offers.length !== offers.length)
+    if (moved.includes(true) || before === undefined || countSpaces(before.offers) !== countSpaces(offers))
       this.wakeAll(({ from, to }) => from === uid || to === uid)
+    if (this.#rebalancer.afterHeartbeat(this.#entitySpaces)) void this.refresh()
     await this.#copyDrains(uid)
   }
 
@@ -338,4 +344,8 @@ export class EngineNode {
       work.then(resolve, reject).finally(() => timer.cancel())
     })
   }
+}
+
+function countSpaces(offers: readonly number[]): number {
+  return offers.filter((id) => id > 0).length
 }

@@ -1,4 +1,5 @@
 import type { Batch, Change, Found, Listing, Page } from '../../rows/operations.ts'
+import type { Range } from '../../shards/shard-map.ts'
 import {
   bytesOfChange,
   isLargeBatch,
@@ -65,6 +66,10 @@ export class EngineShards implements Shards {
     return this.#space.lease.engine.outboxPollMs !== undefined
   }
 
+  get storedRanges(): readonly Range[] | undefined {
+    return this.#space.isSplit ? this.#space.ranges : undefined
+  }
+
   start(listener: ShardListener): void {
     this.#space.start(listener)
   }
@@ -76,6 +81,7 @@ export class EngineShards implements Shards {
       ? CLOSED
       : await new Promise<number>((resolve, reject) => this.#claims.add({ shard, holder, resolve, reject }))
     if (fence === CLOSED) throw this.#space.closed()
+    if (fence === 0) throw new Error(`shard ${shard} no longer exists; the next heartbeat reads its successors`)
     claimed.set(shard, { fence, revision: fence })
     return fence
   }

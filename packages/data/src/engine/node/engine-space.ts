@@ -8,6 +8,7 @@ import { describeOutdated, hasJoinedBefore } from '../../shards/versions.ts'
 import type { KeyspaceView } from '../../shards/views.ts'
 import { CLOSED, type Leases, type NodeLease, type OwnedShard, type Space } from '../engine.ts'
 import type { CallKind } from '../outbox.ts'
+import { isRoot, spanOf } from '../splits.ts'
 import { engineStatus } from './engine-status.ts'
 import type { Lease } from './lease.ts'
 import type { Census } from './peers.ts'
@@ -19,6 +20,8 @@ export interface SpaceOptions {
   readonly partition: Partition
   /** The number of shards of a new space. */
   readonly shards: number
+  /** The option `shards`, if the program has set it. */
+  readonly minShards?: number | undefined
   /** See `Database.open`. */
   readonly takes?: CallKind
 }
@@ -43,11 +46,14 @@ export abstract class EngineSpace {
   readonly name: string
   readonly partition: Partition
   readonly lease: Lease
-  /** The range at index `i` belongs to shard `i + 1`. Empty until the space is open. */
+  /** The roots, under which the rows are stored. The range at index `i` belongs to shard `i + 1`. Empty until the space is open. */
   ranges: readonly Range[] = []
   /** The digest of the shards at the last heartbeat. */
   digest = ''
   protected abstract readonly listener: SpaceListener | null
+  protected readonly minShards: number | undefined
+  /** The current shards: `ranges`, until one of those is split. */
+  protected layout: readonly Range[] = []
   readonly #initialShards: number
   readonly #takes: CallKind | undefined
   readonly #joinedMs: number
@@ -58,7 +64,8 @@ export abstract class EngineSpace {
   /** The result of `candidates`, and its input. */
   #offering: { readonly census: Census; readonly uids: readonly string[] } | null = null
 
-  constructor(lease: Lease, { name, partition, shards, takes }: SpaceOptions) {
+  constructor(lease: Lease, { name, partition, shards, minShards, takes }: SpaceOptions) {
+    this.minShards = minShards
     this.lease = lease
     this.name = name
     this.partition = partition
@@ -77,6 +84,10 @@ export abstract class EngineSpace {
 
   get isOpen(): boolean {
     return this.#state.phase !== 'opening'
+  }
+
+  get isSplit(): boolean {
+    return this.layout !== this.ranges && this.#state.phase === 'ready'
   }
 
   /** @throws unless the space is open */
@@ -111,6 +122,11 @@ export abstract class EngineSpace {
     const { id } = space
     this.#state = { phase: 'comparing', id }
     this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
+    this.layout = this.ranges
+    if (kind === 'keyspace' && this.minShards !== undefined && shards > space.shards)
+      lease.system.log.warn(
+        `${titleOf(this)} keeps its ${space.shards} shards, which all nodes use; for ${shards}, restore a backup into a new schema`,
+      )
     void compareWithRivals(lease, {
       name,
       kind,
@@ -132,8 +148,8 @@ export abstract class EngineSpace {
 
   protected announceLayout(): void {
     if (this.#state.phase !== 'ready' || this.#refusal !== null) return
-    const numbers = this.ranges.map(({ shard }) => shard)
-    this.listener?.layout(String(this.id), numbers, this.ranges)
+    const numbers = this.layout.map(({ shard }) => shard)
+    this.listener?.layout(String(this.id), numbers, this.layout)
   }
 
   refuse(refusal: Error): void {
@@ -166,7 +182,7 @@ export abstract class EngineSpace {
   }
 
   /** The nodes that should do that work, in order. Drained nodes do so only while there is no other. */
-  protected get candidates(): readonly string[] {
+  get candidates(): readonly string[] {
     const { census } = this.lease.peers
     if (!this.isOpen) return []
     if (this.#offering?.census === census) return this.#offering.uids
@@ -177,15 +193,27 @@ export abstract class EngineSpace {
     return this.#offering.uids
   }
 
-  /** The shards at the last heartbeat. The shard at index `i` has the number `i + 1`. */
+  /** The shards at the last heartbeat, in the order of their numbers. */
   protected get shards(): readonly OwnedShard[] {
     return this.#shards ?? []
   }
 
   protected record(changed: ChangedShards): void {
     if (changed === undefined) return
-    this.#shards = changed.shards
+    const { shards } = changed
+    const isSame =
+      shards.length === this.shards.length && shards.every(({ shard }, i) => shard === this.shards[i]!.shard)
+    this.#shards = shards
     this.digest = changed.digest
+    if (isSame) return
+    const layout = shards.every(({ shard }) => isRoot(shard))
+      ? this.ranges
+      : shards
+          .map(({ shard }) => ({ from: spanOf(shard, this.ranges.length).from, shard }))
+          .sort((a, b) => (a.from < b.from ? -1 : 1))
+    if (layout === this.layout) return
+    this.layout = layout
+    this.announceLayout()
   }
 
   // Errors and status
@@ -233,7 +261,7 @@ export abstract class EngineSpace {
   status(): KeyspaceStatus {
     return engineStatus(this.lease, {
       id: this.isOpen ? this.id : 0,
-      shardCount: this.ranges.length,
+      shardCount: this.layout.length,
       shards: this.shards,
       problem: this.problem,
       isWaiting: this.#waiting !== null,
@@ -242,8 +270,9 @@ export abstract class EngineSpace {
 
   /** The status for consoles. The owner of a shard appears as its only replica. */
   view(): KeyspaceView {
-    const shards = this.ranges.map(({ shard }) => {
-      const owner = this.#shards?.[shard - 1]?.owner ?? null
+    const owners = new Map(this.shards.map(({ shard, owner }) => [shard, owner]))
+    const shards = this.layout.map(({ shard }) => {
+      const owner = owners.get(shard) ?? null
       return { number: shard, copies: owner === null ? [] : [{ node: owner }] }
     })
     const problem = this.problem ?? this.lease.clock.problem

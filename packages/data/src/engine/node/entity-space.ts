@@ -1,9 +1,11 @@
 import { warnLimited } from '@troupe/core/internal'
-import { titleOf } from '../../rows/errors.ts'
+import { EngineError, titleOf } from '../../rows/errors.ts'
+import type { ShardWork } from '../../shards/busy-time.ts'
 import type { ShardListener } from '../../shards/shards.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
-import { type Move, RELAYS, type ShardState } from '../engine.ts'
-import { movesOf } from './assignment.ts'
+import { type Move, RELAYS, type ShardPart, type ShardState } from '../engine.ts'
+import { adoptionsOf, movesOf } from '../placement/assignment.ts'
+import { partsForCount } from '../splits.ts'
 import { type ChangedShards, EngineSpace, type SpaceOptions } from './engine-space.ts'
 import type { Lease } from './lease.ts'
 import type { Census } from './peers.ts'
@@ -16,15 +18,19 @@ export interface EntitySpaceOptions extends SpaceOptions {
 
 /** The number of expired rows that one query deletes. */
 const EXPIRED_ROWS = 1_000
+/** Load splits a type up to this many shards for each node. Whole shards are then small enough to balance it. */
+const MAX_SHARDS_PER_NODE = 16
+/** The time after which a node that lacks the privilege for a split tries again. */
+const SPLIT_RETRY_MS = 60_000
 
 /** An entity type in an engine. It tracks the owners of the shards, and makes the moves that are up to this node. */
 export class EntitySpace extends EngineSpace {
   readonly kind = 'entities'
   /** The latest claim of this node on each shard, with the revision of its latest write, until the table shows another fence. */
   readonly claimed: Map<number, ShardState> = new Map()
-  /** The moves that would balance the shards, as of the last heartbeat. */
-  moves: readonly Move[] = []
-  /** Whether one of those moves waits for the running jobs of this node. */
+  /** Increases whenever this node gains or loses a shard. */
+  changes = 0
+  /** Whether a move waits for the running jobs of this node. */
   isDraining = false
   protected listener: ShardListener | null = null
   readonly #runsEntities: boolean
@@ -32,7 +38,14 @@ export class EntitySpace extends EngineSpace {
   readonly #assigned = new Set<number>()
   /** A copy of `claimed` from before the latest heartbeat. Its answer must show at least these revisions. */
   #noted: ReadonlyMap<number, ShardState> = new Map()
-  /** The inputs from which `moves` was computed. */
+  /** The moves on which all nodes agree, as of the last heartbeat. */
+  #agreed: readonly Move[] = []
+  /** The moves and splits on which this node has decided, by shard. A move has the shard itself as its only part. */
+  readonly #orders = new Map<number, readonly ShardPart[]>()
+  /** This node orders no split before this time. */
+  #splitsFromMs = Number.NEGATIVE_INFINITY
+  #hasWarnedOfCount = false
+  /** The inputs from which `#agreed` was computed. */
   #planned: { readonly census: Census; readonly owners: string } | null = null
   /** The fence of the last claim that was reported to the listener, by shard. */
   readonly #reported = new Map<number, number>()
@@ -67,6 +80,15 @@ export class EntitySpace extends EngineSpace {
     return this.claimed.size > 0 && this.candidates.length > 0
   }
 
+  /** The moves that are planned, as far as this node knows. */
+  get moves(): readonly Move[] {
+    const from = this.lease.system.uid
+    const ordered = [...this.#orders].flatMap(([shard, parts]) =>
+      parts.map(({ owner }) => ({ shard, from, to: owner })),
+    )
+    return [...this.#agreed, ...ordered]
+  }
+
   /** Call it before each heartbeat. */
   noteClaims(): void {
     this.#noted = new Map(this.claimed)
@@ -79,15 +101,23 @@ export class EntitySpace extends EngineSpace {
     this.#checkClaims()
     this.#reportClaims()
     this.#plan()
+    this.#reviewOrders()
     // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
     const due = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
     const moves = due.filter((move) => this.#isDrained(move))
     this.isDraining = moves.length < due.length
     const given = new Set(moves.map(({ shard }) => shard))
-    for (const { shard } of this.ranges)
-      this.#assign(shard, this.shards[shard - 1]?.owner === system.uid && !given.has(shard))
-    if (moves.length > 0) await breakers.call('assign', (database) => database.assign(this.id, moves))
+    const kept = new Set(this.#ownedBy(system.uid).filter((shard) => !given.has(shard)))
+    for (const shard of new Set([...this.#assigned, ...kept])) this.#assign(shard, kept.has(shard))
+    const isSplit = (shard: number): boolean => (this.#orders.get(shard)?.length ?? 0) > 1
+    const whole = moves.filter(({ shard }) => !isSplit(shard))
+    if (whole.length > 0) await breakers.call('assign', (database) => database.assign(this.id, whole))
+    await Promise.all([...given].filter(isSplit).map((shard) => this.#split(shard)))
     return moves.length > 0
+  }
+
+  #ownedBy(uid: string): readonly number[] {
+    return this.shards.filter(({ owner }) => owner === uid).map(({ shard }) => shard)
   }
 
   /** A node that offers nothing is isolated, or has already waited for its jobs in its stop. */
@@ -99,14 +129,16 @@ export class EntitySpace extends EngineSpace {
     const { shards } = this
     const { isInGrace, peers } = this.lease
     const { census } = peers
-    const planned = { census, owners: `${isInGrace} ${shards.map(({ owner }) => owner)}` }
+    const planned = { census, owners: `${isInGrace} ${shards.map(({ shard, owner }) => `${shard} ${owner}`)}` }
     if (this.#planned?.census === census && this.#planned.owners === planned.owners) return
     this.#planned = planned
     const spared = new Set<string | null>(
       isInGrace ? census.nodes.filter(({ state }) => state === 'expired').map(({ uid }) => uid) : [],
     )
-    const owners = shards.map(({ owner }, i) => [i + 1, owner] as const).filter(([, owner]) => !spared.has(owner))
-    this.moves = movesOf(new Map(owners), this.candidates, this.id)
+    const owners = new Map(shards.filter(({ owner }) => !spared.has(owner)).map(({ shard, owner }) => [shard, owner]))
+    this.#agreed = this.isBusy
+      ? adoptionsOf(owners, new Map(this.candidates.map((uid) => [uid, census.loads.get(uid)!.busy])))
+      : movesOf(owners, this.candidates, this.id)
     this.#findStrangers()
   }
 
@@ -122,6 +154,7 @@ export class EntitySpace extends EngineSpace {
 
   #assign(shard: number, isAssigned: boolean): void {
     if (isAssigned === this.#assigned.has(shard)) return
+    this.changes++
     if (isAssigned) this.#assigned.add(shard)
     else this.#assigned.delete(shard)
     this.listener?.assigned(shard, isAssigned)
@@ -136,7 +169,7 @@ export class EntitySpace extends EngineSpace {
 
   /** The owner of the first shard sweeps. */
   get sweepable(): Sweepable | null {
-    if (!this.#assigned.has(1)) return null
+    if (!this.#assigned.has(this.shards[0]?.shard ?? 1)) return null
     const { breakers, clock } = this.lease
     const { id, digest } = this
     const sweep = async (): Promise<boolean> =>
@@ -155,6 +188,78 @@ export class EntitySpace extends EngineSpace {
     return (this.candidates.find(relays) ?? offering().find(relays)) === system.uid
   }
 
+  // Load and splits
+
+  /** Whether this node may give orders. */
+  get mayRebalance(): boolean {
+    return this.isOpen && this.isOffered && !this.isClosed && this.lease.release.allows('engine-splits', this.name)
+  }
+
+  get maySplit(): boolean {
+    const hasRoom = this.shards.length < MAX_SHARDS_PER_NODE * this.candidates.length + (this.minShards ?? 0)
+    return hasRoom && this.lease.clock.now() >= this.#splitsFromMs
+  }
+
+  /** Whether any node reports the type as busy. Its shards are then placed by their busy time, and not by their number. */
+  get isBusy(): boolean {
+    return [...this.lease.peers.census.loads.values()].some(({ busySpaces }) => busySpaces.includes(this.id))
+  }
+
+  get hasChosenCount(): boolean {
+    return this.minShards !== undefined
+  }
+
+  work(withCuts: boolean): readonly ShardWork[] {
+    return this.listener?.work?.(withCuts) ?? []
+  }
+
+  /** The shards of a node, without those that have an order. */
+  shardsOf(uid: string): readonly number[] {
+    return this.#ownedBy(uid).filter((shard) => !this.#orders.has(shard))
+  }
+
+  /** Moves or splits a shard of this node after a later heartbeat, once its running jobs have ended. */
+  order(shard: number, parts: readonly ShardPart[]): void {
+    this.#orders.set(shard, parts)
+  }
+
+  /** Drops the orders that are done or outdated, and adds those for a raised `shards`. */
+  #reviewOrders(): void {
+    const { minShards = 0, ranges } = this
+    if (this.#orders.size === 0 && minShards <= ranges.length) return
+    const { system, release } = this.lease
+    const staying = new Set(this.mayRebalance ? this.#ownedBy(system.uid) : [])
+    for (const { shard } of this.#agreed) staying.delete(shard)
+    for (const [shard, parts] of this.#orders)
+      if (!staying.has(shard) || parts.some(({ owner }) => !this.candidates.includes(owner))) this.#orders.delete(shard)
+    if (minShards <= this.layout.length || !this.maySplit) return
+    for (const shard of staying) {
+      const parts = partsForCount(shard, ranges.length, minShards).map((part) => ({ shard: part, owner: system.uid }))
+      if (parts.length > 1) this.order(shard, parts)
+    }
+    if (this.#hasWarnedOfCount || release.allows('engine-splits', this.name)) return
+    this.#hasWarnedOfCount = true
+    const what = `${titleOf(this)} gets its ${minShards} shards once the cluster has raised its release`
+    system.log.warn(`${what}; update all nodes, and remove "keepRelease"`)
+  }
+
+  /** The type works without the split, so a failure does not make this node unready. */
+  async #split(shard: number): Promise<void> {
+    const { system, breakers, clock, engine } = this.lease
+    const parts = this.#orders.get(shard)!
+    try {
+      await breakers.callUnguarded('split', (database) => database.split(this.id, shard, system.uid, parts))
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error
+      const isLasting = error.reason === 'privilege' || error.reason === 'query'
+      this.#orders.delete(shard)
+      this.#splitsFromMs = clock.now() + (isLasting ? SPLIT_RETRY_MS : engine.leaseMs)
+      const line = `cannot split a shard of ${titleOf(this)}: ${error.message}`
+      if (isLasting) warnLimited(system, line)
+      else system.log.debug(line)
+    }
+  }
+
   // Claims
 
   /** With links on demand, the nodes read the claims of others from the table, instead of announcing their own to all. */
@@ -162,20 +267,21 @@ export class EntitySpace extends EngineSpace {
     const { hasTable, system, peers } = this.lease
     const { listener } = this
     if (!hasTable || listener === null) return
-    for (const [i, { fence, holder }] of this.shards.entries()) {
-      if (holder === null || this.#reported.get(i + 1) === fence) continue
+    for (const { shard, fence, holder } of this.shards) {
+      if (holder === null || this.#reported.get(shard) === fence) continue
       const { uid, claim } = decodeHolder(holder)
       if (uid === system.uid || !peers.census.live.has(uid)) continue
-      this.#reported.set(i + 1, fence)
-      listener.claimedElsewhere?.(i + 1, fence, claim)
+      this.#reported.set(shard, fence)
+      listener.claimedElsewhere?.(shard, fence, claim)
     }
   }
 
   /** An idle shard makes no queries, so only the heartbeat shows that its claim has ended. */
   #checkClaims(): void {
     let isRewound = false
+    const shards = new Map(this.shards.map((shard) => [shard.shard, shard]))
     for (const [number, { fence, revision }] of this.#noted) {
-      const shard = this.shards[number - 1]
+      const shard = shards.get(number)
       if (shard?.fence === fence && shard.revision >= revision) continue
       isRewound ||= shard !== undefined && shard.revision < revision
       this.listener?.fenced(number)

@@ -102,7 +102,8 @@ export class GroupCommit {
     const sentMs = clock.now()
     try {
       const committed = await breakers.attempt(`commit ${space}`, (database) => database.commit(space, commit))
-      if (clock.now() - sentMs < SHARED_MS / 2 && (this.#suspects.get(space) ?? 0) <= sentMs) this.#suspects.delete(space)
+      if (clock.now() - sentMs < SHARED_MS / 2 && (this.#suspects.get(space) ?? 0) <= sentMs)
+        this.#suspects.delete(space)
       return committed
     } catch (error) {
       this.#suspects.set(space, clock.now() + APART_MS)

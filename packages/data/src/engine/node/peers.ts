@@ -2,6 +2,7 @@ import type { ActorSystem, Member, Peer } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { isOutdatedPeer } from '../../shards/versions.ts'
 import type { Engine, Leases, NodeLease } from '../engine.ts'
+import { type LoadReport, reportIn } from '../placement/load-report.ts'
 
 /** The nodes of the engine, compared with the members of the cluster. */
 export interface Census {
@@ -9,6 +10,8 @@ export interface Census {
   readonly members: readonly Member[]
   /** The nodes with a lease, by uid. */
   readonly live: ReadonlyMap<string, NodeLease>
+  /** The published load of each of those. */
+  readonly loads: ReadonlyMap<string, LoadReport>
   /** The number of unreachable members, and whether they include all other members with a lease. Mismatched members do not count. */
   readonly missed: number
   readonly missesAll: boolean
@@ -73,6 +76,7 @@ export class Peers {
       nodes,
       members,
       live,
+      loads: new Map(Array.from(live, ([uid, { offers }]) => [uid, reportIn(offers)])),
       missed,
       missesAll: peers.length > 0 && !peers.some(({ reachable }) => reachable),
     }

@@ -1,6 +1,9 @@
 import type { Listing, Page } from '../../rows/operations.ts'
+import { isIn } from '../../rows/ownership.ts'
+import { restOf } from '../../rows/row.ts'
 import { CLOSED, type Listed, type Read, type ShardKey, type ShardListing, type ShardState } from '../engine.ts'
 import { Queue, type Queued } from '../queue.ts'
+import { isRoot, rootOf, spanOf } from '../splits.ts'
 import type { EngineSpace } from './engine-space.ts'
 
 /** The size of the answer to a read, and of a page. */
@@ -10,6 +13,8 @@ const MAX_READ_KEYS = 2_048
 /** Listings share a query up to this number, and this many such queries run concurrently. */
 const MAX_LISTINGS = 64
 const LIST_QUEUES = 4
+/** The size of a page after one that had only the rows of other shards. */
+const SKIPPING_ROWS = 256
 /** The database returns the first row of a read, however large it is. With this key in front it returns no large row. */
 const NO_ROW: ShardKey = [0, '']
 
@@ -53,15 +58,36 @@ export class ShardReads {
     return new Promise((resolve, reject) => this.#reads.add({ shard, keys, untilMs, resolve, reject }))
   }
 
-  async list(shard: number, listing: Listing, untilMs?: number): Promise<Page> {
+  list(shard: number, listing: Listing, untilMs?: number): Promise<Page> {
+    return isRoot(shard) ? this.#listRoot(shard, listing, untilMs) : this.#listPart(shard, listing, untilMs)
+  }
+
+  /** Skips the rows of the other parts of the root. The listing of one entity's rows meets none. */
+  async #listPart(shard: number, listing: Listing, untilMs?: number): Promise<Page> {
+    const { partition, ranges } = this.#space
+    const span = spanOf(shard, ranges.length)
+    for (let rest = listing; ; ) {
+      const page = await this.#listRoot(shard, rest, untilMs)
+      const rows = page.rows.filter(([key]) => isIn(span, partition.positionOf(key)))
+      if (rows.length === 0 && page.next !== null) {
+        rest = { ...restOf(rest, page.next), limit: Math.max(listing.limit, SKIPPING_ROWS) }
+        continue
+      }
+      const next = nextOf(listing, rows[listing.limit]?.[0] ?? null) ?? page.next
+      return { rows: rows.slice(0, listing.limit), next, spans: [span], revision: page.revision }
+    }
+  }
+
+  /** The rows of a shard's root, with the revision of the shard itself. */
+  async #listRoot(shard: number, listing: Listing, untilMs?: number): Promise<Page> {
     const { rows, following, fence, revision } = await new Promise<Listed>((resolve, reject) =>
       this.#lists[shard % LIST_QUEUES]!.add({ shard, listing, untilMs, resolve, reject }),
     )
     const { ranges } = this.#space
     if (fence === CLOSED) throw this.#space.closed()
-    const spans = [{ from: ranges[shard - 1]!.from, to: ranges[shard]?.from ?? null }]
-    // The smallest string after a key is the key followed by a zero character.
-    return { rows, next: following !== null && listing.reverse ? `${following}\0` : following, spans, revision }
+    const root = rootOf(shard)
+    const spans = [{ from: ranges[root - 1]!.from, to: ranges[root]?.from ?? null }]
+    return { rows, next: nextOf(listing, following), spans, revision }
   }
 
   listBacklogMs(shard: number): number {
@@ -111,6 +137,12 @@ export class ShardReads {
     }
     return unanswered
   }
+}
+
+/** The `next` of a page that ends before a key. */
+function nextOf({ reverse }: Listing, following: string | null): string | null {
+  // The smallest string after a key is the key followed by a zero character.
+  return following !== null && reverse ? `${following}\0` : following
 }
 
 function lastDeadline(requests: readonly Queued[]): number {

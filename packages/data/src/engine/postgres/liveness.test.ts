@@ -57,7 +57,10 @@ const room = (name) =>
   })
 
 /** A node behind its own proxy. */
-async function nodeOf(t, { port = server.port, max = 10, database = 'postgres', network = memoryNetwork(), name = 'a', ...options } = {}) {
+async function nodeOf(
+  t,
+  { port = server.port, max = 10, database = 'postgres', network = memoryNetwork(), name = 'a', ...options } = {},
+) {
   const [proxy, schema] = [await TcpProxy.to(port), `live_${++schemas}`]
   const pool = new pg.Pool({
     host: '127.0.0.1',
@@ -190,7 +193,9 @@ for (const [fault, statement] of [
 serialTest('the nodes leave half of the CONNECTION LIMIT of their database to other clients', async (t) => {
   await admin.query('CREATE DATABASE small CONNECTION LIMIT 6')
   const network = memoryNetwork()
-  const nodes = await times(3, (i) => nodeOf(t, { name: `n${i}`, network, database: 'small', schema: 'shared', leaseMs: 20_000 }))
+  const nodes = await times(3, (i) =>
+    nodeOf(t, { name: `n${i}`, network, database: 'small', schema: 'shared', leaseMs: 20_000 }),
+  )
   const keyspaces = nodes.map(({ system }) => keyspace(system, 'rows'))
   await until('a node keeps several connections', async () => {
     await times(90, (key) => keyspaces[key % 3].put(key, 1, PATIENT))

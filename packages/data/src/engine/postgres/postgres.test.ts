@@ -127,12 +127,12 @@ const cart = entity(
 )
 
 /** A node without a cluster. */
-async function nodeOf(t, pool, options) {
+async function nodeOf(t, pool, options, shards = 4) {
   const log = []
   const system = await createSystem({ name: 'a', log: (level, _, line) => void (level === 'error' && log.push(line)) })
   t.teardown(() => system.stop())
   const data = store(system, { engine: postgres(pool, options) })
-  const carts = entities(system, cart, { shards: 4 })
+  const carts = entities(system, cart, { shards })
   const problem = async () => (await data.status()).nodes.find(({ uid }) => uid === system.uid).problem ?? ''
   return {
     ...{ system, data, log, carts },
@@ -339,6 +339,71 @@ slowTest('the longest key of a row fits in the index, and a large row holds up n
   t.is(await ask(third, 'add', undefined, { timeoutMs: 4_000 }), 2)
   await blocker.query('COMMIT').finally(() => blocker.release())
   await large
+})
+
+quickTest('a raised `shards` splits a schema of 0.2.0, and views, calls and backups keep all rows', async (t) => {
+  const options = { schema: newSchema(), views: true, outbox: true, ...PATIENT }
+  const { schema } = options
+  const keys = [...'abcdefghijklmnopqrst']
+  const askAll = (node, ...message) => Promise.all(keys.map((key) => node.ask(key, ...message)))
+  const before = await nodeOf(t, poolOf(), options)
+  await Promise.all([askAll(before, 'add'), askAll(before, 'note', ['x', 'y'])])
+  await before.system.stop()
+  await admin.query(`DROP FUNCTION ${schema}.troupe_commit_parts; SELECT ${schema}.troupe_materialize('cart')`)
+
+  const node = await nodeOf(t, poolOf(), options, 11)
+  await until('the shards are not split', async () => (await node.carts.status()).shards === 11)
+  await askAll(node, 'later', 1)
+  await admin.query(`SELECT ${schema}.troupe_tell('cart', key, 'add') FROM unnest($1::text[]) key`, [keys])
+
+  const view = `SELECT FROM ${schema}.troupe_entities WHERE state ->> 'n' = '3'`
+  await until('the view lacks a change', async () => (await admin.query(view)).rowCount === keys.length)
+  t.deepEqual(new Set((await askAll(node, 'notes', {})).map(String)), new Set(['x,y']))
+  const restored = await nodeOf(t, poolOf(), { schema: newSchema(), ...PATIENT }, 7)
+  const chunks = []
+  for await (const chunk of node.data.backup()) chunks.push(chunk)
+  await restored.data.restore(() => chunks)
+  t.is(await restored.carts.count({ where: { n: 3 } }), keys.length)
+  t.deepEqual(node.log, [])
+})
+
+slowTest('no claim that races with a split can save afterwards', async (t) => {
+  const schema = newSchema()
+  const [owner, stale] = [await databaseOf(t, schema), await databaseOf(t, schema)]
+  const { id } = await owner.open('cart', 1, 'entities')
+  await owner.assign(id, [{ shard: 1, from: null, to: 'a' }])
+  const fence = await claim(stale, id, 1)
+  const locker = await admin.connect()
+  await locker.query(`BEGIN; SELECT FROM ${schema}.troupe_shards FOR UPDATE`)
+  const waiting = async () =>
+    (await admin.query("SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'")).rowCount
+  const parts = [4_097, 8_193].map((shard) => ({ shard, owner: 'a' }))
+  const split = owner.split(id, 1, 'a', parts)
+  await until('the split does not wait', async () => (await waiting()) === 1)
+  const late = claim(stale, id, 1)
+  await until('the claim does not wait', async () => (await waiting()) === 2)
+  await locker.query('COMMIT').finally(() => locker.release())
+  await split
+
+  t.is(await late, 0)
+  const commit = { serial: 1, nowMs: 0, shards: [{ shard: 1, fence, revision: 0 }], batches: [] }
+  t.deepEqual((await stale.commit(id, commit)).revisions, [0])
+  t.true((await claim(owner, id, 4_097)) > fence)
+})
+
+slowTest('a user who may create no function runs without splits, until the script has run', async (t) => {
+  const schema = newSchema()
+  await (await databaseOf(t, schema)).open('cart', 4, 'entities')
+  await admin.query(`DROP FUNCTION ${schema}.troupe_commit_parts; CREATE ROLE splitless LOGIN PASSWORD 'right';
+    GRANT USAGE ON SCHEMA ${schema} TO splitless; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO splitless`)
+  const start = () => nodeOf(t, poolOf({ user: 'splitless', password: 'right' }), { schema, ...PATIENT }, 8)
+  const first = await start()
+  t.deepEqual([await first.ask('x', 'add'), (await first.carts.status()).shards], [1, 4])
+  await first.system.stop()
+  await admin.query(schemaSql({ schema }))
+  const second = await start()
+  await until('the shards are not split', async () => (await second.carts.status()).shards === 8)
+  t.is(await second.ask('x', 'add'), 2)
 })
 
 slowTest('the racing takeovers find a fence that a save only reads', async (t) => {

@@ -23,6 +23,7 @@ import type {
   ShardClaim,
   ShardKey,
   ShardListing,
+  ShardPart,
   Snapshot,
   Space,
   SpaceCommit,
@@ -32,15 +33,26 @@ import type {
 import { IS_WATCHED } from '../engine.ts'
 import { type Call, type CallKind, Outbox, POLL_MS } from '../outbox.ts'
 import { isLease } from '../scheduler.ts'
+import { isRoot, rootOf } from '../splits.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { diagnose } from './diagnosis.ts'
 import { codeOf, ONE_HOST, type PostgresPool, PROCESS_ID, Queries, type Runner } from './queries.ts'
 import { releaseOfFormat, SchemaRelease } from './release.ts'
-import { DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, scriptOf, stepOf } from './schema.ts'
+import {
+  COMMIT_PARTS,
+  DUPLICATE,
+  type Features,
+  OUTBOX_FORMAT,
+  type Part,
+  partsOf,
+  scriptOf,
+  stepOf,
+} from './schema.ts'
 import {
   allSpaces,
   BINDINGS,
   CONNECTION_LIMIT,
+  type CommitKind,
   claimAll,
   commitOf,
   eraseSpace,
@@ -49,6 +61,8 @@ import {
   guarded,
   heartbeatWithChanges,
   listAll,
+  splitShard,
+  statesOf,
 } from './statements.ts'
 import { methodOf, type SqlTransaction, type TransactionClient } from './transaction-client.ts'
 
@@ -209,9 +223,20 @@ const END = '\uffff'.repeat(1_025)
 
 /** The name of a function without its prefix. */
 type Operation =
-  | Exclude<keyof Database, 'revisionAt' | 'expiries' | 'expireIfDisconnected' | 'dropSilent' | 'keepConnections' | 'commitAll' | 'diagnose'>
+  | Exclude<
+      keyof Database,
+      | 'revisionAt'
+      | 'expiries'
+      | 'expireIfDisconnected'
+      | 'dropSilent'
+      | 'keepConnections'
+      | 'commitAll'
+      | 'split'
+      | 'diagnose'
+    >
   | 'revision_at'
   | 'settle_commit'
+  | 'commit_parts'
 type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
 type Page = readonly [rows: [string, ...Row][], following: string | null, fence: number, revision: number]
 
@@ -392,6 +417,18 @@ class PostgresDatabase implements Database {
     return this.#call('assign', space, ...columnsOf(moves, 'shard', 'from', 'to'))
   }
 
+  async split(space: number, shard: number, from: string, parts: readonly ShardPart[]): Promise<void> {
+    const name = `${this.#quoted}.${COMMIT_PARTS}`
+    if ((await this.#queries.run('SELECT to_regproc($1)::text AS result', [name])) === null)
+      await this.#queries.run(this.#parts[0]!.addition!.statements).catch((error: EngineError) => {
+        if (!DUPLICATE.includes(codeOf(error.cause))) throw error
+      })
+    // A node that could not save to the parts must fail before the split.
+    const { values } = encodeCommit({ space, commit: { serial: 0, nowMs: 0, shards: [], batches: [] } }, false)
+    await this.#call('commit_parts', ...values)
+    await this.#queries.run(splitShard(this.#quoted), [space, shard, from, ...columnsOf(parts, 'shard', 'owner')])
+  }
+
   claim(space: number, claims: readonly ShardClaim[]): Promise<readonly number[]> {
     return this.#select('claim', claimAll(this.#quoted), [space, ...columnsOf(claims, 'shard', 'holder')])
   }
@@ -405,11 +442,13 @@ class PostgresDatabase implements Database {
     const encoded = commits.map((commit) => encodeCommit(commit, this.#isUnicode))
     const all: unknown[] = []
     const calls: string[] = []
-    for (const { values, settles } of encoded) {
-      calls.push(commitOf(this.#quoted, all.length, settles))
+    for (const { values, ...kind } of encoded) {
+      calls.push(commitOf(this.#quoted, all.length, kind))
       all.push(...values)
     }
-    const operation = encoded.some(({ settles }) => settles) ? 'settle_commit' : 'commit'
+    // After a rename, the newest function is the last one that any version of Troupe binds.
+    const older = encoded.some(({ settles }) => settles) ? 'settle_commit' : 'commit'
+    const operation = encoded.some(({ hasParts }) => hasParts) ? 'commit_parts' : older
     const runner: Runner = { run: (text, values) => this.#queries.run(text, values, false, timeoutMs) }
     type Answer = [revisions: number[], conflicts: [change: number, revision: number][]]
     const answers = await this.#select<Answer[]>(operation, `json_build_array(${calls.join()})`, all, runner)
@@ -423,20 +462,19 @@ class PostgresDatabase implements Database {
   }
 
   async read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read> {
-    const values = [space, shards, keys.map(([shard]) => shard), keys.map(([, key]) => bytesOf(key)), maxBytes]
+    const values = [space, shards, keys.map(([shard]) => rootOf(shard)), keys.map(([, key]) => bytesOf(key)), maxBytes]
     const [states, rows] = await this.#call<[Read['shards'], (Row | null)[]]>('read', ...values)
     return { shards: states, rows: rows.map((row) => row && rowOf(row)) }
   }
 
   async list(space: number, listings: readonly ShardListing[], maxBytes: number): Promise<readonly Listed[]> {
-    // Planning the statement for many listings takes as long as reading a page.
-    const [first] = listings
-    if (listings.length === 1) return [await this.#listOn(this.#queries, space, first!.shard, first!.listing, maxBytes)]
-    const rows = listings.map(({ shard, listing }) => ({ shard, ...boundsOf(listing) }))
-    const sizes = listings.map(({ listing }) => Math.min(maxBytes, listing.maxBytes ?? maxBytes))
-    const values = [space, ...columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit'), maxBytes, sizes]
-    const pages = await this.#select<readonly Page[]>('list', listAll(this.#quoted), values)
-    return pages.map(listedOf)
+    const { expression, values } = pagesOf(this.#quoted, space, listings, maxBytes)
+    const shards = listings.map(({ shard }) => shard)
+    if (shards.every(isRoot)) return (await this.#select<Page[]>('list', expression, values)).map(listedOf)
+    // The states are read first, so that each page has at least that revision.
+    const both = `json_build_array(${statesOf(this.#quoted, values.length + 1)}, (${expression}))`
+    const [states, pages] = await this.#select<[Read['shards'], Page[]]>('list', both, [...values, shards])
+    return pages.map((page, i) => ({ ...listedOf(page), revision: states[i]?.revision ?? 0 }))
   }
 
   async #listOn(runner: Runner, space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
@@ -606,10 +644,9 @@ class PostgresDatabase implements Database {
   }
 }
 
-interface EncodedCommit {
+interface EncodedCommit extends CommitKind {
   /** The parameters of `commitOf`. */
   readonly values: readonly unknown[]
-  readonly settles: boolean
   readonly changes: readonly { readonly batch: number; readonly key: string }[]
 }
 
@@ -630,7 +667,23 @@ function encodeCommit({ space, commit }: SpaceCommit, isUnicode: boolean): Encod
   ]
   const settling = changes.flatMap(({ settles }, i) => (settles === undefined ? [] : { ...settles, number: i + 1 }))
   if (settling.length > 0) values.push(...columnsOf(settling, 'number'), ...settlementColumns(settling, isUnicode))
-  return { values, settles: settling.length > 0, changes }
+  return { values, settles: settling.length > 0, hasParts: shards.some(({ shard }) => !isRoot(shard)), changes }
+}
+
+/** The expression that reads an array with a page of each listing's root. */
+function pagesOf(
+  schema: string,
+  space: number,
+  listings: readonly ShardListing[],
+  maxBytes: number,
+): { readonly expression: string; readonly values: unknown[] } {
+  const rows = listings.map(({ shard, listing }) => ({ shard: rootOf(shard), ...boundsOf(listing) }))
+  const sizes = listings.map(({ listing }) => Math.min(maxBytes, listing.maxBytes ?? maxBytes))
+  const columns = columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit')
+  if (listings.length > 1) return { expression: listAll(schema), values: [space, ...columns, maxBytes, sizes] }
+  // Planning the statement for many listings takes as long as reading a page.
+  const expression = `json_build_array(${schema}.troupe_list($1, $2, $3, $4, $5, $6, $7))`
+  return { expression, values: [space, ...columns.flat(), ...sizes] }
 }
 
 function boundsOf({ start, end, reverse, limit }: Listing): {

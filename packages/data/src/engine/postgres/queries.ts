@@ -131,7 +131,12 @@ export class Queries {
   }
 
   /** @returns the column `result` of the first row, if the query has one statement. Rejects with {@link EngineError} */
-  async run(text: string, values: unknown[] = [], isLease = false, timeoutMs: number = this.#timeoutMs): Promise<unknown> {
+  async run(
+    text: string,
+    values: unknown[] = [],
+    isLease = false,
+    timeoutMs: number = this.#timeoutMs,
+  ): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       const sentMs = this.#system.clock.now()
       try {

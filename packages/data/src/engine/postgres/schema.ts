@@ -5,6 +5,7 @@
  * Keys are big-endian UTF-16 in `bytea`: `text` rejects NUL, and no collation sorts as JavaScript does. Functions return JSON.
  */
 import { CLOSED } from '../engine.ts'
+import { MAX_ROOTS } from '../splits.ts'
 import { MATERIALIZING_FUNCTIONS, materializing, materializingObjects } from './materialized.ts'
 import { DURABLE, NODE_FUNCTIONS, NOW_US, nodeTables } from './node-tables.ts'
 import { callFunctions, callOverloads, OUTBOX_FUNCTIONS, outboxTables } from './outbox-tables.ts'
@@ -33,17 +34,21 @@ export interface Part {
   /** The newest format, if those after the steps stand for releases of the cluster. Such a part gets no further step: add a part. */
   readonly newest?: number
   /**
-   * Objects that no node needs, so they leave the format as it is. A node creates them only with the part itself, and the script
+   * Objects that no node needs for its start, so they leave the format as it is. A node creates them only with the part itself, and the script
    * also adds them to a part that exists.
    */
   readonly addition?: {
-    /** A type or a table among these objects, which shows that the schema has them. */
-    readonly type: string
+    /** One of these objects, which shows that the schema has them, and the function that finds it. */
+    readonly name: string
+    readonly lookUp: 'to_regtype' | 'to_regproc'
     readonly statements: string
     /** The script gives these objects to the owner of the part, because a view reads its tables with its owner's privileges. */
     readonly objects: readonly string[]
   }
 }
+
+/** The function that commits to the parts of split shards. A node adds it to a schema of 0.2.0 before its first split. */
+export const COMMIT_PARTS = 'troupe_commit_parts'
 
 export const OUTBOX_FORMAT = 'troupe_outbox_format'
 
@@ -66,6 +71,12 @@ export function partsOf(schema: string, features: Features): readonly Part[] {
       table: 'troupe_format',
       newest: SCHEMA_FORMAT,
       steps: [tables(schema) + nodeTables(schema) + definitionsOf(schema, requiredFunctions())],
+      addition: {
+        name: COMMIT_PARTS,
+        lookUp: 'to_regproc',
+        statements: definitionsOf(schema, commitFunction('commit_parts', `(_shards[slot] - 1) % ${MAX_ROOTS} + 1`)),
+        objects: [`FUNCTION ${schema}.${COMMIT_PARTS}`],
+      },
     },
   ]
   if (features.outbox === true) parts.push(optional(OUTBOX_FORMAT, outbox))
@@ -75,7 +86,8 @@ export function partsOf(schema: string, features: Features): readonly Part[] {
     parts.push({
       ...optional('troupe_views_format', viewFunctions(schema)),
       addition: {
-        type: 'troupe_states',
+        name: 'troupe_states',
+        lookUp: 'to_regtype',
         statements: materializing(schema) + views(schema),
         objects: materializingObjects(schema),
       },
@@ -109,7 +121,7 @@ export function scriptOf(schema: string, features: Features): string {
     const transfers = addition.objects.map(
       (object) => `\n  EXECUTE ${dollarQuoted('name', `ALTER ${object} OWNER TO `)} || ${owner};`,
     )
-    return [...section, unless(`to_regtype(${named(addition.type)})`, addition.statements, transfers.join(''))]
+    return [...section, unless(`${addition.lookUp}(${named(addition.name)})`, addition.statements, transfers.join(''))]
   })
   const created = unless(`to_regnamespace(${dollarQuoted('name', schema)})`, `CREATE SCHEMA ${schema}`)
   const body = `BEGIN FOR attempt IN 1 .. ${MAX_SCRIPT_ATTEMPTS} LOOP BEGIN
@@ -143,7 +155,7 @@ function definitionsOf(schema: string, functions: Readonly<Record<string, string
 export function functionNames(): readonly string[] {
   const signatures = Object.keys({ ...requiredFunctions(), ...OUTBOX_FUNCTIONS })
   const names = signatures.map((signature) => `troupe_${signature.slice(0, signature.indexOf('('))}`)
-  return [...names, ...MATERIALIZING_FUNCTIONS]
+  return [...names, COMMIT_PARTS, ...MATERIALIZING_FUNCTIONS]
 }
 
 function requiredFunctions(): Readonly<Record<string, string>> {
@@ -186,6 +198,46 @@ const scan = (order: 'ASC' | 'DESC'): string => `(
   FROM troupe_rows WHERE _reverse = ${order === 'DESC'} AND space = _space AND shard = _shard AND key >= _start AND key < _end
   WINDOW w AS (ORDER BY key ${order} ROWS UNBOUNDED PRECEDING) ORDER BY key ${order} LIMIT _limit + 1)`
 
+/**
+ * The fence is checked by an UPDATE, whose row lock orders the commit against claims. A subquery would read a snapshot, and miss a
+ * concurrent claim. The rows are read by a later statement, which sees all earlier commits of the locked shards.
+ *
+ * @param root the expression for the shard under which a row is stored
+ */
+const commitFunction = (name: string, root: string): Readonly<Record<string, string>> => ({
+  [`${name}(_space bigint, _serial bigint, _now double precision, _shards integer[], _fences bigint[], _least bigint[], _next bigint[],
+    _slots integer[], _batches integer[], _keys bytea[], _values bytea[], _expected bigint[], _expires double precision[])`]: `
+    DECLARE _revisions bigint[] := '{}'; _revision bigint; _conflicts json;
+    BEGIN
+      ${DURABLE}
+      FOR i IN 1 .. cardinality(_shards) LOOP
+        UPDATE troupe_shards SET revision = greatest(revision + 1, _next[i]), serial = _serial
+        WHERE space = _space AND shard = _shards[i] AND fence = _fences[i] AND revision >= _least[i] AND serial < _serial
+        RETURNING revision INTO _revision;
+        _revisions[i] := coalesce(_revision, 0);
+      END LOOP;
+      WITH changes AS MATERIALIZED (
+        SELECT c.*, ${root} AS shard, r.ctid AS place,
+          CASE WHEN r.expires <= _now THEN 0 ELSE coalesce(r.revision, 0) END AS actual
+        FROM unnest(_slots, _batches, _keys, _values, _expected, _expires)
+          WITH ORDINALITY c(slot, batch, key, value, expected, expires, n)
+        LEFT JOIN LATERAL (
+          SELECT ctid, revision, expires FROM troupe_rows
+          WHERE space = _space AND shard = ${root} AND key = c.key LIMIT 1) r ON true
+        WHERE _revisions[slot] > 0
+      ), applied AS (
+        SELECT * FROM changes WHERE batch NOT IN (SELECT batch FROM changes WHERE expected <> actual)
+      ), deleted AS (
+        DELETE FROM troupe_rows WHERE ctid = ANY (ARRAY(SELECT place FROM applied WHERE value IS NULL AND place IS NOT NULL))
+      ), written AS (
+        INSERT INTO troupe_rows SELECT _space, shard, key, value, _revisions[slot], expires FROM applied WHERE value IS NOT NULL
+        ON CONFLICT (space, shard, key) DO UPDATE SET value = excluded.value, revision = excluded.revision, expires = excluded.expires
+      )
+      SELECT coalesce(json_agg(json_build_array(n - 1, actual)), '[]') INTO _conflicts FROM changes WHERE expected <> actual;
+      RETURN json_build_array(_revisions, _conflicts);
+    END`,
+})
+
 /** The bodies by signature. `Database` describes each operation. */
 const FUNCTIONS: Readonly<Record<string, string>> = {
   'open(_name text, _shards integer, _partition text)': `
@@ -223,39 +275,7 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
       RETURN to_json(_fence);
     END`,
 
-  // The fence is checked by an UPDATE, whose row lock orders the commit against claims. A subquery would read a snapshot, and miss a
-  // concurrent claim. The rows are read by a later statement, which sees all earlier commits of the locked shards.
-  [`commit(_space bigint, _serial bigint, _now double precision, _shards integer[], _fences bigint[], _least bigint[], _next bigint[],
-    _slots integer[], _batches integer[], _keys bytea[], _values bytea[], _expected bigint[], _expires double precision[])`]: `
-    DECLARE _revisions bigint[] := '{}'; _revision bigint; _conflicts json;
-    BEGIN
-      ${DURABLE}
-      FOR i IN 1 .. cardinality(_shards) LOOP
-        UPDATE troupe_shards SET revision = greatest(revision + 1, _next[i]), serial = _serial
-        WHERE space = _space AND shard = _shards[i] AND fence = _fences[i] AND revision >= _least[i] AND serial < _serial
-        RETURNING revision INTO _revision;
-        _revisions[i] := coalesce(_revision, 0);
-      END LOOP;
-      WITH changes AS MATERIALIZED (
-        SELECT c.*, _shards[slot] AS shard, r.ctid AS place,
-          CASE WHEN r.expires <= _now THEN 0 ELSE coalesce(r.revision, 0) END AS actual
-        FROM unnest(_slots, _batches, _keys, _values, _expected, _expires)
-          WITH ORDINALITY c(slot, batch, key, value, expected, expires, n)
-        LEFT JOIN LATERAL (
-          SELECT ctid, revision, expires FROM troupe_rows
-          WHERE space = _space AND shard = _shards[slot] AND key = c.key LIMIT 1) r ON true
-        WHERE _revisions[slot] > 0
-      ), applied AS (
-        SELECT * FROM changes WHERE batch NOT IN (SELECT batch FROM changes WHERE expected <> actual)
-      ), deleted AS (
-        DELETE FROM troupe_rows WHERE ctid = ANY (ARRAY(SELECT place FROM applied WHERE value IS NULL AND place IS NOT NULL))
-      ), written AS (
-        INSERT INTO troupe_rows SELECT _space, shard, key, value, _revisions[slot], expires FROM applied WHERE value IS NOT NULL
-        ON CONFLICT (space, shard, key) DO UPDATE SET value = excluded.value, revision = excluded.revision, expires = excluded.expires
-      )
-      SELECT coalesce(json_agg(json_build_array(n - 1, actual)), '[]') INTO _conflicts FROM changes WHERE expected <> actual;
-      RETURN json_build_array(_revisions, _conflicts);
-    END`,
+  ...commitFunction('commit', '_shards[slot]'),
 
   'read(_space bigint, _shards integer[], _key_shards integer[], _keys bytea[], _max_bytes integer)': `
     BEGIN

@@ -4,8 +4,9 @@
  *
  * Each `schema` is a quoted identifier.
  */
-import { IS_WATCHED } from '../engine.ts'
-import { functionNames } from './schema.ts'
+import { CLOSED, IS_WATCHED } from '../engine.ts'
+import { MAX_ROOTS, RETIRED } from '../splits.ts'
+import { COMMIT_PARTS, functionNames } from './schema.ts'
 
 /** Whether the `search_path` of a row of `pg_proc` starts with a schema, whose name is in a parameter. */
 const isBound = (parameter: string): string =>
@@ -60,8 +61,9 @@ export const heartbeatWithChanges = (schema: string, locks: boolean): string => 
     SELECT json_build_object('id', id, 'digest', digest, 'shards', shards)
     FROM (
       SELECT id, known, (
-        SELECT coalesce(json_agg(s ORDER BY shard), '[]')
-        FROM ${schema}.troupe_shards, LATERAL (SELECT owner, holder, fence, revision) s WHERE space = id) AS shards
+        SELECT coalesce(json_agg(s ORDER BY s.shard), '[]')
+        FROM ${schema}.troupe_shards, LATERAL (SELECT shard, owner, holder, fence, revision) s
+        WHERE space = id AND s.owner IS DISTINCT FROM '${RETIRED}') AS shards
       FROM unnest($7::bigint[], $8::text[]) k(id, known) OFFSET 0) spaces,
     left(encode(sha256(convert_to(shards::text, 'UTF8')), 'base64'), 12) digest
     WHERE digest <> known),
@@ -72,18 +74,41 @@ export const CONNECTION_LIMIT = `SELECT least(
   (SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user),
   (SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database WHERE datname = current_database()))::text AS result`
 
-export const claimAll = (schema: string): string =>
-  `SELECT json_agg(${schema}.troupe_claim($1, shard, holder)) FROM unnest($2::integer[], $3::text[]) c(shard, holder)`
+/** The row lock orders each claim against a split, after which it would make a second writer of the same rows. */
+export const claimAll = (schema: string): string => `
+  SELECT json_agg(CASE WHEN coalesce((
+      SELECT owner IS NOT DISTINCT FROM '${RETIRED}' FROM ${schema}.troupe_shards s
+      WHERE space = $1::bigint AND s.shard = c.shard FOR UPDATE), shard > ${MAX_ROOTS})
+    THEN '0' ELSE ${schema}.troupe_claim($1, shard, holder) END)
+  FROM unnest($2::integer[], $3::text[]) c(shard, holder)`
+
+/** A whole statement, which replaces the shard `$2` of the owner `$3` with the shards `$4` of the owners `$5`. */
+export const splitShard = (schema: string): string => `
+  WITH retired AS (
+    UPDATE ${schema}.troupe_shards SET owner = '${RETIRED}', holder = NULL, fence = revision + 1, revision = revision + 1
+    WHERE space = $1 AND shard = $2 AND owner = $3 AND fence <> ${CLOSED} RETURNING space, revision)
+  INSERT INTO ${schema}.troupe_shards (space, shard, owner, revision)
+  SELECT space, shard, owner, revision FROM retired, unnest($4::integer[], $5::text[]) parts(shard, owner)`
+
+/** The fences and revisions of some shards of the space `$1`. @param shards the number of the parameter that lists them */
+export const statesOf = (schema: string, shards: number): string =>
+  `${schema}.troupe_read($1, $${shards}, '{}', '{}', 0) -> 0`
+
+export interface CommitKind {
+  readonly settles: boolean
+  /** Whether any of its shards is a part of a split one. */
+  readonly hasParts: boolean
+}
 
 /**
  * A commit, which has 13 parameters. Four more have the calls that its changes settle.
  *
  * @param offset the number of parameters before its own
  */
-export function commitOf(schema: string, offset: number, settles: boolean): string {
+export function commitOf(schema: string, offset: number, { settles, hasParts }: CommitKind): string {
   const parameters = (first: number, length: number): string =>
     Array.from({ length }, (_, i) => `$${offset + first + i}`).join()
-  const commit = `${schema}.troupe_commit(${parameters(1, 13)})`
+  const commit = `${schema}.${hasParts ? COMMIT_PARTS : 'troupe_commit'}(${parameters(1, 13)})`
   return settles ? `${schema}.troupe_settle_commit(${commit}, ${parameters(8, 2)}, ${parameters(14, 4)})` : commit
 }
 

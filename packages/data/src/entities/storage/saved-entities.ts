@@ -211,7 +211,7 @@ export class SavedEntities {
     const merged = new MergedListing(system.extension(capacity).budget)
     const revisions = new Map<number, number>()
     const pageOf = async (listing: Listing, untilMs: number): Promise<MergedPage | null> => {
-      const { ranges } = router.layout
+      const ranges = shards.storedRanges ?? router.layout.ranges
       const read = async (shard: number, part: Listing): Promise<Page> => {
         const page = await shards.list(shard, part, undefined, untilMs)
         revisions.set(shard, page.revision)

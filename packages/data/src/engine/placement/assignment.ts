@@ -32,3 +32,24 @@ export function movesOf(
     .flatMap(([uid, left]) => Array.from({ length: left }, () => uid))
     .map((to, i) => ({ ...unplaced[i]!, to }))
 }
+
+/**
+ * Gives each shard whose owner is no candidate to the least busy one, and leaves the other shards where they are.
+ *
+ * @param candidates the load of each, in the same order on all nodes
+ */
+export function adoptionsOf(
+  owners: ReadonlyMap<number, string | null>,
+  candidates: ReadonlyMap<string, number>,
+): readonly Move[] {
+  const nodes = Array.from(candidates, ([uid, busy]) => ({ uid, busy }))
+  if (nodes.length === 0) return []
+  // Only its owner knows the load of a shard, so each counts as an average one.
+  const total = nodes.reduce((sum, { busy }) => sum + busy, 0)
+  const orphans = [...owners].filter(([, owner]) => owner === null || !candidates.has(owner))
+  return orphans.map(([shard, from]) => {
+    const lightest = nodes.reduce((a, b) => (b.busy < a.busy ? b : a))
+    lightest.busy += Math.max(1, total) / owners.size
+    return { shard, from, to: lightest.uid }
+  })
+}
