@@ -233,7 +233,8 @@ export class EventLoop {
       process.backlog.push(task)
       return
     }
-    if (process.clock.cpu.isBusy) {
+    // A link schedules its next frame from the end of the work so far. A turn that follows all input must not pass that frame.
+    if (process.clock.cpu.isBusy || (task.lateTie === LAST && process.clock.cpu.freeAtUs > atUs)) {
       this.queue.add(task, process.clock.cpu.freeAtUs, task.lateTie)
       return
     }
