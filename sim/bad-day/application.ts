@@ -14,12 +14,13 @@ import {
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
+import { type Rushed, type RushState, rushOf } from '../checks/rush.ts'
 import { resolving } from '../faults/addresses.ts'
 import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
-export interface Counter {
+export interface Counter extends Rushed {
   add: (name: string) => number
   count: () => number
   names: (after: number) => readonly { readonly key: number; readonly value: string }[]
@@ -88,7 +89,7 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
 
 function counter(node: SimulatedNode, day: Day, perform: (task: Task) => Promise<void>) {
   return entity(Counter, (ctx) => {
-    const state = ctx.state({ count: 0 })
+    const state = ctx.state<{ count: number } & RushState>({ count: 0 })
     const names = ctx.rows<string, number>('names')
     return {
       add(name) {
@@ -98,6 +99,7 @@ function counter(node: SimulatedNode, day: Day, perform: (task: Task) => Promise
       count: query(() => state.count),
       names: query((after) => names.list({ start: after + 1, limit: 200 })),
       block: (task) => blockOnce(node, day, task),
+      rush: (ticket) => node.outside(rushOf).handle(node, state, ticket),
       start: (task) => ctx.job('perform', task, { attempts: ATTEMPTS }),
       perform: job(perform),
     }

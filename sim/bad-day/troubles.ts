@@ -4,6 +4,7 @@ import type { Random } from '@troupe/core'
 import { type EngineFault, memoryEngine } from '@troupe/data'
 import type { SimulatedCluster, World } from '@troupe/testkit'
 import { JobError } from '@troupe/workflows'
+import { rushOf } from '../checks/rush.ts'
 import { swapAddresses } from '../faults/addresses.ts'
 import { type Services, startNode } from './application.ts'
 import { type Day, dayIn, type Work } from './day.ts'
@@ -82,6 +83,16 @@ const TROUBLES: Readonly<Record<string, (scene: Scene) => void | Promise<void>>>
       else if (i % 6 === 1) ignore(notes.get(`note ${i}`))
       else ignore(counters.get(`idle ${i % 60}`).ask('names', i, PATIENT))
     }
+  },
+
+  /** Either one counter of the pages is hot, or many others keep the threads busy. */
+  overload({ world, services: { node, counters }, random }) {
+    const hot = random.below(2) === 0 ? oneOf(random, KEYS) : null
+    return node
+      .outside(rushOf)
+      .run(world, node, hot === null, (ticket, options) =>
+        counters.get(hot ?? `idle ${ticket.number % 60}`).ask('rush', ticket, options),
+      )
   },
 
   largeWrites({ services: { notes }, random }) {

@@ -1,4 +1,4 @@
-import { type ActorSystem, actor, SystemStoppedError } from '@troupe/core'
+import { type ActorSystem, actor, protocol, SystemStoppedError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import {
   type EngineFault,
@@ -6,6 +6,7 @@ import {
   type EntityPage,
   entities,
   entitiesOf,
+  entity,
   type ListedEntity,
   memoryEngine,
   store,
@@ -13,6 +14,7 @@ import {
 import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
+import { type Rushed, type RushState, rushOf } from '../checks/rush.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { withIdleLinks } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
@@ -36,6 +38,15 @@ const LAST_READ: Part = { op: 'ask', body: [{ op: 'read events' }, { op: 'read r
 
 /** The entities of each node, by type. */
 const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted>>> => new Map()
+
+/** In one of this many runs, a further type is overloaded during the program's faults. */
+const RUSH_ONE_IN = 4
+/** Refusals have begun after this time. */
+const RUSH_AHEAD_MS = 1_000
+const rushedOf = (): { isDrawn: boolean; readonly joined: Map<SimulatedNode, Entities<Rushed>> } => ({
+  isDrawn: false,
+  joined: new Map(),
+})
 
 export const storageOf = (): { hasEngine: boolean } => ({ hasEngine: false })
 
@@ -93,6 +104,13 @@ function joinEntities(node: SimulatedNode): void {
   const types = [...new Set(named)].filter((type) => hasType(node, type))
   const joined = types.map((type) => [type, entities(system, interpreter(type, surroundings), options)] as const)
   node.outside(joinedOf).set(node, new Map(joined))
+  const rushed = node.outside(rushedOf)
+  if (!rushed.isDrawn) return
+  const hot = entity(protocol<Rushed>('hot'), (ctx) => {
+    const state = ctx.state<RushState>({})
+    return { rush: (ticket) => node.outside(rushOf).handle(node, state, ticket) }
+  })
+  rushed.joined.set(node, entities(system, hot, options))
 }
 
 const typeOf = (key: string): string => key.split('/')[0]!
@@ -124,6 +142,7 @@ export class Director {
   /** @returns the broken rules */
   async run(): Promise<readonly Complaint[]> {
     const { program } = this.#journal
+    this.#anyNode().outside(rushedOf).isDrawn = this.#world.random.stream('rush').below(RUSH_ONE_IN) === 0
     for (const node of this.#cluster.nodes.values()) joinEntities(node)
     for (const type of new Set(keysOf(program).map(typeOf))) {
       if (!hasType(this.#anyNode(), type)) continue
@@ -132,6 +151,10 @@ export class Director {
     }
     if (program.some(({ node }) => node === 'page')) await this.#openPage()
     const running: Promise<void>[] = []
+    if (this.#anyNode().outside(rushedOf).isDrawn) {
+      running.push(this.#rush())
+      await this.#world.sleep(RUSH_AHEAD_MS)
+    }
     for (const line of program) {
       if (line.op === 'wait') await this.#world.sleep(line.n!)
       else if (line.op === 'stream' || line.op === 'split') running.push(this.#series(line))
@@ -146,6 +169,12 @@ export class Director {
       }
     this.#journal.healedMs = this.#world.nowMs
     return this.#finish()
+  }
+
+  #rush(): Promise<void> {
+    const node = [...this.#cluster.nodes.values()].at(-1)!
+    const hot = node.outside(rushedOf).joined.get(node)!.get('key')
+    return node.outside(rushOf).run(this.#world, node, false, (ticket, options) => hot.ask('rush', ticket, options))
   }
 
   async #openPage(): Promise<void> {

@@ -8,7 +8,7 @@ import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 
 /**
- * An application on the embedded store or an engine: blocked handlers, bursts, poison, vanishing workers, a slow database, pages that
+ * An application on the embedded store or an engine: blocked handlers, bursts, overload, poison, vanishing workers, a slow database, pages that
  * go offline, stops of all nodes, bad links, corrupt files, compactions, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
  * minute after the last fault every request is answered and every page is up to date.
  */

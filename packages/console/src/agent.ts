@@ -106,6 +106,7 @@ export class NodeAgent {
       peers: [...new Set([...nodes, ...onDemand].map(({ uid }) => uid))],
       detours: nodes.flatMap(({ uid, via }) => (via === undefined ? [] : { uid, via })),
       certificateRefusals: internalsOf(system).certificateRefusals,
+      overloads: internalsOf(system).overload.refusals.filter(({ lasting }) => lasting !== null),
       parts: parts.flat(),
       silentParts: known.filter((_, i) => parts[i]!.length === 0).map(({ kind, name }) => `${kind} ${name}`),
     }

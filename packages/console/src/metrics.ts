@@ -1,4 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import { type Fault, SEVERITIES } from './health/fault.ts'
 
@@ -44,6 +45,11 @@ export function metricsOf(system: ActorSystem, refusals: ReadonlyMap<string, num
   counter('troupe_messages_handled_total', 'Messages handled by all actors', () => system.stats().messagesHandled)
   counter('troupe_actor_failures_total', 'Handlers and setup functions that failed', () => system.stats().failures)
   counter('troupe_actor_restarts_total', 'Restarts of actors', () => system.stats().restarts)
+  counter(
+    'troupe_busy_seconds_total',
+    'Time in which the event loop was working',
+    () => (system.clock.busyMs?.() ?? 0) / 1_000,
+  )
   gauge('troupe_peers', 'Connected nodes and clients', () => system.peers.length)
   counter('troupe_remote_messages_sent_total', 'Messages sent to other nodes', () => system.stats().remote?.sent ?? 0)
   counter(
@@ -66,6 +72,16 @@ export function metricsOf(system: ActorSystem, refusals: ReadonlyMap<string, num
       // `increase()` misses the first dead letter of a series that did not exist before. These are the reasons of `ctx.tell`.
       const counts = { rejected: 0, unhandled: 0, ...system.stats().deadLetters }
       for (const [reason, count] of Object.entries(counts)) this.inc({ reason }, count)
+    },
+  })
+  new Counter({
+    name: 'troupe_refused_asks_total',
+    help: 'Asks that were refused because their answers would have come too late, by protocol or entity type',
+    labelNames: ['kind'],
+    registers,
+    collect() {
+      this.reset()
+      for (const { kind, total } of internalsOf(system).overload.refusals) this.inc({ kind }, total)
     },
   })
   new Counter({

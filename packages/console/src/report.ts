@@ -1,5 +1,5 @@
 import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
-import type { CertificateRefusal } from '@troupe/core/internal'
+import type { CertificateRefusal, Refusals } from '@troupe/core/internal'
 import type { PartRow } from './parts.ts'
 
 /** The part of a node's report from which faults follow. It costs no measurement. Older nodes leave out the optional fields. */
@@ -18,6 +18,8 @@ export interface NodeHealth {
   readonly detours?: readonly { readonly uid: string; readonly via: string }[]
   /** The addresses that it cannot connect to because of a certificate. */
   readonly certificateRefusals?: readonly CertificateRefusal[]
+  /** The protocols and entity types for which it keeps refusing asks. */
+  readonly overloads?: readonly Refusals[]
   /** Keyspaces and other parts that describe themselves. */
   readonly parts: readonly PartRow[]
   /** The parts that gave no status, as `keyspace NAME`. */

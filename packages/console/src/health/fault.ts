@@ -31,6 +31,7 @@ export type FaultKind =
   | 'replicas-missing'
   | 'single-replica'
   | 'move-stuck'
+  | 'overloaded'
   | 'requests-failing'
   | 'entities-failing'
   | 'suspect'

@@ -1,5 +1,5 @@
 import type { NodeHealth } from '../report.ts'
-import { explained, type Fault } from './fault.ts'
+import { counted, explained, type Fault } from './fault.ts'
 import { isRehearsing, keyspacesOf, keyspacesOn, NO_LEASE, nodesOf, type Survey, type SurveyedNode } from './survey.ts'
 
 /** The faults of nodes, and of the links between them. */
@@ -8,6 +8,7 @@ export function nodeFaults(survey: Survey): readonly Fault[] {
     ...unreachableNodes(survey),
     ...brokenLinks(survey),
     ...unreadyNodes(survey),
+    ...overloads(survey),
     ...survey.nodes.flatMap(expiringCertificates),
     ...mixedRehearsal(survey),
   ]
@@ -82,6 +83,27 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
       ),
     })),
   )
+}
+
+/** One fault for each protocol or entity type, however many nodes refuse its asks. */
+function overloads({ nodes }: Survey): readonly Fault[] {
+  const all = nodes.flatMap(({ name, overloads = [] }) =>
+    overloads.flatMap(({ kind, lasting }) => (lasting === null ? [] : { name, kind, ...lasting })),
+  )
+  return [...new Set(all.map(({ kind }) => kind))].map((subject) => {
+    const own = all.filter(({ kind }) => kind === subject)
+    const names = own.map(({ name }) => name).sort()
+    const count = own.reduce((sum, one) => sum + one.count, 0)
+    const seconds = Math.round(Math.max(...own.map(({ forMs }) => forMs)) / 1_000)
+    return {
+      severity: 'warning',
+      kind: 'overloaded',
+      subject,
+      cause: `${subject} is overloaded on ${names.join(', ')}, and has refused ${counted(count, 'ask')} in ${seconds} s`,
+      remedy:
+        'add nodes if these are busy; otherwise spread the asks over more keys or actors, or shorten the handlers',
+    }
+  })
 }
 
 /** Reports a notice in the last tenth of a certificate's validity. */

@@ -1,3 +1,4 @@
+import type { Overload } from './ask/overload.ts'
 import { Cell } from './cell/cell.ts'
 import { isAnyRestarting } from './cell/life.ts'
 import { LocalRef } from './cell/local-ref.ts'
@@ -30,4 +31,10 @@ export function isRestarting(ref: AnyRef, service: string): boolean {
   if (target.isRestarting) return true
   const child = target.oldestChild
   return child?.isRestarting === true && child.givenName === service
+}
+
+/** The admission control of the node of a running local actor, and the actor's kind. @internal for the routers of `@troupe/strategies` */
+export function overloadOf(self: AnyRef): { readonly overload: Overload; readonly kind: string } {
+  const { host, actor } = (self as LocalRef<never>).target as Cell
+  return { overload: host.overload, kind: actor.id }
 }

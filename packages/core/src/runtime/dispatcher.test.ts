@@ -77,10 +77,10 @@ test('an actor with slow handlers has a turn of 2 ms and one handler at most', (
   t.true(turns.length > 20, host.turns().join(', '))
 })
 
-test('the dispatcher looks at the clock every 1 to 64 messages, and after one or two if handlers are slow', (t) => {
+test('the dispatcher looks at the clock every 1 to 64 messages, and after each one if handlers are slow', (t) => {
   for (const [costMs, most] of [
     [0, 64],
-    [0.3, 2],
+    [0.3, 1],
   ] as const) {
     const { host, work } = hosted()
     const busy = work('busy', costMs)

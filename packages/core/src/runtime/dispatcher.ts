@@ -1,3 +1,4 @@
+import { type Lane, Lanes } from './lanes.ts'
 import type { Random } from './random.ts'
 import { Ring } from './ring.ts'
 import type { Clock, Scheduler } from './runtime.ts'
@@ -17,6 +18,9 @@ const TURNS_PER_LOOK = 2 * MESSAGES_PER_LOOK
 const STRETCH_MS = 0.1
 /** Messages are slow if a full turn of them takes longer than `VISIT_MS`. Then there is a look after each. */
 const SLOW_MESSAGE_MS = VISIT_MS / TURN_MESSAGES
+/** After this time between two looks, in ms, the next messages have a look each, which shows whose handler is costly. */
+const SUSPECT_MS = 1
+const SUSPECT_LOOKS = 32
 
 /** The entry of a turn that an urgent actor gets ahead of its place in the ring. */
 export const EARLY_VISIT: unknown = Object.freeze({ entry: 'early visit' })
@@ -29,6 +33,8 @@ export interface Runnable {
   obey(signal: unknown): void
   /** For reports. */
   readonly path: string
+  /** Actors of one kind share a lane. Null for an actor that always stays in the ring. */
+  readonly kind: string | null
 }
 
 /** Slots per entry of the ring: the cell, the name or origin of the message, and the payload. */
@@ -54,6 +60,9 @@ interface DispatcherOptions {
  *
  * Thousands of ready actors take many slices, which heartbeats must not wait for. So once a slice has ended with work left, the urgent
  * actors get up to half of the next one.
+ *
+ * A kind with costly handlers gets a lane, to which its entries move from the ring in their order. In each iteration of the event loop
+ * one lane has a slice, and so has the ring. So commits, replies and quiet actors wait for one costly handler, and not for all.
  *
  * It looks at the clock as rarely as possible, and counts messages in between.
  */
@@ -99,7 +108,10 @@ export class Dispatcher {
   /** An actor may have so many entries in the ring. 0 has each message looked at before it is queued. */
   room: number = TURN_MESSAGES
   /** Runs each drain, unless it is null. */
-  around: ((drain: () => void) => void) | null = null
+  #around: ((drain: () => void) => void) | null = null
+  readonly lanes: Lanes
+  hasLanes = false
+  #suspectLooks = 0
   /** Called at each look at the clock, with the running actor, and the messages and the time since the last look. */
   onLook: ((running: Runnable, messages: number, tookMs: number) => void) | null = null
   #sliceStartMs = 0
@@ -115,6 +127,14 @@ export class Dispatcher {
     this.#scheduler = scheduler
     this.#timers = timers
     this.#options = options
+    this.lanes = new Lanes(clock, scheduler, {
+      serve: (lane) => this.#tryServe(lane),
+      lookSoon: () => this.lookSoon(),
+      switched: (hasLanes) => {
+        this.hasLanes = hasLanes
+        this.#setRoom()
+      },
+    })
     const { strategy } = options
     this.#quantum =
       strategy === undefined ? TURN_MESSAGES : Math.min(TURN_MESSAGES, Math.max(1, Math.trunc(strategy.quantum)))
@@ -149,6 +169,16 @@ export class Dispatcher {
     if (this.#awake === false) this.#wake()
   }
 
+  /** Lets a tracer wrap each drain, and see each message before it is queued. Null ends that. */
+  wrapDrains(around: ((drain: () => void) => void) | null): void {
+    this.#around = around
+    this.#setRoom()
+  }
+
+  #setRoom(): void {
+    this.room = this.#around === null && !this.hasLanes ? TURN_MESSAGES : 0
+  }
+
   /** Has the clock looked at soon, so that the delays that wait for it start. */
   lookSoon(): void {
     if (!this.#awake && !this.#inSlice) this.#wake()
@@ -163,6 +193,13 @@ export class Dispatcher {
   beginStep(): void {
     this.handledBefore--
     this.leaveMessage()
+  }
+
+  /** Lets the present step continue with messages. @returns false if other steps have to run first */
+  resumeMessages(): boolean {
+    if (this.#signalled > 0) return false
+    this.handledBefore++
+    return true
   }
 
   /** The running actor takes a step of its lifecycle now, after its message. */
@@ -209,8 +246,8 @@ export class Dispatcher {
   #tryWork(): void {
     let done = false
     try {
-      if (this.around === null) this.#work()
-      else this.around(() => this.#work())
+      if (this.#around === null) this.#work()
+      else this.#around(() => this.#work())
       done = true
     } finally {
       if (!done) this.#scheduler.yield(this.#resume)
@@ -230,7 +267,7 @@ export class Dispatcher {
       else if (this.#length > 0) {
         isRingServed = true
         if (strategy !== undefined && this.#length > 1) this.#bringForward(strategy.choose(this.#length))
-        this.#next()
+        if (this.hasLanes === false || !this.#divert()) this.#next()
       } else break
       if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
         this.#isBehind = isRingServed
@@ -246,6 +283,7 @@ export class Dispatcher {
   #rest(first: boolean): void {
     if (first) {
       this.look()
+      this.lanes.clearCharges()
       // Promise reactions follow now. They may be slow although the handlers were fast.
       this.stretch = 1
       this.#scheduler.yield(this.#endSlice)
@@ -324,6 +362,77 @@ export class Dispatcher {
     this.#mask = slots.length / STRIDE - 1
   }
 
+  // Lanes
+
+  /** Moves the first entry of the ring to the lane of its kind. @returns false if there is no such lane */
+  #divert(): boolean {
+    const lane = this.lanes.of((this.#slots[this.#head * STRIDE] as Runnable).kind)
+    if (lane === undefined) return false
+    this.#moveFirst(lane.entries)
+    if (lane.expected > 0) lane.expected--
+    this.putAside()
+    return true
+  }
+
+  #moveFirst(to: Ring<unknown>): void {
+    const at = this.#head * STRIDE
+    for (let i = at; i < at + STRIDE; i++) {
+      to.push(this.#slots[i])
+      this.#slots[i] = undefined
+    }
+    this.#head = (this.#head + 1) & this.#mask
+    this.#length--
+  }
+
+  #tryServe(lane: Lane): void {
+    try {
+      if (this.#around === null) this.#serve(lane)
+      else this.#around(() => this.#serve(lane))
+    } finally {
+      this.#forget()
+      // The messages that these handlers have sent get a slice of their own.
+      this.#endSlice()
+    }
+  }
+
+  /** Gives a lane one slice. */
+  #serve(lane: Lane): void {
+    this.beginSlice()
+    const { handled } = this
+    lane.throttle.beginTurn(this.lastLookMs)
+    do {
+      if (this.#signalled > 0) this.#obey()
+      else if (lane.size > 0) this.#nextOf(lane)
+      else if (lane.tasks.size > 0) {
+        this.running = null
+        this.beginStep()
+        this.lanes.runTask(lane.kind, lane.tasks.shift()!)
+      } else break
+      this.sinceLook++
+    } while (!this.#over && !this.sliceOver() && lane.throttle.mayStart(this.lastLookMs))
+    if (!lane.served(this.lastLookMs, this.lastLookMs - this.#sliceStartMs, this.handled - handled)) this.#close(lane)
+  }
+
+  #nextOf(lane: Lane): void {
+    const { entries, admission, size } = lane
+    if (lane.isSkipping) admission.skipped()
+    lane.isSkipping = false
+    admission.serving(this.lastLookMs, size)
+    admission.took(1)
+    const cell = entries.shift() as Runnable
+    this.running = cell
+    cell.receive(entries.shift(), entries.shift())
+  }
+
+  /** The entries of the lane are older than those of the ring, and return to its front. */
+  #close(lane: Lane): void {
+    const { entries } = lane
+    this.lanes.close(lane)
+    if (entries.size === 0) return
+    while (this.#length > 0) this.#moveFirst(entries)
+    while (entries.size > 0) this.post(entries.shift() as Runnable, entries.shift(), entries.shift())
+  }
+
   // The pace of messages, and the turns of timers and sockets
 
   /** How many messages all actors together have handled so far. */
@@ -355,6 +464,7 @@ export class Dispatcher {
   private beginSlice(): void {
     this.#inSlice = true
     this.#over = false
+    this.lanes.beginSlice()
     this.#sliceStartMs = this.lastLookMs = this.#clock.now()
     this.#count()
     // New messages may be slow, so the first few have a look each.
@@ -380,7 +490,10 @@ export class Dispatcher {
       this.#options.onSlowTurn(this.running.path, tookMs, this.switches <= 1)
     }
     if (this.onLook !== null && this.running !== null) this.onLook(this.running, this.sinceLook, tookMs)
-    if (this.slow) this.stretch = 1
+    if (this.slow && this.sinceLook === 1 && this.running !== null) this.lanes.charge(this.running.kind, tookMs)
+    if (tookMs >= SUSPECT_MS) this.#suspectLooks = SUSPECT_LOOKS
+    else if (this.#suspectLooks > 0) this.#suspectLooks--
+    if (this.slow || this.#suspectLooks > 0) this.stretch = 1
     else if (tookMs < STRETCH_MS / 2) this.stretch = Math.min(MESSAGES_PER_LOOK, this.stretch * 2)
     else if (tookMs > STRETCH_MS) this.stretch = Math.max(1, this.stretch >> 1)
     this.lastLookMs = nowMs

@@ -1,6 +1,7 @@
 import { actor } from '../actor/actor.ts'
 import { clockOf, UnawaitedAsks } from '../actor/ask/answer.ts'
 import type { Origin } from '../actor/ask/origin.ts'
+import { Overload } from '../actor/ask/overload.ts'
 import { WaitGraph } from '../actor/ask/wait-graph.ts'
 import { Cell } from '../actor/cell/cell.ts'
 import type { CellEvent, CellHost, LocalTarget, MessageHooks } from '../actor/cell/cell-host.ts'
@@ -30,7 +31,8 @@ import { type ClientRate, type RateLimits, rateLimits } from '../remoting/client
 import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
-import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
+import { Dispatcher } from '../runtime/dispatcher.ts'
+import type { Task } from '../runtime/lanes.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
@@ -105,6 +107,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly clientKey: string | null
   readonly runtime: Runtime
   readonly dispatcher: Dispatcher
+  readonly overload: Overload
   readonly timers: TimerQueue
   readonly registry: Receptionist
   readonly events: SystemEvents
@@ -184,6 +187,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       onSlowTurn: (path, tookMs, exact) => this.report({ type: 'slow-turn', path, tookMs, exact }),
       strategy: this.runtime.dispatch,
     })
+    this.overload = new Overload(this.dispatcher, this.timers, (line) => this.log.warn(line))
     this.hooks = systemHooks(settings, this.dispatcher, clock, this.#reports, this.cbor)
     this.queuesOnly = this.hooks !== null || this.runtime.dispatch !== undefined
     const report = (event: CellEvent): void => this.report(event)
@@ -415,6 +419,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return timer
   }
 
+  /** See `Lanes.runInTurn`. */
+  runInTurn(kind: string, task: Task): boolean {
+    return this.dispatcher.lanes.runInTurn(kind, task)
+  }
+
   yield(): Promise<void> {
     return new Promise((resolve) => this.runtime.scheduler.yield(resolve))
   }
@@ -456,6 +465,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await ended(this.#root)
     this.registry.close(new SystemStoppedError(this.name, 'find an actor'))
     this.pendingHandlers.close()
+    this.overload.flush()
     this.unawaited.close(this.runtime.scheduler)
     this.timers.clear()
     this.#stopped = true
@@ -550,8 +560,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const tracing = tracers.length === 0 ? null : new Tracing(tracers, onError)
     this.#tracers = tracers
     this.tracing = tracing
-    this.dispatcher.room = tracing === null ? TURN_MESSAGES : 0
-    this.dispatcher.around = this.timers.around = tracing?.outside ?? null
+    this.timers.around = tracing?.outside ?? null
+    this.dispatcher.wrapDrains(this.timers.around)
   }
 
   stats(): SystemStats {

@@ -150,6 +150,10 @@ class PassingMessage implements Origin {
     return this.#inner?.last ?? false
   }
 
+  markHandled(): void {
+    this.#inner?.markHandled?.()
+  }
+
   begin(): boolean {
     const inner = this.#inner
     const name = inner?.message

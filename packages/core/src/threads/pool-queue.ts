@@ -1,7 +1,9 @@
 import { endedEarly } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
+import { refusableMs } from '../actor/cell/refusals.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import type { SharedQueue } from '../actor/threading.ts'
+import { Admission } from '../runtime/admission.ts'
 import { Ring } from '../runtime/ring.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import { isMarked } from './payloads.ts'
@@ -26,6 +28,7 @@ export class PoolQueue implements SharedQueue {
   readonly #waiting = new Ring<SharedTask | Barrier>()
   /** Tasks that were taken back from a thread, the oldest last. They precede `#waiting`. */
   #returned: SharedTask[] = []
+  readonly #admission = new Admission()
   #sequence = 0
   #nextCheck: Cancellable | null = null
   /** The value of `endedEarly` at the last search for ended asks; null if time has passed since. */
@@ -86,8 +89,22 @@ export class PoolQueue implements SharedQueue {
       this.#remove((one) => !isWanted(one))
     }
     if (this.room <= 0) return void reject(this.#cell, task, 'mailbox-full')
+    if (this.#refuses(task, 'admitsArrival')) return
+    if (this.#size === 0 && this.#routees.some(({ load }) => load === 0)) this.#admission.rest()
     this.#waiting.push(task)
     this.dispatch()
+  }
+
+  /** Refuses an ask whose answer would come too late. A task takes the pace of the queue once for each thread. */
+  #refuses({ origin }: Task, decision: 'admitsArrival' | 'admitsTurn'): boolean {
+    if (origin === null || !this.#admission.isSlow) return false
+    const { host, actor } = this.#cell
+    const remainingMs = refusableMs(this.#cell, origin)
+    const afterMs = (this.#routees.length - 1) * this.#admission.paceMs
+    if (remainingMs === null || this.#admission[decision](host.timers.nowMs(), remainingMs, this.#size, afterMs))
+      return false
+    host.overload.refuse(actor.id, origin)
+    return true
   }
 
   afterWaiting(barrier: Barrier): void {
@@ -154,9 +171,16 @@ export class PoolQueue implements SharedQueue {
     const thread = this.#threadFor(next)
     if (thread === null && isWanted(next)) return false
     if (this.#returned.pop() === undefined) this.#waiting.shift()
-    thread?.send(next)
+    if (thread !== null) this.#send(thread, next)
     this.#checkLater()
     return true
+  }
+
+  #send(thread: Thread, task: SharedTask): void {
+    this.#admission.serving(this.#cell.host.timers.nowMs(), this.#size + 1)
+    if (!isWanted(task) || this.#refuses(task, 'admitsTurn')) return
+    this.#admission.took(1)
+    thread.send(task)
   }
 
   /** The first one among equals, because its code and data are still in the CPU's caches. */

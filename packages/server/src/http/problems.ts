@@ -5,6 +5,7 @@ import {
   AccessError,
   InternalError,
   internalsOf,
+  isOverloaded,
   isReplied,
   isRetryable,
   textsOf,
@@ -99,6 +100,8 @@ function ofAsk(system: ActorSystem, error: AskError, subject: string): ProblemDe
   if (reason === 'unhandled')
     return details(404, 'NOT_FOUND', `the entity has no handler for ${JSON.stringify(messageName)}`, outcome)
   const problem = unanswered(error)
+  // An overload is no fault of one request, and would fill the log.
+  if (isOverloaded(cause)) return problem
   const hasDetail = cause !== undefined || internalsOf(system).hiddenErrors.showsAll
   return hasDetail ? { ...problem, ...hidden(system, error, subject) } : problem
 }

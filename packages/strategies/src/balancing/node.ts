@@ -13,11 +13,12 @@ import {
   relayed,
   type Supervision,
 } from '@troupe/core'
-import { askingFor, defined, hosted, inFrontOf, isStopping } from '@troupe/core/internal'
+import { askingFor, defined, hosted, inFrontOf, isOverloaded, isStopping } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
+import { QueueAdmission } from './requests/queue-admission.ts'
 import { recentMean } from './strategy.ts'
 import { announceWeight, isWeight } from './targets/weights.ts'
 import { verdictOf } from './verdict.ts'
@@ -124,6 +125,7 @@ class Node {
   readonly #service: Ref<AnyProtocol>
   readonly #limits: Required<Omit<NodeOptions, 'supervise' | 'weight'>>
   readonly #meter = new ServiceMeter()
+  readonly #admission: QueueAdmission
   #waiting: Waiting[] = []
   /** No waiting request expires before this time. */
   #nextExpiryMs = Number.POSITIVE_INFINITY
@@ -143,6 +145,7 @@ class Node {
     this.#ctx = ctx
     this.#service = service
     this.#limits = limits
+    this.#admission = new QueueAdmission(ctx.self)
     // At once, and not after the service has finished. Meanwhile, other nodes can begin these requests.
     ctx.signal.addEventListener('abort', () => this.#close())
     // The service has stopped by then, and its last answers are in the mailbox of this node.
@@ -173,8 +176,15 @@ class Node {
     if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) return this.#refuse(name, this.#fullError())
     const dueMs = clock.now() + (remainingMs ?? tellTimeoutMs)
     const waiting = { name, payload, caller, reply: this.#ctx.reply(), dueMs, reports, isTold: remainingMs === null }
-    if (this.#inFlight < maxInFlight) this.#serve(waiting)
-    else {
+    if (this.#inFlight < maxInFlight) {
+      this.#admission.rest()
+      this.#serve(waiting)
+    } else if (
+      !waiting.isTold &&
+      this.#admission.refusesArrival(waiting, clock.now(), this.#waiting.length, this.#inFlight)
+    ) {
+      this.#refused++
+    } else {
       this.#waiting.push(waiting)
       this.#nextExpiryMs = Math.min(this.#nextExpiryMs, dueMs)
     }
@@ -224,8 +234,9 @@ class Node {
       },
       (error) => {
         const refusal = this.#refusalFor(error)
-        if (refusal === null) this.#failed++
+        if (refusal === null && !isOverloaded(error.cause)) this.#failed++
         else this.#refused++
+        if (error.reason === 'timeout') this.#admission.timedOut(this.#ctx.clock.now())
         // Not measured: a service that fails fast is not fast.
         this.#inFlight--
         reply.reject(refusal ?? relayed(error))
@@ -265,9 +276,19 @@ class Node {
     if (this.#inFlight === 0) this.#whenIdle?.()
     if (this.#ctx.signal.aborted) return
     this.#dropExpired()
-    const next = this.#waiting.shift()
+    const next = this.#take()
     if (next !== undefined) this.#serve(next)
     this.#endIfDrained()
+  }
+
+  /** Removes the next request that can still be answered in time. */
+  #take(): Waiting | undefined {
+    for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
+      const ask = next.isTold ? null : next
+      if (!this.#admission.refusesTurn(ask, this.#ctx.clock.now(), this.#waiting.length, this.#inFlight)) return next
+      this.#refused++
+    }
+    return undefined
   }
 
   /** Drops requests whose callers have timed out. */

@@ -1,5 +1,5 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
-import { isDeclined } from '@troupe/core/internal'
+import { isDeclined, isOverloaded } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 
 /**
@@ -13,6 +13,7 @@ import { refusalOf } from '../relay.ts'
  *   request may have been handled, or may still be.
  * - `unread`: the deadline passed before the request reached a handler.
  * - `full`, `draining`: it refused the request unseen.
+ * - `overloaded`: it refused the request unseen, because it could not have answered in time.
  * - `away`: it was not reached, so no handler saw the request.
  * - `lost`: the connection or the target ended before the answer. The request may have been handled.
  */
@@ -25,12 +26,14 @@ export type Verdict =
   | 'unread'
   | 'full'
   | 'draining'
+  | 'overloaded'
   | 'away'
   | 'lost'
 
 export function verdictOf(error: AskError): Verdict {
   const { outcome, reason } = error
   if (outcome === 'failed') return verdictOfAnswer(error)
+  if (outcome === 'not-sent' && isOverloaded(error.cause)) return 'overloaded'
   // The target has answered: it can be reached, whatever it could not reach itself.
   if (outcome === 'unknown' && reason !== 'not-serializable' && error.cause instanceof ReplyError) return 'silent'
   if (reason === 'timeout') return outcome === 'unknown' ? 'silent' : 'unread'

@@ -15,6 +15,7 @@ import {
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
+import { relay } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import type { Guarantee } from '../replication/guarantee.ts'
 
@@ -123,7 +124,7 @@ class Candidate {
         const inTime = this.#ctx.clock.now() < this.#validUntilMs
         if (this.#service === null || !inTime || name.startsWith('$'))
           return this.#ctx.replyError(new NotActiveError(this.#options.owner))
-        return this.#ctx.forward(this.#service)
+        return relay(this.#ctx, this.#service)
       },
     }
   }

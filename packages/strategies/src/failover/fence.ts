@@ -9,6 +9,7 @@ import {
   type Supervision,
   TroupeError,
 } from '@troupe/core'
+import { relay } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import type { AnyProtocol } from '../relay.ts'
 
@@ -75,7 +76,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
           try {
             const { epoch, payload } = opened(request)
             fence.admit(epoch, `"${name}"`)
-            return ctx.forward(ref, name, payload)
+            return relay(ctx, ref, name, payload)
           } catch (error) {
             return ctx.replyError(relayed(error))
           }

@@ -8,6 +8,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
+import { relay } from '@troupe/core/internal'
 import { checkKey } from '../check-key.ts'
 import { answerLater, orRefuse } from '../relay.ts'
 import type { ShardingStrategy } from './strategy.ts'
@@ -40,9 +41,9 @@ export function shardedStore(
   return actor(
     KeyValue,
     (ctx) => ({
-      get: (key) => orRefuse(ctx, 'get', () => ctx.forward(refOf(key))),
-      put: (row) => orRefuse(ctx, 'put', () => ctx.forward(refOf(row.key))),
-      delete: (key) => orRefuse(ctx, 'delete', () => ctx.forward(refOf(key))),
+      get: (key) => orRefuse(ctx, 'get', () => relay(ctx, refOf(key))),
+      put: (row) => orRefuse(ctx, 'put', () => relay(ctx, refOf(row.key))),
+      delete: (key) => orRefuse(ctx, 'delete', () => relay(ctx, refOf(key))),
       scan: (range) => answerLater(ctx, scan(range, strategy, refs, deadline(ctx))),
     }),
     { supervise: alwaysResume },

@@ -90,7 +90,7 @@ export class Worker {
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
   readonly #following = new Map<Link, { unsubscribe(): void }>()
-  /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
+  /** The runs whose handler has not been called. They wait for the rate limit, or for the thread. */
   #unstarted = new Set<Run>()
   /** The number of jobs that the requests in flight have asked for. */
   #wanted = 0
@@ -351,7 +351,12 @@ export class Worker {
 
   #start(runs: readonly Run[]): void {
     if (this.#queue.options.settings.rateLimit !== null && this.#stopping === null) this.#reserve(runs)
-    else for (const run of runs) if (this.#unstarted.has(run)) void this.#run(run)
+    else for (const run of runs) this.#runInTurn(run)
+  }
+
+  #runInTurn(run: Run): void {
+    const { system, name } = this.#queue
+    internalsOf(system).runInTurn(`workers of ${name}`, () => (this.#unstarted.has(run) ? this.#run(run) : undefined))
   }
 
   #reserve(runs: readonly Run[]): void {
@@ -375,7 +380,7 @@ export class Worker {
   #startAfter(run: Run, delayMs: number): void {
     const { system } = this.#queue
     if (delayMs <= RESERVED_MS) {
-      run.timer = system.after(delayMs, () => void this.#run(run))
+      run.timer = system.after(delayMs, () => this.#runInTurn(run))
       return
     }
     this.#putBack(run)

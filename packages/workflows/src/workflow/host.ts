@@ -1,5 +1,5 @@
 import { type ActorSystem, extension } from '@troupe/core'
-import { onAbort } from '@troupe/core/internal'
+import { internalsOf, onAbort } from '@troupe/core/internal'
 import type { Entities } from '@troupe/data'
 import type { Permit } from '@troupe/data/internal'
 import { each } from '../bulk.ts'
@@ -125,6 +125,13 @@ export class RunHost {
     const [grant] = this.#waiting
     if (grant === undefined) this.#freeSlots++
     else grant()
+  }
+
+  /** Starts a step. If the steps of this workflow keep the thread busy, they take turns with other work. */
+  inTurn<T>(start: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      internalsOf(this.system).runInTurn(`steps of ${this.settings.id}`, () => start().then(resolve, reject))
+    })
   }
 
   // Blocked runs

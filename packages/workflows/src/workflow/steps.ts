@@ -77,8 +77,13 @@ export class Steps {
       (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
     if (!hasSlot) job.signal.throwIfAborted()
     const { clock } = this.#host.system
-    const startedMs = clock.now()
-    const attempted = await runStep(this.#stepHost, entry, call.options, work, attempt, job)
+    let startedMs = 0
+    const attempted = await this.#host.inTurn(() => {
+      // The job may have ended during the wait.
+      if (hasSlot && !permit.acquire()) attempt.follow(job.signal)
+      startedMs = clock.now()
+      return runStep(this.#stepHost, entry, call.options, work, attempt, job)
+    })
     if (hasSlot) this.#host.freeSlot()
     if (entry.kind === 'step' && 'value' in attempted && clock.now() - startedMs >= SLOW_STEP_MS)
       this.#handIn(entry.id!, attempted.value)

@@ -1,6 +1,6 @@
 import { isInstance, read, toError } from '../../errors.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
-import { AskError } from './ask.ts'
+import { AskError, isOverloaded } from './ask.ts'
 import type { AbandonReason, Origin } from './origin.ts'
 
 /** Marks failures that are passed on. Holds what askers get as the cause if nobody has answered. The same in all copies. */
@@ -55,8 +55,9 @@ function unknownAskIn(error: unknown): AskError | null {
 }
 
 /** Ends one ask as another one has ended that was made for it. */
-export function handOn(origin: Origin, error: AskError, cause?: Error): void {
+export function handOn(origin: Origin, error: AskError, why?: Error): void {
   const { outcome, reason } = error
+  const cause = isOverloaded(error.cause) ? (error.cause as Error) : why
   if (outcome === 'failed') origin.fail(toError(error.cause), reason === 'handler' ? 'handler' : 'refused')
   // The actor in between has been asked: with the time over, nobody knows what came of it.
   else if (outcome === 'not-sent' && !OF_ASKERS.has(reason)) origin.undelivered(reason as DeadLetterReason, cause)
@@ -127,6 +128,8 @@ export function interruptionOf(
 function isGivenUp(error: unknown, origin: Origin | null): boolean {
   if (isInstance(error, AskError)) {
     if (OF_ASKER in error) return true
+    // A refusal only anticipates the timeout.
+    if (isOverloaded(error.cause)) return origin?.remainingMs() != null
     if (error.reason !== 'timeout' && error.reason !== 'aborted') return false
   } else if (!OF_SIGNALS.has(read(error, 'name'))) return false
   const leftMs = origin === null ? null : origin.remainingMs()

@@ -18,6 +18,10 @@ export interface Origin {
   readonly inner?: Origin | null
   /** The client that has sent the message, also if actors have forwarded it since. */
   readonly caller?: Caller | null
+  /** Whether it is an ask that admission control may refuse. */
+  readonly isRefusable?: boolean
+  /** A handler has stashed or forwarded the ask, and may have had effects. So a later refusal ends it as `unknown`. */
+  markHandled?(): void
   /** A handler is about to run. @returns false when nobody wants that any more: the message is skipped */
   begin(): boolean
   /** The handler's answer. */

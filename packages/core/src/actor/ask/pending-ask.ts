@@ -3,7 +3,7 @@ import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer
 import type { DeadLetterReason } from '../dead-letter.ts'
 import { onAbort } from './abort-signals.ts'
 import { Answer, failing, type UnawaitedAsks } from './answer.ts'
-import { ABANDONED, AskError, type AskFailureReason, type AskOutcome, UNDELIVERED } from './ask.ts'
+import { ABANDONED, AskError, type AskFailureReason, type AskOutcome, isOverloaded, UNDELIVERED } from './ask.ts'
 import { endedWithAsker } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
 import type { AbandonReason, Origin } from './origin.ts'
@@ -33,6 +33,8 @@ const ABORTABLE = 16
 const ABORTED_WITH_ASKER = 32
 /** Made for a tell: see the option `FOR_TELL`. */
 const OF_TELL = 64
+/** See `Origin.markHandled`. */
+const HANDLED = 128
 
 /** Asks of this process that nobody waited for any more before they timed out: a full stash may have room again. */
 export let endedEarly = 0
@@ -143,6 +145,14 @@ export class PendingAsk implements Origin, LazyTimeout {
 
   get isForTell(): boolean {
     return (this.#state & OF_TELL) !== 0
+  }
+
+  get isRefusable(): boolean {
+    return !this.isForTell
+  }
+
+  markHandled(): void {
+    this.#state |= HANDLED
   }
 
   /** Its time begins now: for asks that take a look at the clock anyway. */
@@ -265,7 +275,8 @@ export class PendingAsk implements Origin, LazyTimeout {
   }
 
   undelivered(reason: DeadLetterReason, cause?: Error): boolean {
-    this.unanswered('not-sent', reason, UNDELIVERED[reason], cause)
+    if ((this.#state & HANDLED) !== 0 && isOverloaded(cause)) this.abandoned('timeout', cause)
+    else this.unanswered('not-sent', reason, UNDELIVERED[reason], cause)
     return true
   }
 

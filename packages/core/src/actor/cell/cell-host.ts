@@ -5,6 +5,7 @@ import type { Supervision, SupervisionEvent } from '../../supervision/supervisio
 import type { UnawaitedAsk, UnawaitedAsks } from '../ask/answer.ts'
 import type { OfferFailureReason, PendingOffer } from '../ask/offer.ts'
 import type { Head, Origin } from '../ask/origin.ts'
+import type { Overload } from '../ask/overload.ts'
 import type { AskCycle, WaitGraph } from '../ask/wait-graph.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import type { Logger } from '../logger.ts'
@@ -23,6 +24,7 @@ export interface CellHost {
   readonly address: string
   readonly runtime: Runtime
   readonly dispatcher: Dispatcher
+  readonly overload: Overload
   readonly timers: TimerQueue
   readonly registry: Registry
   readonly askTimeoutMs: number

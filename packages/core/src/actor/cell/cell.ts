@@ -1,6 +1,7 @@
 import { NameTakenError, NoHandlersError, SystemStoppedError, toError } from '../../errors.ts'
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
+import type { Admission } from '../../runtime/admission.ts'
 import { type Dispatcher, EARLY_VISIT, type Runnable, TURN_MESSAGES } from '../../runtime/dispatcher.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../supervision/judge.ts'
@@ -23,6 +24,7 @@ import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
+import { measureRest, measureVisit, refusesArrival, refusesTurn } from './refusals.ts'
 import { emptyStash } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import { awaitTurn, type PendingTurn, turnFailed } from './turns.ts'
@@ -134,6 +136,14 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.parent === null ? this.name : `${this.parent.place}/${this.name}`
   }
 
+  get kind(): string | null {
+    return this.actor.isUrgent === true ? null : this.actor.id
+  }
+
+  get admission(): Admission | null {
+    return this.waiting === null ? null : this.waiting.admission
+  }
+
   // Sending
 
   /** Appends a message to the mailbox. @returns false when the mailbox has rejected it */
@@ -144,11 +154,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return true
   }
 
-  /** The slow path of `enqueue`: the actor has not started, is busy, is stopping, or is observed by hooks. */
+  /** The slow path of `enqueue`: the actor has not started, is busy, is stopping or is observed by hooks, or the node is busy. */
   private enqueueQueued(head: Head, payload: unknown): boolean {
+    if (typeof head !== 'string' && this.host.overload.mayRefuse(this) && refusesArrival(this, head)) return true
     const { tracing } = this.host
     if (tracing !== null) return this.enqueueTraced(tracing, head, payload)
-    if (this.mode === FRESH && this.inRing < TURN_MESSAGES) {
+    if ((this.mode & ~FRESH) === DIRECT && this.inRing < TURN_MESSAGES) {
       this.inRing++
       this.dispatcher.post(this, head, payload)
       return true
@@ -345,6 +356,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const most = dispatcher.beginVisit()
     const queued = waitingIn(waiting)
     if (queued > 0) waiting.taken++
+    const admission = measureVisit(waiting, dispatcher.lastLookMs, queued)
+    let taken = 0
     // There is usually only one queue. Code that creates another one sets DISTURBED.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
     this.mode &= ~DISTURBED
@@ -352,12 +365,14 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     for (let left = queued < most ? queued : most; left > 0; left--) {
       const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
       if (queue === null) break
+      taken++
       const { head, payload } = queue
       // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
       if (waiting.offers !== null && waiting.outlet === null) this.admitOffers(waiting, waiting.offers)
       this.handle(head as Head, payload)
       if (this.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
     }
+    admission?.took(taken)
     if (waiting.outlet !== null) this.outletChanged()
     this.schedule()
   }
@@ -393,6 +408,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       if (this.actor.isUrgent === true) this.dispatcher.urgent.add(this)
       return
     }
+    if (waiting.crowdedVisits > 0) measureRest(waiting, this.dispatcher.lastLookMs)
     waiting.unstashed = null
     waiting.interleaved = null
     waiting.deferred = null
@@ -448,6 +464,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** Calls the handler of a message with an origin: an ask, a tick or a notification. */
   private handleFrom(origin: Origin, payload: unknown): void {
+    if (this.host.overload.mayRefuse(this) && refusesTurn(this, origin)) return
     if (!origin.begin()) {
       if (origin instanceof TracedHead) this.handleTraced(origin, payload)
       return
@@ -617,7 +634,17 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   private startInTurn(): void {
     this.mode &= ~FRESH
     this.dispatcher.beginStep()
+    if (this.dispatcher.hasLanes === true && this.inRing === 0 && this.queued > 0) this.startAndVisit(this.ownWaiting)
+    else this.setUp()
+  }
+
+  /** The first messages have waited as long as the start, so they do not pass through a lane again. */
+  private startAndVisit(waiting: Waiting): void {
+    waiting.visitPosted = true
     this.setUp()
+    waiting.visitPosted = false
+    if (this.inRing === 0 && this.dispatcher.resumeMessages()) this.visit()
+    else this.schedule()
   }
 
   /** Starts an incarnation, unless the actor has ended before that. */

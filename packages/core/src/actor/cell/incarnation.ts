@@ -240,15 +240,8 @@ export class Incarnation implements Context<AnyProtocol> {
 
   forward(to: AnyRef, name?: string, payload?: unknown): Forwarded {
     this.check('forward')
-    const { current, currentPayload } = this.#cell
-    if (name === undefined && current === null) throw new NoMessageError(this.#cell.path, 'forward')
-    const target = asActorRef(to)
-    const taken = this.#cell.takeOrigin()
-    // An ask goes on to the other actor. A timer or notice of this actor becomes a plain message there.
-    const origin = taken?.remainingMs() == null ? tellBy(callerOf(current), name ?? nameOf(current!)) : taken
-    if (name === undefined) target.deliver(nameOf(current!), currentPayload, origin)
-    else target.deliver(name, payload, origin)
-    return Forwarded.instance
+    this.#cell.currentOrigin?.markHandled?.()
+    return forwardFrom(this.#cell, to, name, payload)
   }
 
   register(protocol: Protocol<AnyProtocol>): void {
@@ -379,3 +372,22 @@ bindOnAccess(
   Incarnation.prototype,
   Object.getOwnPropertyNames(Incarnation.prototype).filter((name) => !INTERNAL.has(name)),
 )
+
+/** `ctx.forward` for a router that does nothing else with the message. An ask that its target refuses stays `not-sent`. */
+export function relay(ctx: { readonly self: AnyRef }, to: AnyRef, name?: string, payload?: unknown): Forwarded {
+  const { target } = ctx.self as LocalRef<never>
+  if (target instanceof GoneTarget) throw new StaleContextError(target.path, 'forward')
+  return forwardFrom(target as Cell, to, name, payload)
+}
+
+function forwardFrom(cell: Cell, to: AnyRef, name: string | undefined, payload: unknown): Forwarded {
+  const { current, currentPayload } = cell
+  if (name === undefined && current === null) throw new NoMessageError(cell.path, 'forward')
+  const target = asActorRef(to)
+  const taken = cell.takeOrigin()
+  // An ask goes on to the other actor. A timer or notice of this actor becomes a plain message there.
+  const origin = taken?.remainingMs() == null ? tellBy(callerOf(current), name ?? nameOf(current!)) : taken
+  if (name === undefined) target.deliver(nameOf(current!), currentPayload, origin)
+  else target.deliver(name, payload, origin)
+  return Forwarded.instance
+}

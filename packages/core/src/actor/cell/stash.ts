@@ -13,6 +13,7 @@ export function stashCurrent(cell: Cell, scope: { readonly live: boolean }): voi
   const { stashCapacity } = cell.actor.options ?? DEFAULT_ACTOR_OPTIONS
   if (cell.waiting?.stash?.hasRoom(stashCapacity, cell.host.runtime.clock) === false)
     throw new StashFullError(cell.path, stashCapacity)
+  cell.currentOrigin?.markHandled?.()
   const stashed = stashedHead(cell.current!, cell.takeOrigin(), scope)
   const head = cell.host.tracing?.queued(stashed, cell) ?? stashed
   const payload = cell.currentPayload

@@ -1,5 +1,6 @@
 import type { Fifo } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
+import type { Admission } from '../../runtime/admission.ts'
 import type { RenewedSet } from '../../runtime/renewed.ts'
 import type { NestedAsk } from '../ask/nested-ask.ts'
 import type { OfferLine } from '../ask/offer.ts'
@@ -56,6 +57,9 @@ export class Waiting {
   outlet: Outlet | null = null
   /** Counts the visits that have found a message, and the progress of the outlet. */
   taken = 0
+  /** Counts the first visits that have found several messages, since the actor was idle. */
+  crowdedVisits = 0
+  admission: Admission | null = null
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */
   readonly otherHandlers: (string | Handler)[] = []

@@ -1,4 +1,5 @@
 import { actor } from '../../actor/actor.ts'
+import { relay } from '../../actor/cell/incarnation.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Forwarded, type Protocol, protocol } from '../../actor/protocol.ts'
@@ -69,7 +70,7 @@ class Proxying {
 
   #forward(target: AnyRef, name: string, payload: unknown): Forwarded | undefined {
     try {
-      return this.#context.forward(target)
+      return relay(this.#context, target)
     } catch (error) {
       // A message that cannot be sent must not make the proxy fail for all senders.
       return this.#refuse('not-serializable', name, payload, error)

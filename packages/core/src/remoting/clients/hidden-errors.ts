@@ -1,3 +1,4 @@
+import { isOverloaded } from '../../actor/ask/ask.ts'
 import { isReplied } from '../../actor/ask/replied.ts'
 import type { Logger } from '../../actor/logger.ts'
 import { isInstance, isRetryable, ReplyError, TroupeError, textsOf } from '../../errors.ts'
@@ -43,7 +44,7 @@ export class HiddenErrors {
 
   /** The error as a client may see it. @param subject names the failed request in the log */
   forClient(error: Error, subject: string): Error {
-    if (this.showsAll || isReplied(error) || isInstance(error, AccessError)) return error
+    if (this.showsAll || isReplied(error) || isOverloaded(error) || isInstance(error, AccessError)) return error
     return new InternalError(this.#idOf(error, subject), isRetryable(error))
   }
 

@@ -1,4 +1,4 @@
-import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
+import { ABANDONED, isOverloaded, UNDELIVERED } from '../../actor/ask/ask.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../actor/ask/origin.ts'
 import type { PendingAsk } from '../../actor/ask/pending-ask.ts'
@@ -112,6 +112,7 @@ export class RemoteReply implements Origin, Question {
   readonly #correlation: number
   readonly #deadlineMs: number
   #answered = false
+  #isHandled = false
 
   constructor(
     target: { readonly path: string } | string,
@@ -135,6 +136,14 @@ export class RemoteReply implements Origin, Question {
 
   get own(): boolean {
     return false
+  }
+
+  get isRefusable(): boolean {
+    return true
+  }
+
+  markHandled(): void {
+    this.#isHandled = true
   }
 
   /** An ask that has timed out has failed on the asking side, and is not handled. */
@@ -166,7 +175,7 @@ export class RemoteReply implements Origin, Question {
   }
 
   undelivered(reason: DeadLetterReason, cause: Error | null = null): boolean {
-    this.#send(`undelivered:${reason}`, cause)
+    this.#send(this.#isHandled && isOverloaded(cause) ? 'abandoned:timeout' : `undelivered:${reason}`, cause)
     return true
   }
 

@@ -5,7 +5,7 @@ import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { type Mode, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { AUTOMATIC_PREFIX, areDifferent, KeyReusedError, RequestId } from '../format/request-ids.ts'
-import { answerNow, answerWhenSaved, reject } from './commit.ts'
+import { answerNow, answerWhenSaved } from './commit.ts'
 import type { Request } from './request.ts'
 
 /** @param refusal the failure of admission control in the shard */
@@ -15,14 +15,20 @@ export function arrive(request: Request, refusal: Failure | null): void {
   const id = mode.kind === 'ask' && mode.id !== null ? scopedId(mode.id, caller) : null
   const { loading } = activation
   // These requests must be checked against the row first. The mailbox keeps all others in order.
-  if (loading !== null && (isRepeated || id !== null || refusal !== null || loading.hasTasks))
+  if (loading !== null && (isRepeated || id !== null || refusal !== null || request.mayBeRefused || loading.hasTasks))
     return void loading.afterLoad(() => arrive(request, refusal))
   // An earlier attempt may have been committed here, or by a node that died before it answered.
   const first = isRepeated ? activation.row.requests?.outcomeOf(request.sender, request.number) : undefined
   if (first !== undefined) answerWhenSaved(request, first ?? notKept())
-  else if (refusal !== null) reject(request, refusal)
+  else if (refusal !== null) request.refuse(refusal)
   else if (id !== null) arriveWithId(request, id)
-  else activation.runner.enqueue(request)
+  else enqueueInTime(request)
+}
+
+function enqueueInTime(request: Request): void {
+  const refusal = request.arrivalRefusal()
+  if (refusal === null) request.activation.runner.enqueue(request)
+  else request.refuse(refusal)
 }
 
 /** The outcome for an id has a row of its own. The request keeps its place in the mailbox while that row loads. */
@@ -41,16 +47,20 @@ function arriveWithId(request: Request, id: string): void {
   mailbox.ids.set(id, request)
   request.id = requestId
   request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
+  // It may have been handled before, so a refusal waits for that row.
+  const refusal = request.arrivalRefusal()
   shard.load({
     row: requestId.row,
     loaded: (stored) => {
       const first = requestId.loaded(stored, type.clock.wall())
       if (first !== null && !request.hasOutcome)
         answerWhenSaved(request, reuseOf(id, first, request.name, fingerprint) ?? first.outcome ?? notKept())
+      else if (refusal !== null && !request.hasOutcome && request.duplicates === null) request.refuse(refusal)
       runner.resume()
     },
   })
   runner.enqueue(request)
+  if (refusal !== null) mailbox.discount(request)
 }
 
 /** Frees the id of a request that is answered, and gives its duplicates the same outcome. */

@@ -39,6 +39,8 @@ export abstract class Inbound implements Handled {
   failures = 0
   /** The next message in its queue. Only the mailbox sets it. */
   next: Inbound | null = null
+  /** Whether it counts in `Mailbox.queued`. Only the mailbox sets it. */
+  isQueued = false
   #phase: Phase = 'open'
 
   constructor(activation: Activation, name: string, sender: string, trace?: Uint8Array) {
@@ -56,6 +58,7 @@ export abstract class Inbound implements Handled {
   enter(phase: Phase): void {
     assert(NEXT_PHASES[this.#phase].includes(phase), 'a message passes its phases in order')
     this.#phase = phase
+    if (this.isQueued) this.activation.mailbox.discount(this)
   }
 
   get hasOutcome(): boolean {

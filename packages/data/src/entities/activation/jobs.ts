@@ -127,14 +127,21 @@ export class Jobs {
   #begin(run: Run, handler: JobHandler): void {
     const activation = this.#activation
     if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
-    const begin = (): void => {
-      if (!this.runs(run.alarm)) return
+    const system = internalsOf(activation.type.system)
+    const begin = (): Promise<void> | undefined => {
+      if (!this.runs(run.alarm)) return undefined
+      if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
       const { busy } = activation.shard
       const isTimed = busy.start()
       const ended = this.#run(run, handler)
       if (isTimed) busy.returned(activation.key, 'job', ended)
+      return ended
     }
-    activation.gate.release(() => runDetached(internalsOf(activation.type.system).runtime.scheduler, begin))
+    const beginInTurn = (): void => {
+      // A stop or a move does not wait for the jobs that wait for the thread.
+      if (!system.runInTurn(`jobs of ${activation.type.name}`, begin)) run.permit.release()
+    }
+    activation.gate.release(() => runDetached(system.runtime.scheduler, beginInTurn))
   }
 
   async #run({ alarm, attempt, permit }: Run, handler: JobHandler): Promise<void> {

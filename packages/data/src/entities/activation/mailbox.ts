@@ -1,3 +1,5 @@
+import type { Clock } from '@troupe/core'
+import { Admission as QueueAdmission } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { answerWhenSaved } from './commit.ts'
@@ -61,6 +63,10 @@ export class Mailbox {
   #stash: Inbound[] | null = null
   #ids: Map<string, Request> | null = null
   #open = 0
+  /** The number of messages that wait only for the turns before theirs. */
+  queued = 0
+  /** Null until a message has waited behind another one. */
+  admission: QueueAdmission | null = null
 
   /** The number of messages that are not answered, and of clean-ups in progress. */
   get open(): number {
@@ -98,6 +104,19 @@ export class Mailbox {
 
   push(message: Inbound): void {
     this.#queue.push(message)
+    message.isQueued = true
+    this.queued++
+  }
+
+  /** Called when a message leaves the queue, or needs no turn any more. */
+  discount(message: Inbound): void {
+    if (message.isQueued) this.queued--
+    message.isQueued = false
+  }
+
+  /** Called for a message that arrives while no handler runs. */
+  noteIdle(): void {
+    if (this.queued === 0) this.admission?.rest()
   }
 
   pushFront(message: Inbound): void {
@@ -141,7 +160,15 @@ export class Mailbox {
   }
 
   /** Takes the next message that can run. */
-  take(): Inbound | null {
+  take(clock: Clock): Inbound | null {
+    if (this.queued > 1) this.admission ??= new QueueAdmission()
+    this.admission?.serving(clock.now(), this.queued)
+    const message = this.#next()
+    if (message !== null) this.admission?.took(1)
+    return message
+  }
+
+  #next(): Inbound | null {
     while (this.#front !== null) {
       const message = this.#front.shift()
       if (this.#front.first === null) this.#front = null
@@ -160,6 +187,7 @@ export class Mailbox {
     this.#isResumed = false
     if (this.#blocked?.size === 0) this.#blocked = null
     for (let message = this.#queue.shift(); message !== null; message = this.#queue.shift()) {
+      this.discount(message)
       const queue = this.#blocked?.get(message.sender)
       if (queue !== undefined) {
         queue.push(message)
@@ -189,7 +217,10 @@ export class Mailbox {
 function admissionOf(message: Inbound): Admission {
   if (message.hasOutcome) return 'skip'
   if (message.phase === 'held') return 'wait'
-  return message.remainingMs() === 0 ? skip(message, null) : message.admit()
+  if (message.remainingMs() !== 0) return message.admit()
+  const { overload, definition } = message.activation.type
+  overload.missed(definition.id)
+  return skip(message, null)
 }
 
 /** Answers a message that needs no turn. */

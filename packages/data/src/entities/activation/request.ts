@@ -43,6 +43,7 @@ export class Request extends Inbound implements RequestReceipt {
   #reportsRead = false
   /** False after a stash, whose turn may have had effects. */
   #isFirstTurn = true
+  #isRefused = false
 
   /** @param payload a value that the handler may mutate */
   constructor(activation: Activation, sent: EntityRequest, payload: unknown, address: ReturnAddress) {
@@ -97,17 +98,58 @@ export class Request extends Inbound implements RequestReceipt {
     const { requests } = activation.row
     requests?.sessionOf(sender)?.acknowledge(this.sent.answered)
     if (requests?.isFull(sender) === true && !makeRoom(activation, requests, sender)) return 'wait'
-    const refusal = this.#overload()
+    const refusal = this.#listingRefusal() ?? this.#turnRefusal()
     if (refusal !== null) {
-      reject(this, refusal)
+      this.refuse(refusal)
       return 'skip'
     }
     this.#isAdmitted = true
     return 'run'
   }
 
+  get mayBeRefused(): boolean {
+    const { mailbox, type } = this.activation
+    return this.isAwaited && type.overload.mayRefuse(mailbox)
+  }
+
+  /** Fails the request because of an overload. */
+  refuse(refusal: Failure): void {
+    this.#isRefused = true
+    reject(this, refusal)
+  }
+
+  /** The failure of an ask that would wait too long for its turn; otherwise null. A repeated ask was admitted before. */
+  arrivalRefusal(): Failure | null {
+    const { mailbox, type } = this.activation
+    if (!this.mayBeRefused || this.sent.isRepeated) return null
+    const isAdmitted = type.overload.admitsArrival(type.definition.id, mailbox, this.remainingMs()!, this.#commitMs)
+    return isAdmitted ? null : this.#overloaded
+  }
+
+  #turnRefusal(): Failure | null {
+    const { mailbox, type } = this.activation
+    if (!this.mayBeRefused) return null
+    const isAdmitted = type.overload.admitsTurn(type.definition.id, mailbox, this.remainingMs()!, this.#commitMs)
+    return isAdmitted ? null : this.#overloaded
+  }
+
+  /** The write of a turn may have to wait for the entity's write in flight. */
+  get #commitMs(): number {
+    const { isSaved, shard } = this.activation
+    return (isSaved ? 1 : 2) * shard.backlog.commitMs
+  }
+
+  /** The handler of a repeated request may have run on the previous owner, with effects outside of the entity. */
+  get #overloaded(): Failure {
+    const { cause } = this.activation.type.overload
+    const mayHaveRun = this.sent.isRepeated || this.duplicates?.some(({ sent }) => sent.isRepeated) === true
+    return mayHaveRun
+      ? { outcome: 'unknown', reason: 'timeout', cause }
+      : { outcome: 'not-sent', reason: 'mailbox-full', cause }
+  }
+
   /** A handler that lists rows cannot be undone, so an ask is rejected before its turn if a listing would take too long. */
-  #overload(): Failure | null {
+  #listingRefusal(): Failure | null {
     const { backlogMs } = this.activation.shard.listings
     if (backlogMs === 0 || !this.isAwaited || this.sent.isRepeated) return null
     return refusalAfter(backlogMs, this.remainingMs() ?? Number.POSITIVE_INFINITY)
@@ -143,8 +185,9 @@ export class Request extends Inbound implements RequestReceipt {
   }
 
   override answer(outcome: Outcome | null): void {
-    const { codec } = this.activation.type
-    if (this.#reportsRead && outcome instanceof Uint8Array)
+    const { codec, name, overload } = this.activation.type
+    if (this.#isRefused) overload.answer(name, this.remainingMs() ?? 0, () => this.#address.answer(outcome, codec))
+    else if (this.#reportsRead && outcome instanceof Uint8Array)
       this.#address.settle(packRead(this.sent, codec.decode(outcome)))
     else this.#address.answer(this.#shown(outcome), codec)
     if (this.id === null) return

@@ -78,6 +78,7 @@ export class Runner implements MessageRunner {
 
   enqueue(message: Inbound, isUrgent = false): void {
     const { mailbox } = this.activation
+    if (this.life?.phase !== 'running') mailbox.noteIdle()
     if (isUrgent) mailbox.pushFront(message)
     else mailbox.push(message)
     if (this.#phase instanceof BackingOff) failWithSetUp(message, this.#phase)
@@ -111,7 +112,7 @@ export class Runner implements MessageRunner {
     // Effects from outside of handlers are committed separately, because they do not belong to the next message.
     ticket.own = life.isSmallTurnDue(activation.mailbox.hasWork)
     if (!ticket.own) {
-      ticket.inbound = activation.mailbox.take()
+      ticket.inbound = activation.mailbox.take(activation.type.clock)
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
     }

@@ -1,12 +1,11 @@
 import type { Clock } from '@troupe/core'
+import { fitsDeadline } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Batch } from '../../rows/operations.ts'
 import { bytesOfChange, isLargeBatch } from '../../shards/shards.ts'
 import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
 import type { Failure } from '../format/outcome.ts'
 
-/** A request is admitted if its remaining time is at least this multiple of the expected wait. */
-const MARGIN = 1.5
 /** Below this cost, a write's duration measures the latency of the storage, not its throughput. */
 const MEASURED_COST = WINDOW / 8
 
@@ -32,6 +31,9 @@ export class Backlog {
   #msPerCost = 0
   /** Whether a large write is in progress that does not count. It travels in parts, and other writes pass between them. */
   #hasLarge = false
+  #lastWriteMs = 0
+  /** The time of a write: the shorter of the last two, so that one outlier does not count. */
+  commitMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -58,10 +60,12 @@ export class Backlog {
     return () => {
       const wasInProgress = this.#operations.delete(operation)
       assert(wasInProgress, 'a write finishes once')
+      const tookMs = this.#clock.now() - operation.sinceMs
+      this.commitMs = Math.min(tookMs, this.#lastWriteMs)
+      this.#lastWriteMs = tookMs
       this.#cost -= cost
       if (this.#cost === 0) this.#msPerCost = 0
-      else if (operation.ahead >= MEASURED_COST)
-        this.#msPerCost = (this.#clock.now() - operation.sinceMs) / operation.ahead
+      else if (operation.ahead >= MEASURED_COST) this.#msPerCost = tookMs / operation.ahead
     }
   }
 
@@ -75,7 +79,7 @@ export class Backlog {
 
 /** @returns null if a request with `remainingMs` left can wait for `waitMs` */
 export function refusalAfter(waitMs: number, remainingMs: number): Failure | null {
-  if (MARGIN * waitMs < remainingMs) return null
+  if (fitsDeadline(waitMs, remainingMs)) return null
   const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
   return {
     outcome: 'not-sent',

@@ -1,5 +1,13 @@
 import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
-import { type Carrier, logRetry, type RetryOptions, retry, warnLimited } from '@troupe/core/internal'
+import {
+  type Carrier,
+  internalsOf,
+  logRetry,
+  type Overload,
+  type RetryOptions,
+  retry,
+  warnLimited,
+} from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Shards } from '../../shards/shards.ts'
@@ -28,6 +36,7 @@ export class HostedType {
   readonly types: EntityTypes
   readonly system: ActorSystem
   readonly carrier: Carrier
+  readonly overload: Overload
   readonly codec: EntityCodec
   readonly clock: ClusterClock
   readonly eventLoop: EventLoopWatch
@@ -53,6 +62,7 @@ export class HostedType {
     this.types = types
     this.system = types.system
     this.carrier = types.carrier
+    this.overload = internalsOf(types.system).overload
     this.codec = types.codec
     this.clock = clusterClockOf(types.system)
     this.eventLoop = new EventLoopWatch(this.clock)

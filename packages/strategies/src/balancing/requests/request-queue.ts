@@ -4,6 +4,7 @@ import { rejectedTell } from '../../relay.ts'
 import { QueueClosedError, QueueFullError, QueueTimeoutError } from '../errors.ts'
 import type { Limits } from '../resilience/limits.ts'
 import { PriorityQueue } from './priority-queue.ts'
+import { QueueAdmission } from './queue-admission.ts'
 import type { Request } from './request.ts'
 
 /** How requests wait while no target is available. The option `limits` bounds how many may wait. */
@@ -52,10 +53,11 @@ export class RequestQueue {
   readonly #settings: QueueSettings
   readonly #limits: Limits
   readonly #shedding: Shedding | null
+  readonly admission: QueueAdmission
   readonly #queue = new PriorityQueue<Request>()
   /** No request has waited since the last one was served. A queue emptied by timeouts is as overloaded as before. */
   #isAtRest = true
-  /** Requests since the start that found the queue full. */
+  /** Requests since the start that found the queue full, or too long for their deadlines. */
   refused = 0
   /** Requests since the start that waited too long. */
   expired = 0
@@ -65,6 +67,7 @@ export class RequestQueue {
     this.#ctx = ctx
     this.#settings = queueSettings(options)
     this.#limits = limits
+    this.admission = new QueueAdmission(ctx.self)
     this.#shedding = this.#settings.shed === false ? null : new Shedding(this.#settings.shed)
   }
 
@@ -99,7 +102,16 @@ export class RequestQueue {
       this.#refuse(request, new QueueFullError(path, `${this.#limits.limitOf('pending')} requests`, targets))
     } else if (this.#isTooLarge(request)) {
       this.#refuse(request, new QueueFullError(path, `${this.#queue.sizeBytes} bytes of requests`, targets))
-    } else this.add(request)
+    } else if (this.#refusesArrival(request)) this.refused++
+    else this.add(request)
+  }
+
+  /** With `shed`, the newest request does not wait for the others. */
+  #refusesArrival(request: Request): boolean {
+    if (request.reply === null || this.#shedding !== null) return false
+    const ahead = this.#limits.countOf('pending', request.priority)
+    const inFlight = this.#limits.countOf('inFlight', request.priority)
+    return this.admission.refusesArrival(request, this.#ctx.clock.now(), ahead, inFlight)
   }
 
   #refuse(request: Request, error: QueueFullError): void {
@@ -122,10 +134,20 @@ export class RequestQueue {
 
   /** Removes the next request to be served; null when none may be sent. */
   take(): Request | null {
+    for (let request = this.#next(); request !== null; request = this.#next()) {
+      const ask = request.reply !== null && request.doubt === null ? request : null
+      const inFlight = this.#limits.countOf('inFlight', request.priority)
+      if (!this.admission.refusesTurn(ask, this.#ctx.clock.now(), this.size, inFlight)) return request
+      this.expired++
+    }
+    return null
+  }
+
+  #next(): Request | null {
     const isOverloaded = this.#shedding?.isOverloaded(this.#ctx.clock.now()) ?? false
     const request = this.#queue.take(isOverloaded, (priority) => this.#limits.hasRoom('inFlight', priority))
     if (request !== null) this.#left(request)
-    if (this.size === 0) this.rest()
+    if (this.size === 0) this.#isAtRest = true
     return request
   }
 
@@ -136,6 +158,7 @@ export class RequestQueue {
 
   /** The queue is not overloaded: no request has to wait, or no target can be reached. */
   rest(): void {
+    this.admission.rest()
     this.#isAtRest = true
   }
 

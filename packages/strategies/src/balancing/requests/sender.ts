@@ -182,6 +182,7 @@ export class Sender {
   failed(copy: Copy, error: unknown, verdict: Verdict, nowMs: number): void {
     const { request, target } = copy
     this.#ended(copy, verdict, nowMs)
+    if (nowMs >= request.dueMs) this.queue.admission.timedOut(nowMs)
     if (request.copies.includes(copy)) {
       request.copies = request.copies.filter((other) => other !== copy)
       if (isSeen(verdict)) request.doubt = error
@@ -211,8 +212,7 @@ export class Sender {
   }
 
   #ended({ request, target, isTrial, sentMs }: Copy, verdict: Verdict, nowMs: number): void {
-    const isByKey = this.chooser.strategy.byKey === true || this.#parts.affinity !== null
-    this.#health.ended(target, verdict, isTrial, request.dueMs - sentMs, nowMs, isByKey ? request.key : undefined)
+    this.#health.ended(target, verdict, isTrial, request.dueMs - sentMs, nowMs, this.#isByKey ? request.key : undefined)
   }
 
   /** No target has the request any more, or its answer is not needed. */
@@ -244,6 +244,7 @@ export class Sender {
    */
   #obstacle(request: Request, verdict: Verdict): string | null {
     if (verdict === 'full' || verdict === 'draining' || verdict === 'away') return null
+    if (verdict === 'overloaded') return this.#hasSecondChoice(request) ? null : ''
     if (!isSeen(verdict) || !request.idempotent) return ''
     const { budget, limits } = this.#parts
     if (!limits.admits('retries', request.priority))
@@ -251,6 +252,16 @@ export class Sender {
     if (!budget.spend(this.#ctx.clock.now())) return 'the retry budget is exhausted; raise the option "retry"'
     request.isRetry = true
     return null
+  }
+
+  /** One other target is tried, unless a key ties the request to the first. More attempts would multiply the load of a whole cluster. */
+  #hasSecondChoice({ tried, key }: Request): boolean {
+    if (tried.length > 1 || (this.#isByKey && key !== undefined)) return false
+    return this.#targets.available(this.#ctx.clock.now()).some((target) => !tried.includes(target))
+  }
+
+  get #isByKey(): boolean {
+    return this.chooser.strategy.byKey === true || this.#parts.affinity !== null
   }
 
   #queueAgain(request: Request): void {

@@ -54,6 +54,11 @@ export class Limits {
     return [...this.#usages.values()].map((usage) => ({ ...usage })).sort((a, b) => a.priority - b.priority)
   }
 
+  /** The present requests of one priority. */
+  countOf(what: Limited, priority: number): number {
+    return this.#usages.get(priority)?.[what] ?? 0
+  }
+
   limitOf(what: Limited): number {
     return this.#limits[what]
   }

@@ -12,7 +12,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { askingFor, Forwarded, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
+import { askingFor, Forwarded, relay, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
@@ -155,7 +155,7 @@ export class Router {
     if (target === undefined) return this.#routeToNobody(name, payload, remainingMs !== null)
     if (remainingMs === null) return passOn(this.#ctx, target.ref, name, payload, this.#ctx.caller)
     if (this.#counts) return this.#relay(target, name, payload, remainingMs)
-    return this.#ctx.forward(target.ref, name, payload)
+    return relay(this.#ctx, target.ref, name, payload)
   }
 
   #broadcast(message: Message<AnyProtocol>): number | Promise<number> | Forwarded {

@@ -1,0 +1,58 @@
+// Admission control for the mailbox of a plain actor.
+import { UnboundedMailbox } from '../../mailbox/fifo.ts'
+import { Admission } from '../../runtime/admission.ts'
+import type { Origin } from '../ask/origin.ts'
+import type { Cell } from './cell.ts'
+import type { Waiting } from './waiting.ts'
+
+/** Most queues are empty after fewer visits, and are never measured. */
+const UNMEASURED_VISITS = 2
+
+/** Called at the start of a visit. */
+export function measureVisit(waiting: Waiting, nowMs: number, queued: number): Admission | null {
+  if (waiting.admission === null && queued > 1 && ++waiting.crowdedVisits > UNMEASURED_VISITS)
+    waiting.admission = new Admission()
+  waiting.admission?.serving(nowMs, queued)
+  return waiting.admission
+}
+
+/** Called when the actor becomes idle after a backlog. */
+export function measureRest(waiting: Waiting, nowMs: number): void {
+  waiting.admission?.rest()
+  if (waiting.admission?.isOverloaded(nowMs) === true) return
+  waiting.admission = null
+  waiting.crowdedVisits = 0
+}
+
+/** Refuses an arriving ask that would wait too long. @returns whether it did */
+export function refusesArrival(cell: Cell, origin: Origin): boolean {
+  const { overload } = cell.host
+  const mailbox = cell.waiting?.mailbox ?? null
+  // In any other mailbox, the ask may overtake or displace the queued messages.
+  const isLast =
+    (mailbox === null || mailbox instanceof UnboundedMailbox) && !cell.interleavedNames?.has(origin.message)
+  const remainingMs = isLast ? refusableMs(cell, origin) : null
+  if (remainingMs === null || overload.admitsArrival(cell.actor.id, cell, remainingMs)) return false
+  overload.refuse(cell.actor.id, origin)
+  return true
+}
+
+/** Refuses an ask that has waited too long for its handler to end in time. @returns whether it did */
+export function refusesTurn(cell: Cell, origin: Origin): boolean {
+  const { overload } = cell.host
+  const remainingMs = refusableMs(cell, origin)
+  if (remainingMs === null) return false
+  if (remainingMs > 0 && overload.admitsTurn(cell.actor.id, cell, remainingMs)) return false
+  cell.admission?.skipped()
+  if (remainingMs === 0) overload.missed(cell.actor.id)
+  else overload.refuse(cell.actor.id, origin)
+  return remainingMs > 0
+}
+
+/** The time that an ask has left. Null for any other message, and for the messages of Troupe itself, which begin with `$`. */
+export function refusableMs(cell: Cell, origin: Origin): number | null {
+  let ask = origin
+  while (ask.inner != null) ask = ask.inner
+  const isRefusable = ask.isRefusable === true && cell.kind !== null && !origin.message.startsWith('$')
+  return isRefusable ? ask.remainingMs() : null
+}

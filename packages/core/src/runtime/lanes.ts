@@ -1,0 +1,230 @@
+import { Admission } from './admission.ts'
+import { Ring } from './ring.ts'
+import type { Clock, Scheduler } from './runtime.ts'
+import { Continuations, FIRST_QUOTA, Throttle } from './throttle.ts'
+
+/** A message or a task is costly if it holds the thread for this time, in ms. */
+const COSTLY_MS = 0.25
+/** A kind gets a lane when its costly work has taken this long while other work was ready. One outlier counts for at most half. */
+const BUSY_MS = 20
+/** A shorter turn of a lane, in ms, holds up nothing. */
+const LIGHT_TURN_MS = 2
+/** A lane is closed after this many light turns in a row. */
+const LIGHT_TURNS = 3
+/** Promise reactions are timed through chains of this length. */
+const REACTION_DEPTH = 16
+
+/** It must neither throw nor reject. It returns undefined if it has started nothing. */
+export type Task = () => Promise<unknown> | undefined
+
+/** The ready work of one busy kind: either entries of the dispatcher's ring, or tasks. */
+export class Lane {
+  readonly kind: string
+  /** Three items for each entry, as in the ring. */
+  readonly entries: Ring<unknown> = new Ring()
+  readonly tasks: Ring<Task> = new Ring()
+  /** Asks wait here for the thread, although the mailboxes of their actors may be empty. */
+  readonly admission: Admission = new Admission()
+  readonly throttle: Throttle = new Throttle()
+  /** The asks that were admitted since its last turn, and whose entries are still in the ring. */
+  expected = 0
+  /** Whether the current entry has found only asks that were late. */
+  isSkipping = false
+  #lightTurns = 0
+
+  constructor(kind: string) {
+    this.kind = kind
+  }
+
+  /** The number of entries. */
+  get size(): number {
+    return this.entries.size / 3
+  }
+
+  /** An empty lane gets its turns only to be closed. */
+  isDue(nowMs: number): boolean {
+    return this.size + this.tasks.size > 0 ? this.throttle.isDue(nowMs) : !this.throttle.isHolding(nowMs)
+  }
+
+  /** Records a turn. @returns whether the kind still needs its lane */
+  served(nowMs: number, tookMs: number, messages: number): boolean {
+    this.expected = 0
+    const isLight = tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
+    this.#lightTurns = isLight ? this.#lightTurns + 1 : 0
+    if (this.#lightTurns < LIGHT_TURNS || this.throttle.isHolding(nowMs) || this.tasks.size > 0) return true
+    // Refusals are light too.
+    return this.size > 0 && this.admission.isOverloaded(nowMs)
+  }
+
+  /** Records the time of the promise reactions after a turn. */
+  reacted(tookMs: number): void {
+    if (this.throttle.reacted(tookMs)) this.#lightTurns = 0
+  }
+}
+
+/** The dispatcher's side of the lanes. */
+interface LaneHost {
+  /** Gives a lane one slice. */
+  serve(lane: Lane): void
+  /** The first lane has opened, or the last one has closed. */
+  switched(hasLanes: boolean): void
+  /** Starts a slice soon, unless one is running. */
+  lookSoon(): void
+}
+
+/**
+ * Finds the kinds of work that keep the thread busy, and gives one of them a turn in each iteration of the event loop. A kind is a
+ * protocol, or the jobs of an entity type, a workflow or a queue.
+ */
+export class Lanes {
+  readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #host: LaneHost
+  readonly #continuations: Continuations
+  /** In the order of their next turns. */
+  readonly #open = new Map<string, Lane>()
+  /** The time of costly work, by kind. */
+  readonly #charges = new Map<string, number>()
+  /** Whether a turn is running or scheduled. */
+  #isTurning = false
+  #serving: Lane | null = null
+  #isInTask = false
+  /** The asynchronous handlers and the tasks that have started in this slice, outside of lanes. */
+  #awaited = 0
+  #tasks = 0
+
+  constructor(clock: Clock, scheduler: Scheduler, host: LaneHost) {
+    this.#clock = clock
+    this.#scheduler = scheduler
+    this.#host = host
+    this.#continuations = new Continuations(clock)
+  }
+
+  of(kind: string | null): Lane | undefined {
+    return kind === null ? undefined : this.#open.get(kind)
+  }
+
+  // Tasks
+
+  /**
+   * Runs work that is no handler, such as a job: immediately, unless its kind is busy, or many tasks start together.
+   *
+   * @returns false if it waits in the lane of its kind
+   */
+  runInTurn(kind: string, task: Task): boolean {
+    if (this.#isInTask) {
+      void task()
+      return true
+    }
+    if (this.#open.has(kind) || ++this.#tasks > FIRST_QUOTA) {
+      this.#opened(kind).tasks.push(task)
+      return false
+    }
+    const sinceMs = this.#clock.now()
+    this.runTask(kind, task)
+    this.charge(kind, this.#clock.now() - sinceMs)
+    return true
+  }
+
+  runTask(kind: string, task: Task): void {
+    this.#isInTask = true
+    try {
+      const running = task()
+      if (running === undefined) return
+      this.#serving?.throttle.started()
+      void running.then(() => this.continued(kind))
+    } finally {
+      this.#isInTask = false
+    }
+  }
+
+  // Signs of a busy kind
+
+  beginSlice(): void {
+    this.#awaited = 0
+    this.#tasks = 0
+    const stall = this.#continuations.beginIteration()
+    if (stall !== null) this.#opened(stall.kind).throttle.stalled(this.#clock.now(), stall.costMs)
+  }
+
+  /** Records the time of one handler or task. */
+  charge(kind: string | null, tookMs: number): void {
+    if (kind === null || tookMs < COSTLY_MS || this.#open.has(kind)) return
+    const chargedMs = (this.#charges.get(kind) ?? 0) + Math.min(tookMs, BUSY_MS / 2)
+    if (chargedMs < BUSY_MS) this.#charges.set(kind, chargedMs)
+    else this.#opened(kind)
+  }
+
+  /** The ring is empty, so the work so far holds up nothing. */
+  clearCharges(): void {
+    if (this.#charges.size > 0) this.#charges.clear()
+  }
+
+  /** A handler has returned a promise. */
+  awaited(kind: string | null): void {
+    if (this.#serving !== null) this.#serving.throttle.started()
+    else if (++this.#awaited === FIRST_QUOTA && kind !== null) void this.#probe(kind)
+  }
+
+  async #probe(kind: string): Promise<void> {
+    if ((await this.#reactionsMs()) >= BUSY_MS) this.#opened(kind)
+  }
+
+  /** The promise of a handler or a task has resolved. */
+  continued(kind: string | null): void {
+    if (kind === null || !this.#continuations.areTimed) return
+    const tookMs = this.#continuations.ended(kind)
+    const costMs = this.#continuations.stallOf(kind)
+    if (costMs === null) this.#open.get(kind)?.throttle.continued(tookMs)
+    else this.#opened(kind).throttle.stalled(this.#clock.now(), costMs)
+    // Only a slice marks the next iteration.
+    if (this.#continuations.hasCostly) this.#host.lookSoon()
+  }
+
+  /** The time of the promise reactions that are due, and of short chains that follow them. */
+  async #reactionsMs(): Promise<number> {
+    const sinceMs = this.#clock.now()
+    for (let i = 0; i < REACTION_DEPTH; i++) await undefined
+    return this.#clock.now() - sinceMs
+  }
+
+  // Turns
+
+  #opened(kind: string): Lane {
+    const lane = this.#open.get(kind) ?? new Lane(kind)
+    this.#open.set(kind, lane)
+    this.#charges.delete(kind)
+    if (!this.#isTurning) this.#schedule()
+    return lane
+  }
+
+  close(lane: Lane): void {
+    this.#open.delete(lane.kind)
+  }
+
+  #schedule(): void {
+    this.#isTurning = this.#open.size > 0
+    this.#host.switched(this.#isTurning)
+    if (this.#isTurning) this.#scheduler.yield(this.#turn)
+  }
+
+  readonly #turn = (): void => {
+    const lane = this.#nextDue()
+    if (lane === null) return void this.#scheduler.after(1, this.#turn)
+    this.#open.delete(lane.kind)
+    this.#open.set(lane.kind, lane)
+    this.#serving = lane
+    try {
+      this.#host.serve(lane)
+    } finally {
+      this.#serving = null
+      if (lane.throttle.hasStarted) void this.#reactionsMs().then((tookMs) => lane.reacted(tookMs))
+      this.#schedule()
+    }
+  }
+
+  #nextDue(): Lane | null {
+    for (const lane of this.#open.values()) if (!lane.throttle.isSpacing || lane.isDue(this.#clock.now())) return lane
+    return null
+  }
+}

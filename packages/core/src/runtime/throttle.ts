@@ -1,0 +1,160 @@
+// The dispatcher cannot time or delay the code after an `await`. It can only start less of such work, once that has held up the thread.
+import type { Clock } from './runtime.ts'
+
+/** A new lane starts this much asynchronous work in its first turn. */
+export const FIRST_QUOTA = 8
+const MAX_QUOTA = 1_024
+/** The promise reactions after a turn may take this long, in ms. They include one slice of the ring. */
+const REACTIONS_MS = 8
+/** A continuation is costly if it holds the thread for this time, in ms. */
+const COSTLY_MS = 1
+/** The continuations of a kind are throttled if so many costly ones take so long in one iteration of the event loop. */
+const STALL_COUNT = 4
+const STALL_MS = 20
+/** After so many cheap continuations, the others of that iteration are not timed. */
+const TIMED_CHEAP = 8
+/** Work that one event has resumed ends together, after one long gap. Such a batch stalls the loop from this time on, in ms. */
+const BATCH_MS = 200
+/** A gap that spans several iterations counts only if their mean is this long, in ms. */
+const LONG_ITERATION_MS = 25
+/** Starts are a little closer than their cost, so that the thread stays busy. */
+const SPACING = 0.9
+const HOLD_MS = 250
+
+/** Limits the asynchronous handlers or tasks that one lane starts. */
+export class Throttle {
+  /** The starts in one turn. It adapts to work that continues immediately, in promise reactions. */
+  #quota = FIRST_QUOTA
+  #started = 0
+  /** The time for which work holds the thread after a timer or I/O, and so the time between starts; 0 if that is little. */
+  #costMs = 0
+  #nextStartMs = 0
+  /** The time of the latest stall or start. */
+  #activeMs = 0
+
+  get isSpacing(): boolean {
+    return this.#costMs > 0
+  }
+
+  get hasStarted(): boolean {
+    return this.#started > 0
+  }
+
+  /** Whether the lane must stay open. After a stall, its next work may still be in a socket. */
+  isHolding(nowMs: number): boolean {
+    return this.isSpacing && nowMs < this.#activeMs + HOLD_MS
+  }
+
+  isDue(nowMs: number): boolean {
+    return !this.isSpacing || nowMs >= this.#nextStartMs
+  }
+
+  /** Only a short delay is made up for, because the work of many starts would stall the loop again. */
+  beginTurn(nowMs: number): void {
+    this.#started = 0
+    this.#nextStartMs = Math.max(this.#nextStartMs, nowMs - Math.max(REACTIONS_MS, this.#costMs))
+  }
+
+  mayStart(nowMs: number): boolean {
+    return this.#started < this.#quota && this.isDue(nowMs)
+  }
+
+  started(): void {
+    this.#started++
+    this.#nextStartMs += SPACING * this.#costMs
+    this.#activeMs = this.#nextStartMs
+  }
+
+  /** Records the time of the promise reactions after a turn. @returns whether they were too long */
+  reacted(tookMs: number): boolean {
+    if (tookMs > REACTIONS_MS) this.#quota = Math.max(1, Math.floor((this.#started * REACTIONS_MS) / tookMs))
+    else if (this.#started >= this.#quota) this.#quota = Math.min(MAX_QUOTA, 2 * this.#quota)
+    return tookMs > REACTIONS_MS
+  }
+
+  /** Continuations of this cost have stalled the event loop. */
+  stalled(nowMs: number, costMs: number): void {
+    this.#costMs = costMs
+    this.#nextStartMs = nowMs
+    this.#activeMs = nowMs
+  }
+
+  /** Records one continuation. Its time may include other work, so it can only lower the cost. */
+  continued(tookMs: number): void {
+    if (tookMs < this.#costMs) this.#costMs += (tookMs - this.#costMs) / 8
+    if (this.#costMs < COSTLY_MS / 2) this.#costMs = 0
+  }
+}
+
+/** Estimates the cost of continuations from the busy time between the ends of asynchronous work. */
+export class Continuations {
+  readonly #clock: Clock
+  /** The costly ones of this iteration of the event loop, by kind. */
+  readonly #costly = new Map<string, { count: number; sumMs: number; maxMs: number }>()
+  #cheap = 0
+  #busyMs = 0
+  /** The iterations since that was read. */
+  #iterations = 0
+  /** The work that has ended in this iteration after a long gap, and the mean cost in the batch directly before it. */
+  #batch: { readonly kind: string; tookMs: number; count: number } | null = null
+  #lastBatchCostMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get areTimed(): boolean {
+    return this.#cheap < TIMED_CHEAP || this.#batch !== null
+  }
+
+  get hasCostly(): boolean {
+    return this.#costly.size > 0
+  }
+
+  /** @returns a kind whose batches stall the loop. One long gap may have any cause, so two in a row must agree on the cost */
+  beginIteration(): { readonly kind: string; readonly costMs: number } | null {
+    this.#cheap = 0
+    this.#iterations++
+    if (this.hasCostly) this.#costly.clear()
+    const batch = this.#batch
+    if (batch === null) return null
+    const lastMs = this.#lastBatchCostMs
+    const costMs = batch.tookMs / batch.count
+    this.#batch = null
+    this.#lastBatchCostMs = costMs
+    const isSteady = batch.count >= STALL_COUNT && Math.max(costMs, lastMs) < 2 * Math.min(costMs, lastMs)
+    return isSteady ? { kind: batch.kind, costMs: Math.min(costMs, lastMs) } : null
+  }
+
+  /** Call it when asynchronous work has ended. @returns the busy time since the last call */
+  ended(kind: string): number {
+    const busyMs = this.#clock.busyMs?.() ?? 0
+    const tookMs = busyMs - this.#busyMs
+    this.#busyMs = busyMs
+    this.#countInBatch(kind, tookMs)
+    if (tookMs < COSTLY_MS) this.#cheap++
+    else {
+      const { count, sumMs, maxMs } = this.#costly.get(kind) ?? { count: 0, sumMs: 0, maxMs: 0 }
+      this.#costly.set(kind, { count: count + 1, sumMs: sumMs + tookMs, maxMs: Math.max(maxMs, tookMs) })
+    }
+    return tookMs
+  }
+
+  #countInBatch(kind: string, tookMs: number): void {
+    if (this.#batch !== null) {
+      this.#batch.count++
+      this.#batch.tookMs += tookMs
+    } else if (tookMs >= Math.max(BATCH_MS, LONG_ITERATION_MS * this.#iterations))
+      this.#batch = { kind, tookMs, count: 1 }
+    else if (tookMs < this.#lastBatchCostMs / 2 && this.#iterations > 0) this.#lastBatchCostMs = 0
+    this.#iterations = 0
+  }
+
+  /** The mean cost of a kind that stalls this iteration; otherwise null. The slowest one may include any other work, and is left out. */
+  stallOf(kind: string): number | null {
+    const costly = this.#costly.get(kind)
+    if (costly === undefined || costly.count < STALL_COUNT) return null
+    const sumMs = costly.sumMs - costly.maxMs
+    return sumMs < STALL_MS ? null : sumMs / (costly.count - 1)
+  }
+}

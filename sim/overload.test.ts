@@ -1,0 +1,326 @@
+// [slow] Overload and fairness with default options, on virtual cores.
+import { actor, protocol } from '@troupe/core'
+import { threaded } from '@troupe/core/threads'
+import { entities, entitiesOf, entity, job, memoryEngine, store } from '@troupe/data'
+import { balancer, node as hostOf, LeastConnections, pool, RoundRobin } from '@troupe/strategies'
+import { World } from '@troupe/testkit'
+import { queue, workflow, workflows } from '@troupe/workflows'
+import test from 'ava'
+import { faultsOf } from '../packages/console/src/cluster-view.ts'
+import { appearInConsole } from '../packages/console/src/console.ts'
+import { metricsOf } from '../packages/console/src/metrics.ts'
+import { httpHandler } from '../packages/server/src/http/handler.ts'
+
+const Work = protocol('work')
+const COST_MS = 40
+const TIMEOUT_MS = 2_000
+
+/** Starts the node `a`, which does the work, and the node `b`, which only calls. */
+async function start({ hasEngine = false, ...options } = {}) {
+  const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 60_000 })
+  for (const name of ['a', 'b'])
+    world.add(name, async (node) => {
+      const membership = { foundAfterMs: 100 }
+      const common = { seeds: node.others, membership, askTimeoutMs: TIMEOUT_MS, log: false }
+      const system = await node.createSystem({ ...common, ...options })
+      store(system, hasEngine ? { engine: node.outside(memoryEngine) } : { disk: node.disk })
+    })
+  await world.start()
+  await world.advance(3_000)
+  const [a, b] = [world.nodes.get('a'), world.nodes.get('b')]
+  const ran = []
+  const sleep = (ms) => new Promise((resolve) => a.system.after(ms, resolve))
+  const costs = {
+    awaits: sleep,
+    blocks: (ms) => a.compute(ms),
+    'sleeps, then blocks': (ms) => sleep(50).then(() => a.compute(ms)),
+    'awaits, then blocks': (ms) => Promise.resolve().then(() => a.compute(ms)),
+  }
+  const handlerOf =
+    (how) =>
+    ({ index, ms = COST_MS }) => {
+      ran.push(index)
+      return costs[how](ms)
+    }
+  return { world, a, b, ran, handlerOf }
+}
+
+const serviceOf = (work) => actor(Work, () => ({ work }))
+
+async function remote({ world, a, b }, definition, count = 1) {
+  for (let i = 0; i < count; i++) a.system.register(Work, a.system.spawn(definition))
+  await world.advance(1_000)
+  const refs = b.system.findAll(Work)
+  return (index) => refs[index % count]
+}
+
+async function keyed({ world, a, b }, work, keyOf) {
+  const definition = entity(Work, (ctx) => {
+    const state = ctx.state({ count: 0 })
+    return {
+      work(payload) {
+        state.count++
+        return work(payload)
+      },
+      ping: () => {},
+    }
+  })
+  entities(a.system, definition)
+  const all = entities(b.system, definition, { runsEntities: false })
+  await world.during(all.get('first').ask('ping', undefined, { timeoutMs: 30_000 }))
+  return (index) => all.get(String(keyOf(index)))
+}
+
+async function balanced(scene, definition, count, options) {
+  const targetOf = await remote(scene, definition, count)
+  const front = scene.b.system.spawn(balancer({ strategy: () => new RoundRobin(), ...options }))
+  for (let i = 0; i < count; i++) await scene.world.during(front.ask('$add', targetOf(i)))
+  return () => front
+}
+
+function local({ a }, definition) {
+  const ref = a.system.spawn(definition)
+  return () => ref
+}
+
+const zipf = (index) => Math.floor(1_000 ** ((index * 0.618034) % 1))
+
+/** Each returns the ref for the request with an index. */
+const TARGETS = {
+  'a local actor': (scene, work) => local(scene, serviceOf(work)),
+  'a remote actor': (scene, work) => remote(scene, serviceOf(work)),
+  '300 remote actors': (scene, work) => remote(scene, serviceOf(work), 300),
+  'a pool': (scene, work) => local(scene, pool(serviceOf(work), { size: 3, strategy: () => new RoundRobin() })),
+  'a pool of threads': (scene, work) =>
+    local(scene, pool(threaded(import.meta.url, serviceOf(work)), { size: 1, strategy: () => new LeastConnections() })),
+  'a balancer': (scene, work) => balanced(scene, serviceOf(work), 2),
+  'a balancer with maxInFlight': (scene, work) => balanced(scene, serviceOf(work), 1, { maxInFlight: 2 }),
+  'a balancer of nodes': (scene, work) => balanced(scene, hostOf(serviceOf(work)), 1),
+  'a hot entity': (scene, work) => keyed(scene, work, () => 'hot'),
+  '20 entities': (scene, work) => keyed(scene, work, (index) => index % 20),
+  'thousands of entities': (scene, work) => keyed(scene, work, (index) => index),
+  'entities with Zipf keys': (scene, work) => keyed(scene, work, zipf),
+}
+
+for (const [target, how, factor, hasEngine] of [
+  ['a local actor', 'awaits', 2],
+  ['a local actor', 'blocks', 5],
+  ['a remote actor', 'awaits', 5],
+  ['a remote actor', 'blocks', 2],
+  ['300 remote actors', 'blocks', 5],
+  ['a pool', 'blocks', 2],
+  ['a pool of threads', 'awaits', 2],
+  ['a balancer', 'blocks', 5],
+  ['a balancer with maxInFlight', 'awaits', 2],
+  ['a balancer of nodes', 'awaits', 5],
+  ['a hot entity', 'awaits', 5],
+  ['a hot entity', 'blocks', 2, true],
+  ['20 entities', 'blocks', 2],
+  ['thousands of entities', 'blocks', 5],
+  ['thousands of entities', 'blocks', 2, true],
+  ['thousands of entities', 'awaits, then blocks', 2],
+  ['thousands of entities', 'sleeps, then blocks', 2],
+  ['entities with Zipf keys', 'blocks', 2],
+])
+  test.serial(
+    `overload by ${factor} costs only the excess: ${target}${hasEngine ? ' on an engine' : ''}, with a handler that ${how} (law 20)`,
+    async (t) => {
+      const scene = await start({ hasEngine })
+      const { world, ran } = scene
+      const refOf = await TARGETS[target](scene, scene.handlerOf(how))
+      const refusals = new Map()
+      const request = (index) => {
+        const sinceMs = world.nowMs
+        const answer = refOf(index).ask('work', { index })
+        answer.catch(({ outcome }) => outcome === 'not-sent' && refusals.set(index, world.nowMs - sinceMs))
+        return answer
+      }
+      const capacity = 1_000 / COST_MS
+      const report = await world.offer({
+        perSecond: factor * capacity,
+        warmUpMs: 3 * TIMEOUT_MS,
+        forMs: 6_000,
+        request,
+      })
+      const medianMs = [...refusals.values()].sort((x, y) => x - y)[refusals.size >> 1]
+      const figures = JSON.stringify({ ...report, medianMs })
+      t.true(report.perSecond >= 0.9 * capacity, figures)
+      t.true(report.answered + report.failures['mailbox-full'] >= 0.95 * report.offered, figures)
+      t.true(medianMs < TIMEOUT_MS / 2, figures)
+      t.false(ran.some((index) => refusals.has(index)))
+    },
+  )
+
+for (const target of ['a local actor', 'a balancer of nodes', 'a hot entity']) {
+  test.serial(`${target} serves a burst that fits its deadlines, also behind slower asks (law 20)`, async (t) => {
+    const scene = await start()
+    const refOf = await TARGETS[target](scene, scene.handlerOf('awaits'))
+    for (const costs of [Array(46).fill(40), [...Array(8).fill(200), ...Array(100).fill(1)]]) {
+      const answers = costs.map((ms, index) => refOf(index).ask('work', { index, ms }))
+      await t.notThrowsAsync(scene.world.during(Promise.all(answers)))
+    }
+  })
+
+  test.serial(`${target} refuses nothing because of one slow handler (law 20)`, async (t) => {
+    const scene = await start()
+    const refOf = await TARGETS[target](scene, scene.handlerOf('awaits'))
+    const request = (index) => refOf(index).ask('work', { index, ms: index === 150 ? 1_700 : 18 })
+    t.deepEqual((await scene.world.offer({ perSecond: 50, forMs: 8_000, request })).failures, {})
+  })
+
+  test.serial(`${target} keeps all tells and their order in an overload, and recovers (law 20)`, async (t) => {
+    const scene = await start()
+    const { world, ran } = scene
+    const ref = (await TARGETS[target](scene, scene.handlerOf('awaits')))(0)
+    const request = async (index) => ref[index % 5 === 0 ? 'tell' : 'ask']('work', { index })
+    const { failures } = await world.offer({ perSecond: 60, forMs: 6_000, request })
+    await world.advance(1_000)
+    t.true(failures['mailbox-full'] > 100)
+    t.is(ran.filter((index) => index % 5 === 0).length, 72)
+    t.deepEqual(
+      ran,
+      [...ran].sort((x, y) => x - y),
+    )
+    const burst = Array.from({ length: 45 }, (_, index) => ref.ask('work', { index }))
+    await t.notThrowsAsync(world.during(Promise.all(burst)))
+  })
+}
+
+for (const [what, pass] of Object.entries({
+  forwarded: (ctx, to) => ctx.forward(to),
+  'passed on by an ask': (ctx, to, payload) => ctx.ask(to, 'work', payload),
+}))
+  test.serial(`a refused ask that a handler has ${what} is unknown, and fails no actor (law 20)`, async (t) => {
+    const scene = await start()
+    const { world, b } = scene
+    const target = (await TARGETS['a remote actor'](scene, scene.handlerOf('awaits')))(0)
+    const front = actor(Work, (ctx) => ({ work: (payload) => pass(ctx, target, payload) }))
+    const outcomes = new Set()
+    const note = ({ outcome, cause }) => cause?.message.includes('overloaded') && outcomes.add(outcome)
+    const request = (index) => b.system.spawn(front).ask('work', { index }).catch(note)
+    await world.offer({ perSecond: 60, forMs: 5_000, request })
+    t.deepEqual([[...outcomes], b.system.stats().failures], [['unknown'], 0])
+  })
+
+test.serial('callers that retry immediately do not occupy an overloaded node', async (t) => {
+  const scene = await start()
+  const { world } = scene
+  const ref = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))(0)
+  const endMs = world.nowMs + 6_000
+  let answers = 0
+  const call = async () => {
+    while (world.nowMs < endMs)
+      await ref.ask('work', {}).then(
+        () => answers++,
+        () => {},
+      )
+  }
+  await world.during(Promise.all(Array.from({ length: 60 }, call)))
+  t.true(answers >= 150)
+})
+
+test.serial('a lasting overload has Retry-After, a metric, and a fault until it ends', async (t) => {
+  const logged = []
+  const log = (level, _path, line) => (level === 'error' || /overloaded/.test(line)) && logged.push(level)
+  const expose = [entitiesOf(Work, { messages: ['work'] })]
+  const scene = await start({ admit: () => ({ id: 'ada' }), expose, log })
+  const { world, a, b } = scene
+  for (const { system } of [a, b]) appearInConsole(system)
+  await TARGETS['a hot entity'](scene, scene.handlerOf('awaits'))
+  const handler = httpHandler(b.system)
+  const refusals = []
+  const request = async (index) => {
+    const headers = { 'content-type': 'application/json', 'idempotency-key': `key-${index}` }
+    const init = { method: 'POST', headers, body: JSON.stringify({ index, ms: 200 }) }
+    const response = await handler.fetch(new Request('https://app.example/troupe/entities/work/hot/work', init))
+    if (response.status === 503)
+      refusals.push({ index, after: response.headers.get('retry-after'), ...(await response.json()) })
+    return response.status
+  }
+  const overloads = async () => (await world.during(faultsOf(b.system))).filter(({ kind }) => kind === 'overloaded')
+  await world.offer({ perSecond: 10, forMs: 5_000, request })
+  t.deepEqual(await overloads(), [])
+  await world.offer({ perSecond: 10, forMs: 15_000, request: (index) => request(100 + index) })
+  t.like(await overloads(), [{ severity: 'warning', subject: 'work' }])
+  t.like(refusals[0], { after: '1', outcome: 'not-sent', code: 'ASK_NOT_SENT' })
+  t.regex(
+    await metricsOf(a.system, new Map()).getSingleMetricAsString('troupe_refused_asks_total'),
+    /\{kind="work"\} \d\d/,
+  )
+  t.deepEqual(logged, ['warn'])
+  await world.advance(6_000)
+  t.deepEqual(await overloads(), [])
+  t.true((await world.during(request(refusals[0].index))) < 300)
+  t.is(scene.ran.filter((index) => index === refusals[0].index).length, 1)
+})
+
+const BATCH = Array.from({ length: 200 }, (_, index) => ({ index, ms: 10 }))
+
+/** Each joins a node, and returns a function that starts the batch. */
+const BATCHES = {
+  'plain actors': (system, work) => () => BATCH.map((one) => system.spawn(serviceOf(work)).tell('work', one)),
+  'entity turns'(system, work, options) {
+    const all = entities(
+      system,
+      entity(Work, () => ({ work })),
+      options,
+    )
+    return () => BATCH.map((one) => all.get(`${one.index}`).tell('work', one))
+  },
+  'entity jobs'(system, work, options) {
+    const all = entities(
+      system,
+      entity(Work, (ctx) => ({ start: (one) => ctx.job('work', one), work: job(work) })),
+      options,
+    )
+    return () => BATCH.map((one) => all.get(`${one.index}`).tell('start', one))
+  },
+  'workflow runs'(system, work, options) {
+    const runs = workflows(
+      system,
+      workflow(Work, (ctx, one) => ctx.step('work', () => work(one))),
+      options,
+    )
+    return () => BATCH.map((one) => runs.start(`${one.index}`, one))
+  },
+  'parallel steps'(system, work, options) {
+    const fanOut = (ctx) => Promise.all(BATCH.map((one) => ctx.step(`${one.index}`, () => work(one))))
+    const runs = workflows(system, workflow(Work, fanOut), options)
+    return () => runs.start('all')
+  },
+  'queue jobs'(system, work, options) {
+    const jobs = queue(system, 'work', options)
+    if (options.runsEntities) jobs.work(work, { concurrency: 100 })
+    return () => BATCH.map((one) => jobs.add(one))
+  },
+}
+
+for (const [batch, how, hasEngine] of [
+  ...Object.keys(BATCHES).map((name) => [name, 'blocks', false]),
+  ['workflow runs', 'blocks', true],
+  ['workflow runs', 'awaits, then blocks', false],
+])
+  test.serial(
+    `a quiet type answers within 250 ms beside ${batch}${hasEngine ? ' on an engine' : ''}, with work that ${how} (law 21)`,
+    async (t) => {
+      const { world, a, b, ran, handlerOf } = await start({ hasEngine, askTimeoutMs: 5_000 })
+      const cart = entity(protocol('cart'), (ctx) => {
+        const state = ctx.state({ count: 0 })
+        return { add: () => ++state.count }
+      })
+      entities(a.system, cart)
+      const carts = entities(b.system, cart, { runsEntities: false })
+      const begin = BATCHES[batch](a.system, handlerOf(how), { runsEntities: true })
+      BATCHES[batch](b.system, () => {}, { runsEntities: false })
+      await world.advance(5_000)
+      a.system.after(0, () => a.compute(1))
+      a.system.after(100, begin)
+      const report = await world.offer({
+        perSecond: 20,
+        forMs: 3_000,
+        request: (i) => carts.get(`${i % 30}`).ask('add'),
+      })
+      t.deepEqual([report.failures, ran.length], [{}, BATCH.length])
+      t.true(report.p99Ms <= 250, `${report.p99Ms} ms`)
+    },
+  )
