@@ -20,7 +20,7 @@ export interface Run {
   readonly link: Link
   readonly job: LeasedJob
   readonly attempt: Attempt
-  /** The wait for the rate limit. */
+  /** The wait for a slot, or for the rate limit. */
   timer: Cancellable | null
 }
 

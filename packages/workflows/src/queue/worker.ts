@@ -1,6 +1,7 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { internalsOf, logRetry, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
+import { outsideOfShards } from '@troupe/data/internal'
 import { codec, encodeData } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
 import { errorOf, explanationOf, FinalError, messageOf, savedError } from '../thrown.ts'
@@ -20,6 +21,7 @@ import {
   type Result,
   titleOf,
 } from './messages.ts'
+import { Prefetch } from './prefetch.ts'
 import type { SharedOptions } from './shared-options.ts'
 import type { FullWorkContext } from './work-context.ts'
 
@@ -77,6 +79,8 @@ const MAX_RESULT_BYTES = 1024 * 1024
 const MAX_PROGRESS_BYTES = 4 * 1024
 /** A worker takes jobs ahead of the rate limit for at most this much time, or one job. */
 const AHEAD_MS = 100
+/** A prefetched job that has not got a slot in this time goes back to the queue. */
+const PREFETCHED_MS = 1_000
 
 /** Runs the jobs of a queue. It follows each partition, and so sends nothing while there is no work. */
 export class Worker {
@@ -92,6 +96,9 @@ export class Worker {
   readonly #following = new Map<Link, { unsubscribe(): void }>()
   /** The runs whose handler has not been called. They wait for the rate limit, or for the thread. */
   #unstarted = new Set<Run>()
+  /** Those of them that wait for a slot, the most urgent first. */
+  #prefetched: Run[] = []
+  readonly #prefetch: Prefetch
   /** The number of jobs that the requests in flight have asked for. */
   #wanted = 0
   /** Set while the rate limit has no start in sight. The worker then takes no job. */
@@ -129,6 +136,7 @@ export class Worker {
     )
     this.#queue = queue
     this.#id = id
+    this.#prefetch = new Prefetch(queue.system.clock)
     this.#handler = handler
     this.#options = options
     this.#concurrency = options.concurrency ?? 1
@@ -253,6 +261,7 @@ export class Worker {
     this.#later(() => {
       this.#isDispatching = false
       this.#dispatch()
+      if (this.#prefetched.length > 0) this.#enter(this.#prefetched.splice(0, this.#idleSlots()))
     })
   }
 
@@ -288,7 +297,7 @@ export class Worker {
         ? link.unblocks === priority
         : !link.isDown && link.priority === priority && (priority !== NO_JOB || link.ended.length > 0)
     let givers = idle.filter(canGive).length
-    let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots()
+    let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots(this.#prefetchedFrom(links))
     for (const link of idle) {
       const share = canGive(link) ? Math.ceil(free / givers--) : 0
       // Each exchange is a write, so partitions with a backlog take turns instead of sharing the slots.
@@ -298,11 +307,28 @@ export class Worker {
     }
   }
 
-  #freeSlots(): number {
+  /** The number of jobs to lease ahead. Without a backlog, an idle worker would start them sooner. */
+  #prefetchedFrom(links: readonly Link[]): number {
+    const { system, options } = this.#queue
+    const { jobs } = this.#prefetch
+    const { rateLimit, maxStalls } = options.settings
+    // A crash stalls the prefetched jobs too, which must not make them dead letters.
+    if (jobs === 0 || rateLimit !== null || maxStalls === 0 || system.members.length < 2) return 0
+    return links.some(({ hasBacklog }) => hasBacklog) ? jobs : 0
+  }
+
+  /** The slots that no run has. */
+  #idleSlots(): number {
+    let idle = this.#concurrency + this.#prefetched.length
+    for (const { runs } of this.#links) idle -= runs.size
+    return idle
+  }
+
+  /** The number of further jobs that the worker may lease. */
+  #freeSlots(ahead = 0): number {
     if (this.#stopping !== null || this.#pause !== null || this.#queue.options.isUnsaved) return 0
     const { rateLimit } = this.#queue.options.settings
-    let free = this.#concurrency
-    for (const { runs } of this.#links) free -= runs.size
+    let free = this.#idleSlots() + ahead - this.#prefetched.length
     if (rateLimit !== null)
       free = Math.min(free, Math.ceil((AHEAD_MS * rateLimit.max) / rateLimit.perMs) - this.#unstarted.size)
     return Math.max(0, free - this.#wanted)
@@ -340,10 +366,24 @@ export class Worker {
     sent.saved()
   }
 
-  /** Starts new runs. After crashes, some wait for their turn. */
+  /** Starts new runs, as far as they have slots. */
   #admit(runs: readonly Run[]): void {
     this.#unstarted = renewed(this.#unstarted)
     for (const run of runs) this.#unstarted.add(run)
+    if (runs.some(({ job }) => job.stalls !== undefined)) this.#prefetch.reset()
+    const fitAll = this.#prefetched.length === 0 && this.#idleSlots() >= 0
+    if (fitAll || this.#stopping !== null) return void this.#enter(runs)
+    this.#prefetched = [...this.#prefetched, ...runs].sort((a, b) => (a.job.priority ?? 0) - (b.job.priority ?? 0))
+    for (const run of runs)
+      run.timer = this.#queue.system.after(PREFETCHED_MS, () => {
+        this.#prefetch.reset()
+        this.#putBack(run)
+      })
+  }
+
+  /** Starts runs that have slots. After crashes, some wait for their turn. */
+  #enter(runs: readonly Run[]): void {
+    for (const { timer } of runs) timer?.cancel()
     const startsNow = (run: Run): boolean =>
       this.#stopping !== null || run.link.restarts.enter(run.job, () => this.#start([run]))
     this.#start(runs.filter(startsNow))
@@ -412,21 +452,25 @@ export class Worker {
       link.publish(token, encodeWithin(`the progress of ${titleOf(job, name)}`, value, MAX_PROGRESS_BYTES))
     const context = run.attempt.contextOf({ id, group, attempt, starts, postpone, publish })
     const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
-    const perform = (): Promise<unknown> => run.attempt.run(work, { timers: system, timeoutMs, error: timeout })
+    const perform = (): Promise<unknown> =>
+      outsideOfShards(system, () => run.attempt.run(work, { timers: system, timeoutMs, error: timeout }))
     const { tracing } = internalsOf(system)
     let value: unknown
     let hasFailed = false
+    this.#prefetch.started(sinceMs)
     try {
       value = await (tracing?.span(spanOf(name, job), perform) ?? perform())
     } catch (thrown) {
       value = thrown
       hasFailed = true
     }
+    const endMs = system.clock.now()
+    this.#prefetch.ended(endMs)
     // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
     link.restarts.leave(token)
     attempts[hasFailed ? 'failed' : 'completed']++
-    attempts.sumMs += system.clock.now() - sinceMs
+    attempts.sumMs += endMs - sinceMs
     if (hasFailed) link.ended.push(this.#failed(job, value))
     else if (postponedMs === null) link.ended.push(this.#completed(job, value))
     else link.ended.push({ outcome: { token, kind: 'postponed', delayMs: postponedMs }, unblocks: NO_JOB })
@@ -514,6 +558,7 @@ export class Worker {
     run.link.runs.delete(run.job.token)
     run.link.restarts.leave(run.job.token)
     this.#unstarted.delete(run)
+    this.#prefetched = this.#prefetched.filter((other) => other !== run)
     run.link.exchangeSoon()
   }
 }
