@@ -90,6 +90,15 @@ test('status names the work that keeps crashing its process', async (t) => {
   t.regex(out, /^job " \[31mhuge" of queue "videos" is held back after 3 crashes in a row/m)
 })
 
+test('status names a hot key as plain text, and the cluster stays healthy (P4)', async (t) => {
+  const { system, env } = await served(t)
+  const hotKeys = [{ key: '\u001b[31mstar; run', busy: 0.93 }]
+  system.extension(statusParts).add({ kind: 'entities', name: 'fans', read: () => ({ hotKeys }) })
+  const { status, out } = await called(['status'], { env })
+  t.is(status, 0)
+  t.regex(out, /the key " \[31mstar; run" of entities fans takes 93 % of the time of /)
+})
+
 test('status ends with 1 if a keyspace gives no status', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

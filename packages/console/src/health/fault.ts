@@ -35,6 +35,7 @@ export type FaultKind =
   | 'requests-failing'
   | 'entities-failing'
   | 'suspect'
+  | 'hot-key'
   | 'runs-blocked'
   | 'runs-failing'
   | 'backups-failing'

@@ -16,6 +16,7 @@ export function troubleOf(blocked: number): RunTrouble {
 const KINDS: readonly FaultKind[] = [
   'entities-failing',
   'suspect',
+  'hot-key',
   'runs-blocked',
   'runs-failing',
   'backups-failing',
@@ -33,6 +34,7 @@ export function workFaults(survey: Survey, runs: TroubledRuns): readonly Fault[]
   return [
     ...survey.nodes.flatMap(failingEntities),
     ...survey.nodes.flatMap(suspects),
+    ...survey.nodes.flatMap(hotKeys),
     ...survey.nodes.flatMap(failingBackups),
     ...stuckCalls(survey),
     ...[...runs].flatMap(([workflow, trouble]) => runFaults(workflow, trouble)),
@@ -56,6 +58,18 @@ function suspects({ parts }: NodeHealth): readonly Fault[] {
       subject,
       cause: `${name} ${isRunning ? 'is running again' : 'is held back'} after ${crashes} crashes in a row`,
       remedy: 'if it is their cause, fix or cancel it',
+    })),
+  )
+}
+
+function hotKeys({ name: node, parts }: NodeHealth): readonly Fault[] {
+  return parts.flatMap(({ kind, name: subject, status }) =>
+    (kind === 'entities' ? (status.hotKeys ?? []) : []).map(({ key, busy }) => ({
+      severity: 'notice',
+      kind: 'hot-key',
+      subject,
+      cause: `the key "${key}" of entities ${subject} takes ${Math.round(100 * busy)} % of the time of ${node}`,
+      remedy: 'divide its work among several keys, because one key cannot use more nodes',
     })),
   )
 }

@@ -59,7 +59,7 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'inMemory' | 'row
   /** Whether this node runs entities. Default true; false for a node that only uses them. */
   readonly runsEntities?: boolean
   /**
-   * The initial number of shards, which are the units of rebalancing. Default 4, but a type with rows in files has one until it is
+   * The minimum number of shards, which are the units of rebalancing. Default 4, but a type with rows in files has one until it is
    * large or uses more nodes. With an engine the default is 16, and the number never changes.
    */
   readonly shards?: number
@@ -67,7 +67,7 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'inMemory' | 'row
   readonly maxShardBytes?: number
   /**
    * True spreads the shards, and so the entities, evenly over the nodes. With false one node runs them all up to 10,000 writes a
-   * second, which batches better. Default: one node runs them all, unless costly handlers saturate its CPU.
+   * second, which batches better. Default: one node runs them all, until the type is busy. It then splits to use all nodes.
    */
   readonly spread?: boolean
   /** How long an idle entity stays in memory. Default 60,000. */

@@ -6,7 +6,7 @@ import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Growth } from '../embedded/host/growth.ts'
 import { host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
-import type { HostListener } from '../embedded/host/protocol.ts'
+import type { HostListener, HostOptions } from '../embedded/host/protocol.ts'
 import { handoverMsAfter } from '../embedded/host/shutdown.ts'
 import { Revisions } from '../embedded/replicas/revisions.ts'
 import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
@@ -35,7 +35,10 @@ import { type Watch, Watches } from './watch/watch.ts'
 import type { WatchRequest } from './watch/watcher.ts'
 
 /** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
-export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
+export interface KeyspaceListener
+  extends LeaderOptions,
+    Pick<HostListener, 'follow' | 'refuse'>,
+    Partial<Pick<HostOptions, 'work'>> {
   readonly kind: JoinedKeyspace['kind']
   /** See `JoinedKeyspace`. Default false. */
   readonly isKept?: boolean
@@ -140,6 +143,12 @@ export function joinKeyspace<V>(
     predecessor: closing.get(name) ?? null,
     shards: options.shards ?? 4,
     startsWithOneShard: listener.startsWithOneShard,
+    asksForShards: options.shards !== undefined && !listener.startsWithOneShard && !isKept,
+    earlierReplicas: [...keyspaces.values()].reduce(
+      (sum, { options }) => sum + options.shards * options.replicate.copies,
+      0,
+    ),
+    work: listener.work ?? (() => []),
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,
     replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,

@@ -60,7 +60,7 @@ export interface KeyspaceOptions {
   readonly rows?: RowStore | 'memory'
   /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
   readonly holdsCopies?: boolean
-  /** The initial number of shards. Default 4, and 16 with an engine, which never changes it. */
+  /** The minimum number of shards. Default 4, and 16 with an engine, which never changes it. */
   readonly shards?: number
   /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
   readonly maxShardBytes?: number

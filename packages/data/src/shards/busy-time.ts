@@ -142,9 +142,10 @@ export class BusyTime {
     const node = this.#node
     const isTurn = kind === 'turn'
     const tookMs = node.take()
+    // One slow call, or a pause of the garbage collector, must not count many times.
+    if (tookMs > SAMPLING * CHEAP_MS) this.#weight = 1
     this.#charge(key, isTurn, this.#weight * (CALL_MS + tookMs))
     if (++this.#timed === SAMPLING) this.#chooseWeight()
-    if (tookMs > SAMPLING * CHEAP_MS) this.#weight = 1
     if (rest === null) return
     const waiting: Waiting = { key, isTurn, sharedMs: node.sharedMs }
     this.#waiting.add(waiting)

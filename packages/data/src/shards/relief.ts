@@ -34,7 +34,7 @@ export const BUSY = 0.7
 const FULL = 0.9
 /** Two nodes must differ by this gap, plus `DEVIATIONS` standard deviations of the measurement. */
 const MIN_GAP = 0.08
-const DEVIATIONS = 5
+const DEVIATIONS = 4
 /** This gap is enough, however few calls were measured. */
 const SURE_GAP = 0.65
 /** Less work is not worth a move. */

@@ -37,6 +37,8 @@ export interface ShardMap {
   readonly release?: StoredRelease
   /** Whether it was created with one shard, and is to get its other first shards by splits. */
   readonly startedWithOneShard?: true
+  /** The option `shards` for which shards were last split. Absent before that; 0.2.0 ignores it. */
+  readonly askedShards?: number
 }
 
 /** The place in which a node runs. Nodes in one zone, or on one machine, may fail together. */

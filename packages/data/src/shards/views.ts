@@ -1,4 +1,5 @@
 // What a node reports to consoles about its keyspaces and entities. All views are plain data. Nodes of older commits leave out the optional fields.
+import type { HotKey } from './busy-time.ts'
 import type { ReleaseStatus } from './status.ts'
 
 /** The report of a node about a keyspace, or about the storage of an entity type. */
@@ -109,6 +110,8 @@ export interface EntitiesView {
   readonly failing?: number
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]
+  /** Absent in 0.2.0. */
+  readonly hotKeys?: readonly HotKey[]
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
 }

@@ -1,4 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import type { Named } from '../../rows/errors.ts'
 import type { RowStore } from '../../rows/table.ts'
 import {
@@ -19,16 +20,37 @@ import { isGettingShards, lacksShards } from './first-shards.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
+import type { Reserve, Usage, UsageRequest } from './node-usage.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { ReleaseRaise } from './release-raise.ts'
-import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
+import { type ShardLoad, SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 import { withLocations } from './topology.ts'
+import { startFirst, weighedMoves } from './weight-balance.ts'
+import { WorkBalance } from './work-balance.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
   /** Null if the rows are in memory. */
   readonly rows: RowStore | null
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
   readonly replaceAfterMs: number
+  /** The number of first replicas of the keyspaces that this node has joined earlier. Those of this one go to the next nodes. */
+  readonly earlierReplicas: number
+}
+
+/** The answer of one node to the controller's poll. */
+export interface Measurement {
+  readonly node: string
+  /** The shards that it leads. */
+  readonly loads: readonly ShardLoad[]
+  /** Null for a node of 0.2.0, and for one that holds no replicas. */
+  readonly usage: Usage | null
+}
+
+/** The controller's requests to all nodes, including its own. */
+export interface Nodes {
+  /** Omits the nodes that do not answer. */
+  readonly measure: (request: UsageRequest) => Promise<readonly Measurement[]>
+  readonly reserve: Reserve
 }
 
 /** Replaces `replaceAfterMs` for a node that has restarted with an empty folder, if it is shorter. */
@@ -46,12 +68,17 @@ export class Controller {
   readonly #options: ControllerOptions
   readonly #log: Logger
   readonly #leaders: LeaderPlacement
+  readonly #work: WorkBalance
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
   /** The replicas that each group last confirmed to this node, by group number. They may have changed since. */
   readonly #settled = new Map<number, string>()
   /** The time since which each node of the map has been offline. */
   readonly #offlineSinceMs = new Map<string, number>()
+  /** See `PlanOptions`. */
+  #pinned: ReadonlyMap<number, string> = new Map()
+  /** Whether a replica should move to an emptier node. */
+  #isUneven = false
   #isPlacing = false
   #isResizing = false
 
@@ -60,6 +87,7 @@ export class Controller {
     this.#options = options
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
+    this.#work = new WorkBalance(system, this.#leaders)
     this.checksums = new Checksums(system, options, log)
     this.release = new ReleaseRaise(system, options.name)
     this.#moves = new Moves(options, log)
@@ -91,35 +119,51 @@ export class Controller {
    * Takes the next step of splits, merges and the placement of leaders. Call it every second on every node.
    *
    * @param leaderOf see `LeaderPlacement.takeOver`
-   * @param loads measures the shards
    */
-  balance(
-    { map, hosts, control }: ClusterView,
-    leaderOf: (shard: number) => string | null,
-    loads: () => Promise<readonly LedShard[]>,
-  ): void {
+  balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
     this.#leaders.takeOver(map, leaderOf).catch((error) => this.#log.debug('retrying a leadership transfer', error))
+    if (control === null) this.#isUneven = false
     if (control === null || this.#isResizing) return
     this.#isResizing = true
-    loads()
-      .then(async (all) => {
-        this.#leaders.observeLoad(map, all)
-        const needsMoreShards =
-          isGettingShards(map, this.#options) ||
-          (lacksShards(map, this.#options) && this.#leavesNodesUnused(map, hosts))
-        await this.#splitMerge.step(control, map, all, needsMoreShards)
-        // A move before the last split would restart entities for nothing.
-        if (!needsMoreShards) await this.#leaders.rebalance(map, all)
-      })
+    this.#balance(control, map, hosts, nodes)
       .catch((error) => this.#log.debug('retrying a step of splits, merges and leader placement', error))
       .finally(() => {
         this.#isResizing = false
       })
   }
 
+  async #balance(control: ControlClient, map: ShardMap, hosts: readonly HostView[], nodes: Nodes): Promise<void> {
+    const leaders = this.#leaders
+    const answers = await nodes.measure({ withCuts: leaders.needsSpread, withWeight: hosts.length > map.terms.copies })
+    const loads = answers.flatMap(({ node, loads }) => loads.map((load): LedShard => ({ ...load, leader: node })))
+    const usages = new Map(answers.flatMap(({ node, usage }) => (usage === null ? [] : [[node, usage] as const])))
+    leaders.observeLoad(map, loads, this.#work.observe(usages))
+    const { isPlacedByLoad, needsSpread } = leaders
+    this.#pinned = new Map(isPlacedByLoad ? loads.map(({ shard, leader }) => [shard, leader]) : [])
+    this.#isUneven = false
+    const needsMoreShards = this.#needsMoreShards(map, hosts)
+    await this.#splitMerge.step(control, map, loads, needsMoreShards, needsSpread ? this.#work.surplus(map) : null)
+    // A move before the last split would restart entities for nothing. And if all nodes are stopping, it would interrupt their jobs.
+    if (needsMoreShards || internalsOf(this.#system).stopPhases.isFinishing) return
+    if (isPlacedByLoad) await this.#work.step(control, map, loads, nodes.reserve)
+    else await leaders.rebalance(map, loads)
+    const targets = new Set(leaders.targets(map))
+    const weights = new Map<string, number>()
+    for (const [node, { weight }] of usages) if (weight !== null && targets.has(node)) weights.set(node, weight)
+    const moves = weighedMoves(map, loads, weights, needsSpread)
+    this.#isUneven = moves.length > 0
+    await startFirst(control, map, moves, nodes.reserve)
+  }
+
+  #needsMoreShards(map: ShardMap, hosts: readonly HostView[]): boolean {
+    if (this.#options.replicate.hasFixedShards === true || !lacksShards(map, this.#options)) return false
+    return isGettingShards(map, this.#options) || this.#leavesNodesUnused(map, hosts)
+  }
+
   /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
   get isBusy(): boolean {
+    if (this.#isUneven) return true
     // A single node counts as recovering after its start, but has no leaders to move.
     return this.hasAbsentNodes || (this.#leaders.isWaiting && this.#system.members.length > 1)
   }
@@ -141,6 +185,8 @@ export class Controller {
     const nowMs = this.#system.clock.now()
     const present = hosts
       .filter(({ isAvailable, version }) => isAvailable && version?.id === map.id)
+      // Unlike ids, uids are the same in all keyspaces.
+      .sort((a, b) => (a.uid < b.uid ? -1 : 1))
       .map(({ node }) => node)
     const named = [...new Set([...map.draining, ...nodesOf(map)])]
     const away = this.#offlineSinceMs
@@ -162,7 +208,12 @@ export class Controller {
     const lost = named.filter(isLost)
     const mayReturn = new Set(lost.filter((node) => hasDisks && !successors.has(node) && !map.draining.includes(node)))
     const needsMajority = this.#options.replicate.neededCopies === undefined
-    return { copies: map.terms.copies, present, lost: new Set(lost), successors, mayReturn, needsMajority }
+    const { copies } = map.terms
+    const order = present.length > copies ? rotated(present, this.#options.earlierReplicas) : present.toSorted()
+    // A new shard has not reported its leader yet.
+    const leaderOf = ({ number, copies }: Shard) => [number, this.#pinned.get(number) ?? copies[0]!.node] as const
+    const pinned = new Map(this.#pinned.size === 0 ? [] : map.shards.map(leaderOf))
+    return { copies, present, order, pinned, lost: new Set(lost), successors, mayReturn, needsMajority }
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
@@ -205,8 +256,11 @@ export class Controller {
     })
     const ranges = shards.map(({ first, number }) => ({ from: first!.from, shard: number }))
     const full = placed({ ...map, shards, ranges, lastNumber: map.lastNumber + shards.length }, options)
+    // Keyspaces on the same nodes take turns with their first leaders.
+    const nodes = options.present.length
+    const laps = nodes > options.copies ? Math.floor(this.#options.earlierReplicas / nodes) : 0
     const founded = (shard: Shard): Shard => {
-      const copies = shard.copies.flatMap(joined)
+      const copies = rotated(shard.copies.flatMap(joined), laps)
       return { ...shard, copies, founders: copies.map(({ id }) => id) }
     }
     return { ...full, shards: full.shards.map(founded), ...(hasOneShard && { startedWithOneShard: true }) }
@@ -235,6 +289,10 @@ export class Controller {
 
 async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<void> {
   await client.ask('write', { epoch: map.epoch, map: next })
+}
+
+function rotated<T>(items: readonly T[], by: number): readonly T[] {
+  return items.map((_, i) => items[(by + i) % items.length]!)
 }
 
 /** The entry of a replica once its group has been reconfigured; none if it was leaving. */
@@ -284,10 +342,10 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
-    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread } = host
+    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread, reportsUsage = false } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
     const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
-    return { node, name, priority, isHealthy, cpu, needsSpread: isUp ? needsSpread : null }
+    return { node, name, priority, isHealthy, cpu, reportsUsage, needsSpread: isUp ? needsSpread : null }
   }
   return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

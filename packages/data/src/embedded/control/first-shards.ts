@@ -11,11 +11,15 @@ export interface FirstShardsOptions {
   readonly shards: number
   /** Whether the keyspace has only one shard until it needs `shards`. */
   readonly startsWithOneShard: boolean
+  /** Whether the program has set `shards`. The number then applies to an existing keyspace too. */
+  readonly asksForShards: boolean
 }
 
-/** Whether the keyspace has started with one shard, and still has fewer than `shards`. */
-export function lacksShards(map: ShardMap, { shards }: FirstShardsOptions): boolean {
-  return map.startedWithOneShard === true && map.ranges.length < shards
+/** Whether the keyspace has fewer than `shards`, because it has started with one, or because that option was raised. */
+export function lacksShards(map: ShardMap, { shards, asksForShards, partition }: FirstShardsOptions): boolean {
+  const count = map.ranges.length
+  if (count === 0 || count >= shards) return false
+  return (map.startedWithOneShard === true || asksForShards) && count < partition.starts(shards).length
 }
 
 /** Whether it gets the other shards whatever its load: the first split is done, or its options have changed to ask for all of them. */

@@ -77,6 +77,8 @@ export interface HostFacts {
   readonly moves: readonly SlowMove[]
   /** Null if its runtime does not measure the load. */
   readonly cpu: CpuLoad | null
+  /** Whether it answers `$usage` and `$reserve`. Absent in 0.2.0. */
+  readonly reportsUsage?: true
   /** Whether the load calls for spread leaders; null unless it is the controller. */
   readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */

@@ -1,15 +1,16 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import type { BusyNode } from '../../shards/relief.ts'
 import { groupName, isMoving, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
 import { drainShards } from './drains.ts'
 import type { ShardLoad } from './split-merge.ts'
-import { type CpuLoad, SpreadNeed } from './spread-need.ts'
+import { type CpuLoad, isInDemand, SpreadNeed } from './spread-need.ts'
 
 export interface LeaderOptions {
   /**
    * `spread`: each node leads the same number of shards. `together`: one node leads them up to a rate of requests, which batches
-   * better. `by-need`: one node leads them unless its CPU is the limit; see `SpreadNeed`.
+   * better. `by-need`: one node leads them unless its CPU is the limit; see `SpreadNeed`. Under such a load, `WorkBalance` takes
+   * over from `spread` and `by-need`.
    */
   readonly leaders: 'spread' | 'together' | 'by-need'
   /**
@@ -38,10 +39,13 @@ export interface Holder {
   readonly cpu: CpuLoad | null
   /** See `HostFacts`. */
   readonly needsSpread: boolean | null
+  readonly reportsUsage: boolean
 }
 
 /** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
 const RECOVERY_MS = 5_000
+/** A new overload first spreads the leaders by count, which needs no measurement. That may take this long. */
+const COUNTING_MS = 15_000
 
 /** The number of shards of each keyspace whose leaders may be spread, by name. */
 const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('spread-shards', () => new Map())
@@ -58,6 +62,7 @@ export class LeaderPlacement {
   readonly #unhealthyMs = new Map<string, number>()
   /** The time at which a move last had to wait for running jobs. */
   #drainingMs = Number.NEGATIVE_INFINITY
+  #countsUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(system: ActorSystem, options: PlacementOptions) {
     this.#system = system
@@ -82,7 +87,18 @@ export class LeaderPlacement {
 
   /** Whether a node is unhealthy or a move waits for jobs, now or recently. */
   get isWaiting(): boolean {
-    return this.#unhealthyMs.size > 0 || this.#system.clock.now() - this.#drainingMs < RECOVERY_MS
+    return this.#unhealthyMs.size > 0 || this.isDraining
+  }
+
+  get isDraining(): boolean {
+    return this.#system.clock.now() - this.#drainingMs < RECOVERY_MS
+  }
+
+  /** Whether `WorkBalance` places the leaders, instead of `rebalance`. */
+  get isPlacedByLoad(): boolean {
+    if (!this.#need.isSpread || this.#options.leaders === 'together') return false
+    const isMeasured = this.#holders.every(({ cpu, reportsUsage }) => cpu !== null && reportsUsage)
+    return isMeasured && this.#system.clock.now() >= this.#countsUntilMs
   }
 
   /** Whether the load has called for spread leaders. */
@@ -101,12 +117,14 @@ export class LeaderPlacement {
   /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
   withFirstLeaders(map: ShardMap): ShardMap {
     if (this.#options.replicate.lead === undefined) return map
+    // In a large cluster, the controller's node would lead a shard of each keyspace.
+    const home = this.#holders.length < 2 * map.terms.copies ? this.#own : undefined
     for (let shards = map.shards; ; ) {
       const loads = shards.map(({ number, copies, founders }): LedShard => {
         const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
         return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
       })
-      const leaders = new Map(this.#moves(map, loads, this.#own).map(({ shard, copy: replica }) => [shard, replica]))
+      const leaders = new Map(this.#moves(map, loads, home).map(({ shard, copy: replica }) => [shard, replica]))
       if (leaders.size === 0) return { ...map, shards }
       shards = shards.map((shard) => {
         const first = leaders.get(shard.number)
@@ -116,9 +134,9 @@ export class LeaderPlacement {
   }
 
   /** Decides whether the load calls for spread leaders. It runs on the controller. */
-  observeLoad(map: ShardMap, loads: readonly LedShard[]): void {
-    if (this.#options.leaders !== 'by-need') return
-    const targets = this.#targets(map)
+  observeLoad(map: ShardMap, loads: readonly LedShard[], nodes: readonly BusyNode[]): void {
+    if (this.#options.leaders === 'together') return
+    const targets = this.targets(map)
     const leaders: CpuLoad[] = []
     const others: CpuLoad[] = []
     for (const { node, cpu } of this.#holders) {
@@ -127,14 +145,17 @@ export class LeaderPlacement {
       else if (targets.includes(node)) others.push(cpu)
     }
     const isUsed = loads.some((load) => work(load) >= MIN_WORK)
-    this.#need.observe(leaders, others, isUsed, this.#system.clock.now())
+    const nowMs = this.#system.clock.now()
+    const wasSpread = this.#need.isSpread
+    this.#need.observe(leaders, others, isUsed, nowMs, isInDemand(nodes, wasSpread))
+    if (this.#need.isSpread && !wasSpread) this.#countsUntilMs = nowMs + COUNTING_MS
   }
 
   /** Makes the next moves. It runs on the controller. */
   async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
-    // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
-    if (internalsOf(this.#system).stopPhases.isFinishing) return
-    return this.#move(map, this.#moves(map, loads))
+    const moves = this.#moves(map, loads)
+    if (moves.length === 0 && isSettled(map, loads)) this.#countsUntilMs = Number.NEGATIVE_INFINITY
+    return this.move(map, moves)
   }
 
   /**
@@ -152,7 +173,7 @@ export class LeaderPlacement {
       const isLedByLower = copies.some(({ id, node }) => id === leaderOf(number) && lower.includes(node))
       return replica !== undefined && isLedByLower ? [{ shard: number, copy: replica.id }] : []
     })
-    return this.#move(map, moves)
+    return this.move(map, moves)
   }
 
   #count(shards: number): void {
@@ -163,7 +184,7 @@ export class LeaderPlacement {
   /** @param home the node on which to gather the leaders. Default: the one that needs the fewest moves */
   #moves(map: ShardMap, loads: readonly LedShard[], home?: string): readonly LeadMove[] {
     const { leaders } = this.#options
-    const targets = this.#targets(map)
+    const targets = this.targets(map)
     if (leaders === 'together') return togetherMoves(map, loads, targets, this.#own)
     if (this.wantsEvenLeaders) return spreadMoves(map, loads, targets)
     return gatherMoves(map, loads, targets, home)
@@ -173,7 +194,7 @@ export class LeaderPlacement {
    * The nodes that may become leaders. Their order continues from the previous keyspace by name, so that the remainders of an
    * uneven division go to different nodes.
    */
-  #targets({ draining }: ShardMap): readonly string[] {
+  targets({ draining }: ShardMap): readonly string[] {
     const highest = Math.max(...this.#holders.map(({ priority }) => priority))
     const nodes = this.#holders
       .filter(({ node, priority }) => priority === highest && !draining.includes(node) && !this.#unhealthyMs.has(node))
@@ -184,7 +205,7 @@ export class LeaderPlacement {
     return nodes.map((_, i) => nodes[(first + i) % nodes.length]!)
   }
 
-  async #move(map: ShardMap, moves: readonly LeadMove[]): Promise<void> {
+  async move(map: ShardMap, moves: readonly LeadMove[]): Promise<void> {
     const { name, replicate } = this.#options
     await Promise.all(
       moves.map(({ shard, copy: replica }) =>

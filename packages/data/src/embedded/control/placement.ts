@@ -29,6 +29,16 @@ export interface PlanOptions {
   readonly mayReturn?: ReadonlySet<string>
   /** Whether the shards need a majority of their replicas, as the shard map does. Default true. */
   readonly needsMajority?: boolean
+  /** The live nodes, in the order in which they get replicas if they are otherwise equal. Default: by id. */
+  readonly order?: readonly string[]
+  /** The leader's node, by shard, if the leaders are placed by load. Those replicas do not move only to even out the counts. */
+  readonly pinned?: ReadonlyMap<number, string>
+}
+
+export interface ReplicaMove {
+  readonly shard: number
+  readonly from: string
+  readonly to: string
 }
 
 /**
@@ -39,7 +49,7 @@ export interface PlanOptions {
  */
 export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   const { copies, present, lost, successors = new Map(), mayReturn = NO_NODES, needsMajority = true } = options
-  const usable = present.filter((node) => !map.draining.includes(node)).sort()
+  const usable = (options.order ?? present.toSorted()).filter((node) => !map.draining.includes(node))
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost, successors)
   let control = placement.repaired(map.control, controlReplicas(placement.nodes), mayReturn)
@@ -51,7 +61,8 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   if (!isRefilling) control = placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {
-    const next = withFirstChanged(shards, (shard) => placement.separated(shard)) ?? placement.balanced(shards)
+    const next =
+      withFirstChanged(shards, (shard) => placement.separated(shard)) ?? placement.balanced(shards, options.pinned)
     if (next === null) break
     shards = next
   }
@@ -70,6 +81,44 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   if (isSame && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
   const next = { ...map, control, shards, draining, lastNumber: placement.lastNumber }
   return unreplaced.length + before.length === 0 ? next : { ...next, unreplaced }
+}
+
+/**
+ * The nodes for a new shard that takes rows from `source`, with `leader` first.
+ *
+ * @returns null if those rows would have fewer replicas than now, or replicas that share more zones or machines
+ */
+export function nodesBeside(
+  map: ShardMap,
+  source: number,
+  leader: string,
+  healthy: readonly string[],
+): readonly string[] | null {
+  const before = map.shards.find(({ number }) => number === source)?.copies.filter(({ isLeaving }) => !isLeaving)
+  if (before === undefined || map.draining.includes(leader)) return null
+  const usable = healthy.filter((node) => !map.draining.includes(node))
+  const first: Group = { number: source, founders: [], copies: [{ node: leader, id: '' }] }
+  const { copies } = new Placement(map, usable).repaired(first, map.terms.copies, NO_NODES)
+  const topology = new Topology(map)
+  const overlapOf = (all: readonly Replica[]): number =>
+    all.reduce((sum, { node }) => sum + topology.overlap(node, without(all, node)), 0)
+  return copies.length < before.length || overlapOf(copies) > overlapOf(before) ? null : copies.map(({ node }) => node)
+}
+
+/** The moves of single replicas that `placed` would not undo. */
+export function replicaMoves(map: ShardMap, usable: readonly string[]): readonly ReplicaMove[] {
+  const placement = new Placement(map, usable)
+  return map.shards.flatMap(({ number: shard, copies }) =>
+    copies.flatMap(({ node: from }) =>
+      usable.filter((to) => placement.staysEven(copies, from, to)).map((to) => ({ shard, from, to })),
+    ),
+  )
+}
+
+export function withMove(map: ShardMap, { shard: number, from, to }: ReplicaMove): ShardMap {
+  const placement = new Placement(map, [])
+  const shards = map.shards.map((shard) => (shard.number === number ? placement.moved(shard, from, to) : shard))
+  return { ...map, shards, lastNumber: placement.lastNumber }
 }
 
 /** The number of replicas of the shard map. */
@@ -104,8 +153,8 @@ class Placement {
   constructor(
     map: ShardMap,
     usable: readonly string[],
-    lost: ReadonlySet<string>,
-    successors: ReadonlyMap<string, string>,
+    lost: ReadonlySet<string> = NO_NODES,
+    successors: ReadonlyMap<string, string> = new Map(),
   ) {
     const { control, shards, lastNumber, draining } = map
     this.lastNumber = lastNumber
@@ -170,7 +219,7 @@ class Placement {
     if (copies.some(({ node, isJoining, isLeaving }) => isJoining || isLeaving || !this.#load.has(node))) return group
     for (const { node: from } of this.#worstFirst(copies)) {
       const to = this.#best(without(copies, from), copies)
-      if (to !== undefined && this.#overlapChange(copies, from, to) < 0) return this.#moved(group, from, to)
+      if (to !== undefined && this.#overlapChange(copies, from, to) < 0) return this.moved(group, from, to)
     }
     return group
   }
@@ -180,15 +229,21 @@ class Placement {
    *
    * @returns null if there is no such move
    */
-  balanced(shards: readonly Shard[]): readonly Shard[] | null {
+  balanced(shards: readonly Shard[], pinned: PlanOptions['pinned']): readonly Shard[] | null {
     const byLoad = [...this.#usable].sort((a, b) => this.#loadOf(a) - this.#loadOf(b))
     for (const from of byLoad.toReversed())
       for (const to of byLoad) {
         if (this.#loadOf(from) - this.#loadOf(to) < 2) break
-        const at = shards.findIndex(({ copies }) => this.#canMove(copies, from, to))
-        if (at !== -1) return shards.with(at, this.#moved(shards[at]!, from, to))
+        const at = shards.findIndex(
+          ({ number, copies }) => pinned?.get(number) !== from && this.#canMove(copies, from, to),
+        )
+        if (at !== -1) return shards.with(at, this.moved(shards[at]!, from, to))
       }
     return null
+  }
+
+  staysEven(copies: readonly Replica[], from: string, to: string): boolean {
+    return this.#loadOf(from) > this.#loadOf(to) && this.#canMove(copies, from, to)
   }
 
   #canMove(copies: readonly Replica[], from: string, to: string): boolean {
@@ -204,7 +259,7 @@ class Placement {
     return this.#topology.overlap(to, others) - this.#topology.overlap(from, others)
   }
 
-  #moved<G extends Group>(group: G, from: string, to: string): G {
+  moved<G extends Group>(group: G, from: string, to: string): G {
     this.#count(from, -1)
     this.#count(to, 1)
     const copies = group.copies.map((replica) => (replica.node === from ? leaving(replica) : replica))

@@ -1,6 +1,8 @@
 import type { ActorSystem, Ref } from '@troupe/core'
+import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { RowsClient } from '../../shards/group-client.ts'
+import type { Relief } from '../../shards/relief.ts'
 import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
@@ -9,8 +11,7 @@ import { drainShards } from './drains.ts'
 import { type FirstShardsOptions, firstSplits, lacksShards } from './first-shards.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
-export interface SplitMergeOptions extends ResizeLimits, FirstShardsOptions {
-  readonly name: string
+export interface SplitMergeOptions extends Named, ResizeLimits, FirstShardsOptions {
   readonly replicate: Replication
 }
 
@@ -35,6 +36,7 @@ export class SplitMerge {
   /** The numbers of the transfers that this node is working on. */
   readonly #running = new Set<number>()
   readonly #failed: (source: number, error: unknown) => void
+  #hasWarned = false
 
   /** @param failed called when a transfer was interrupted. The next step resumes it */
   constructor(system: ActorSystem, options: SplitMergeOptions, failed: (source: number, error: unknown) => void) {
@@ -46,15 +48,21 @@ export class SplitMerge {
   /**
    * Takes the next step. Call it repeatedly.
    *
-   * @param needsMoreShards whether a keyspace that has started with one shard needs the others, whatever its size
+   * @param needsMoreShards whether a keyspace that lacks shards needs them, whatever its size
+   * @param surplus the only shards that may merge into a neighbour; null for all
    */
   async step(
     control: ControlClient,
     map: ShardMap,
     loads: readonly ShardLoad[],
     needsMoreShards: boolean,
+    surplus: ReadonlySet<number> | null,
   ): Promise<void> {
-    if (this.#options.replicate.hasFixedShards === true) return
+    if (this.#options.replicate.hasFixedShards === true)
+      return this.#warnOfCount(
+        map,
+        'its replication strategy cannot split or merge shards; to change their number, copy the rows to a new keyspace',
+      )
     for (const transfer of map.transfers) this.#resume(control, map, transfer)
     // The rows of a rebalancing replica would be copied twice.
     const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
@@ -75,8 +83,19 @@ export class SplitMerge {
     }
     const large = toSplit(map, known.filter(mayDivide), this.#options)
     if (large.length > 0) return this.#split(control, map, large)
-    const merge = map.transfers.length > 0 ? null : toMerge(map, known, this.#options)
-    if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
+    if (map.transfers.length > 0) return
+    const merge = toMerge(map, known, this.#options, surplus)
+    if (merge !== null) return changeMap(control, (latest) => mergeStarted(latest, ...merge))
+    const asked = map.askedShards ?? map.shards.filter(({ first }) => first !== null).length
+    if (asked > this.#options.shards && known.length === map.shards.length)
+      this.#warnOfCount(map, 'they are too large or too busy to merge; they will merge when that changes')
+  }
+
+  #warnOfCount({ shards: { length } }: ShardMap, why: string): void {
+    const { shards, asksForShards, partition } = this.#options
+    if (this.#hasWarned || !asksForShards || length === 0 || length === shards || partition.isOrdered) return
+    this.#hasWarned = true
+    this.#system.log.warn(`${titleOf(this.#options)} has ${length} shards although "shards" is ${shards}: ${why}`)
   }
 
   /** @param loads of the shards that take part in no transfer */
@@ -84,7 +103,10 @@ export class SplitMerge {
     if (loads.some(({ isRestoring }) => isRestoring)) return
     const splits = firstSplits(map, this.#options).filter(({ shard }) => loads.some((load) => load.shard === shard))
     if (splits.length === 0) return
-    await changeMap(control, (latest) => splits.reduce((next, { shard, at }) => splitStarted(next, shard, at), latest))
+    await changeMap(control, (latest) => {
+      const started = splits.reduce((next, { shard, at }) => splitStarted(next, shard, at), latest)
+      return started === latest ? latest : { ...started, askedShards: this.#options.shards }
+    })
   }
 
   async #split(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
@@ -141,7 +163,7 @@ export class SplitMerge {
   }
 }
 
-function isTransferring({ transfers }: Pick<ShardMap, 'transfers'>, shard: number): boolean {
+export function isTransferring({ transfers }: Pick<ShardMap, 'transfers'>, shard: number): boolean {
   return transfers.some(({ source, target }) => source === shard || target === shard)
 }
 
@@ -189,15 +211,18 @@ function toSplit(map: ShardMap, loads: readonly ShardLoad[], limits: ResizeLimit
 function toMerge(
   { ranges, shards }: ShardMap,
   loads: readonly ShardLoad[],
-  limits: ResizeLimits,
+  limits: SplitMergeOptions,
+  surplus: ReadonlySet<number> | null,
 ): readonly [source: number, target: number] | null {
   if (shards.length <= limits.shards) return null
   const loadOf = new Map(loads.map((load) => [load.shard, load]))
-  for (const [i, { shard }] of ranges.entries()) {
-    const next = ranges[i + 1]?.shard
+  // The bounds of the first shards go last, so that the remaining shards are of equal size.
+  const starts = new Set(limits.partition.starts(limits.shards))
+  const bounds = ranges.slice(1).map(({ from, shard: next }, i) => ({ from, shard: ranges[i]!.shard, next }))
+  for (const { shard, next } of bounds.sort((a, b) => Number(starts.has(a.from)) - Number(starts.has(b.from)))) {
     const a = loadOf.get(shard)
-    const b = loadOf.get(next ?? -1)
-    if (next === undefined || next === shard || a === undefined || b === undefined) continue
+    const b = loadOf.get(next)
+    if (surplus?.has(next) === false || next === shard || a === undefined || b === undefined) continue
     const isSmall =
       a.bytes + b.bytes < SMALL * limits.bytes && a.writesPerSecond + b.writesPerSecond < SMALL * limits.writesPerSecond
     if (isSmall) return [next, shard]
@@ -210,13 +235,30 @@ function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
   const span = spanOf(map, number, at)
   const shard = map.shards.find((one) => one.number === number)
   if (span === null || shard === undefined || isTransferring(map, number)) return map
+  const nodes = shard.copies.filter(({ isLeaving }) => isLeaving !== true).map(({ node }) => node)
+  return withNewShard(map, number, span, nodes)
+}
+
+/** Starts transferring a part of a shard, or all of it, to a new shard on some nodes. The first one becomes its leader. */
+export function handoverStarted(
+  map: ShardMap,
+  number: number,
+  part: Relief['part'],
+  nodes: readonly string[],
+): ShardMap {
+  const range = map.ranges.find(({ shard }) => shard === number)
+  if (range === undefined || part?.at === range.from || isTransferring(map, number)) return map
+  const rest = spanOf(map, number, part?.at ?? range.from)
+  if (rest === null) return map
+  return withNewShard(map, number, part?.side === 'before' ? { from: range.from, to: part.at } : rest, nodes)
+}
+
+function withNewShard(map: ShardMap, source: number, span: Span, nodes: readonly string[]): ShardMap {
   const target = map.lastNumber + 1
-  const copies = shard.copies
-    .filter(({ isLeaving }) => isLeaving !== true)
-    .map(({ node }, i) => ({ node, id: replicaId(node, target + 1 + i) }))
+  const copies = nodes.map((node, i) => ({ node, id: replicaId(node, target + 1 + i) }))
   const lastNumber = target + copies.length + 1
   const created = { number: target, founders: copies.map(({ id }) => id), copies, first: null }
-  const transfer: SpanTransfer = { transfer: lastNumber, span, source: number, target }
+  const transfer: SpanTransfer = { transfer: lastNumber, span, source, target }
   return { ...map, lastNumber, shards: [...map.shards, created], transfers: [...map.transfers, transfer] }
 }
 

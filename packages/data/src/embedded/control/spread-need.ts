@@ -1,5 +1,6 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import { backoffMs } from '@troupe/core/internal'
+import { BUSY, type BusyNode, callMsOf, callsOf, handlersOf } from '../../shards/relief.ts'
 
 /** The load of a node's event loop, over the last second or more. */
 export interface CpuLoad {
@@ -16,6 +17,10 @@ const SATURATED = 0.8
  * `npm run bench -- entities --only=saved,busy`, a message takes about 0.015 ms, and 0.36 ms with busy handlers.
  */
 const COSTLY_MESSAGE_MS = 0.1
+const COSTLY_CALL_MS = 1
+/** From this number of nodes, a type with this many calls a second is spread. Fewer nodes would each still replicate most writes. */
+const MANY_NODES = 6
+const MANY_CALLS = 400
 /** Another node has room for more work if it is less busy by this share. */
 const ROOM = 0.25
 /** A shorter overload is a burst, and ends before a move would pay off. */
@@ -51,10 +56,17 @@ export class SpreadNeed {
    * @param leaders the nodes that lead shards
    * @param others the other nodes that could
    * @param isUsed whether the keyspace gets requests; otherwise something else keeps the nodes busy
+   * @param isInDemand whether its own handlers call for more nodes; see `isInDemand`
    */
-  observe(leaders: readonly CpuLoad[], others: readonly CpuLoad[], isUsed: boolean, nowMs: number): void {
-    const isMisplaced = this.#isSpread ? !isUsed || fitOnOneNode(leaders) : isUsed && isOverloaded(leaders, others)
-    if (!isMisplaced) {
+  observe(
+    leaders: readonly CpuLoad[],
+    others: readonly CpuLoad[],
+    isUsed: boolean,
+    nowMs: number,
+    isInDemand = false,
+  ): void {
+    const isHeavy = this.#isSpread ? !fitOnOneNode(leaders) : isOverloaded(leaders, others)
+    if ((isInDemand || (isUsed && isHeavy)) === this.#isSpread) {
       this.#sinceMs = null
       return
     }
@@ -65,6 +77,13 @@ export class SpreadNeed {
     else this.#calmMs = MIN_CALM_MS
     this.follow(!this.#isSpread)
   }
+}
+
+/** Whether the handlers of a type fill a node, or get so many calls that a large cluster should share them. */
+export function isInDemand(nodes: readonly BusyNode[], isSpread: boolean): boolean {
+  const calls = nodes.reduce((sum, node) => sum + callsOf(node), 0)
+  if (nodes.length >= MANY_NODES && calls >= (isSpread ? MANY_CALLS / 2 : MANY_CALLS)) return true
+  return nodes.length > 1 && nodes.some((node) => handlersOf(node) >= BUSY && callMsOf(node) >= COSTLY_CALL_MS)
 }
 
 function isOverloaded(leaders: readonly CpuLoad[], others: readonly CpuLoad[]): boolean {

@@ -3,6 +3,7 @@ import { groupName } from '../../shards/shard-map.ts'
 import { Bootstrap } from '../control/bootstrap.ts'
 import { ControlledViews, MapEditor } from '../control/control-group.ts'
 import { Controller } from '../control/controller.ts'
+import { KeyspaceUsage } from '../control/node-usage.ts'
 import { Feeds } from '../replicas/feeds.ts'
 import { Replicas } from '../replicas/replicas.ts'
 import { Identity } from './identity/identity.ts'
@@ -28,6 +29,7 @@ export class HostNode {
   readonly feeds: Feeds
   readonly bootstrap: Bootstrap
   readonly controller: Controller
+  readonly usage: KeyspaceUsage
   readonly report: HostReport
   /** Null until the node is about to stop. */
   shutdown: Shutdown | null = null
@@ -57,6 +59,8 @@ export class HostNode {
     this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)
     this.bootstrap = new Bootstrap(system, options, options.disk !== null, ctx.log)
     this.controller = new Controller(system, options, ctx.log)
+    const isLoading = (): boolean => ['loading', 'waiting'].includes(this.identity.standing) || this.replicas.isStarting
+    this.usage = new KeyspaceUsage(system, () => (isLoading() ? null : this.replicas.held), options.work)
     this.report = new HostReport(system, options, this)
     options.growth.view = () => ({ map: this.map.latest, hosts: this.report.hosts })
     const replicas = `${ctx.self.path}/copy-`
@@ -67,6 +71,7 @@ export class HostNode {
   }
 
   async close(): Promise<void> {
+    this.usage.close()
     await this.identity.section?.close()
   }
 }

@@ -15,6 +15,7 @@ import { type ShardMap, withDraining } from '../../shards/shard-map.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { changeMap } from '../control/control-group.ts'
+import { cpuLoadOf } from '../control/spread-need.ts'
 import { Admission } from './admission.ts'
 import { compactor } from './compaction/compactor.ts'
 import { HostNode } from './host-node.ts'
@@ -97,6 +98,8 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         },
         $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
+        $usage: (request) => ({ loads: node.replicas.loads, usage: node.usage.read(request), cpu: cpuLoadOf(system) }),
+        $reserve: (reservation) => node.usage.reserve(reservation),
         $digest: ({ shard, round }) => replyWith(ctx, node.replicas.digest(shard, round)),
         $changes: (request) => node.feeds.changes(request),
         $rows: (request) => node.feeds.rows(request),

@@ -3,8 +3,9 @@ import { withLag } from '@troupe/core/internal'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { isOutdatedHost } from '../../shards/versions.ts'
+import type { Measurement } from '../control/controller.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
-import type { LedShard } from '../control/leader-placement.ts'
+import type { Reservation, Usage, UsageRequest } from '../control/node-usage.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { FeedMessages } from '../replicas/feeds.ts'
 
@@ -15,6 +16,9 @@ export interface HostMessages extends FeedMessages {
   $map: (map: ShardMap) => void
   /** The load of the shards that the receiver leads. */
   $loads: () => readonly ShardLoad[]
+  /** The same, with the usage of its node. */
+  $usage: (request: UsageRequest) => Pick<HostFacts, 'cpu'> & Pick<Measurement, 'loads'> & { readonly usage: Usage }
+  $reserve: (reservation: Reservation) => boolean
   /** The sender has work or a problem: see `Quiescence`. */
   $wake: () => void
   /** See `ReadDigest`. */
@@ -114,11 +118,22 @@ export class Peers {
     return answered
   }
 
-  /** The loads of the shards that other nodes lead. Unresponsive hosts are omitted. */
-  async loads(): Promise<readonly LedShard[]> {
-    const ask = async ({ node, ref }: KnownHost): Promise<readonly LedShard[]> =>
-      (await ref.ask('$loads').catch(() => [])).map((load) => ({ ...load, leader: node }))
-    return (await Promise.all(this.known.map(ask))).flat()
+  /** Polls the other nodes for the controller. Unresponsive hosts are omitted. */
+  async measure(request: UsageRequest): Promise<readonly Measurement[]> {
+    const ask = async ({ node, ref, reportsUsage, holdsCopies }: KnownHost): Promise<Measurement> => {
+      if (!reportsUsage || !holdsCopies) return { node, loads: await ref.ask('$loads'), usage: null }
+      const { loads, usage, cpu } = await ref.ask('$usage', request)
+      // The rotation of `ask` takes a second for each node.
+      const host = this.#known.get(ref.id)
+      if (host !== undefined && host.cpu?.busy !== cpu?.busy) this.#known.set(ref.id, { ...host, cpu })
+      return { node, loads, usage }
+    }
+    return (await Promise.all(this.known.map((host) => ask(host).catch(() => [])))).flat()
+  }
+
+  async reserve(node: string, reservation: Reservation): Promise<boolean> {
+    const host = this.known.find((one) => one.node === node && one.reportsUsage && this.#connected.has(one.ref.id))
+    return (await host?.ref.ask('$reserve', reservation).catch(() => false)) ?? false
   }
 
   async digest(node: string, shard: number, round: string): Promise<Digest | null> {

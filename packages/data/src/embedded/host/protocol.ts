@@ -1,4 +1,5 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
+import type { ShardWork } from '../../shards/busy-time.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import type { Rival } from '../../shards/storage.ts'
@@ -56,6 +57,8 @@ export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
   readonly zone: string | null
   readonly growth: Growth
+  /** See `ShardListener.work`. */
+  readonly work: (withCuts: boolean) => readonly ShardWork[]
   /** Resolves when an earlier host of this keyspace on this node has released the folder; null if there was none. */
   readonly predecessor: Promise<unknown> | null
 }

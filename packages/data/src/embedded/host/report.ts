@@ -67,6 +67,7 @@ export class HostReport {
       diskShortage: this.#diskSpace?.shortage ?? null,
       moves: controller.slowMoves,
       cpu: cpuLoadOf(this.#system),
+      reportsUsage: true,
       needsSpread: replicas.leads(0) ? controller.needsSpread : null,
       version: versionOf(map.saved),
       // Last, because V8 is slow to add properties to a spread object.
@@ -102,7 +103,13 @@ export class HostReport {
     const arriving = hosts.filter((host) => host.isArriving && !isDisconnected(host)).length
     const status = statusOf(map, replicate, present, new Map(map?.names), waitingFor, arriving)
     // Replicas move only after these splits, and an operator must not take the rebalancing for finished before.
-    const splitting = latest !== null && isGettingShards(latest, this.#options) ? 1 : 0
+    // A raised `shards` does not count: it waits until a rolling update has reached the controller.
+    const splitting =
+      latest?.startedWithOneShard === true &&
+      latest.ranges.length < (latest.askedShards ?? Infinity) &&
+      isGettingShards(latest, this.#options)
+        ? 1
+        : 0
     const { holdsCopies, disk } = this.#options
     return {
       ...status,

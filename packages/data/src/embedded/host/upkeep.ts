@@ -4,8 +4,8 @@ import { titleOf } from '../../rows/errors.ts'
 import { type Group, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { POLL_MS } from '../../time/quiescence.ts'
 import type { ClusterView } from '../control/control-group.ts'
+import type { Nodes } from '../control/controller.ts'
 import { type HostView, versionOf } from '../control/hosts.ts'
-import type { LedShard } from '../control/leader-placement.ts'
 import { termsOf } from '../replication/replication.ts'
 import type { Admission } from './admission.ts'
 import { Compaction } from './compaction/compaction.ts'
@@ -109,11 +109,7 @@ export class Upkeep {
     void replicas.checkLag(system, map.latest, new Set(present.map(({ node }) => node)))
     if (options.diskMeter?.isStalled === true)
       this.#resign(map.latest).catch((error) => ctx.log.debug('retrying a leadership transfer', error))
-    const loads = async (): Promise<readonly LedShard[]> => [
-      ...replicas.loads.map((load) => ({ ...load, leader: identity.node })),
-      ...(await peers.loads()),
-    ]
-    controller.balance(this.#clusterView(map.latest, report.hosts), (shard) => replicas.leaderOf(shard), loads)
+    controller.balance(this.#clusterView(map.latest, report.hosts), (shard) => replicas.leaderOf(shard), this.#nodes)
     const current = (): ClusterView | null => (map.latest === null ? null : this.#clusterView(map.latest, report.hosts))
     const difference = controller.checksums.check(current, (node, shard, round) =>
       node === identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
@@ -122,6 +118,18 @@ export class Upkeep {
     this.#reportDisputes(map.latest)
     if (report.isShortOfDisk && identity.section !== null) system.extension(compactor).makeRoom(identity.section.folder)
     if ((this.#compaction?.progress ?? 0) >= 1) system.extension(compactor).schedule()
+  }
+
+  get #nodes(): Nodes {
+    const { identity, replicas, usage, peers } = this.#node
+    return {
+      measure: async (request) => [
+        { node: identity.node, loads: replicas.loads, usage: usage.read(request) },
+        ...(await peers.measure(request)),
+      ],
+      reserve: async (node, reservation) =>
+        node === identity.node ? usage.reserve(reservation) : peers.reserve(node, reservation),
+    }
   }
 
   #reportDisputes(map: ShardMap): void {

@@ -16,6 +16,7 @@ import type { DiskNeed } from '../capacity/disk-space.ts'
 import { type Footprint, footprintOf, sumOf } from '../capacity/footprint.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { LaggingReplica } from '../control/hosts.ts'
+import type { HeldReplica } from '../control/node-usage.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { Reason } from '../folder/aside.ts'
 import { sourceOf } from '../folder/repairs.ts'
@@ -116,6 +117,8 @@ export class Replicas {
   readonly #memoryLogs = new Map<string, RaftStorage>()
   /** Why a removed replica may have the only copy of a write, by file, until it is set aside. */
   readonly #doubts = new Map<string, Reason>()
+  /** The replicas of shards that the latest map has on this node, without the leaving ones. */
+  #staying: Omit<HeldReplica, 'bytes'>[] = []
   #handOvers = 0
   /** Whether rows or leaders have changed since the last call of `hasWork`. */
   #hasChanged = false
@@ -149,6 +152,11 @@ export class Replicas {
   get footprint(): Footprint {
     const machines = [...this.#running.values()].flatMap(({ machine }) => machine ?? [])
     return sumOf(machines.map((machine) => footprintOf(machine, this.#options)))
+  }
+
+  get held(): readonly HeldReplica[] {
+    const bytesOf = (shard: number): number => this.#running.get(shard)?.machine?.size.bytes ?? 0
+    return this.#staying.map(({ shard, isJoining }) => ({ shard, isJoining, bytes: bytesOf(shard) }))
   }
 
   get diskNeed(): DiskNeed {
@@ -203,6 +211,7 @@ export class Replicas {
   follow(map: ShardMap | null, node: string): void {
     const groups = map === null ? [] : groupsOf(map)
     const wanted = new Set<string>()
+    this.#staying = []
     for (const group of groups) {
       const replica = group.copies.find((one) => one.node === node)
       if (replica === undefined || map === null) continue
@@ -211,6 +220,7 @@ export class Replicas {
       const running = this.#running.get(group.number)!
       if (running.id === replica.id && replica.isJoining !== true) running.joined()
       if (group.number === 0) running.lag?.changed()
+      else if (!replica.isLeaving) this.#staying.push({ shard: group.number, isJoining: replica.isJoining === true })
     }
     for (const running of this.#running.values()) {
       if (running.state === 'ending' || wanted.has(running.file)) continue

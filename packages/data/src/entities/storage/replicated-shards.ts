@@ -89,6 +89,7 @@ export class ReplicatedShards implements Shards {
           else this.#led.delete(shard)
           this.#listener?.assigned(shard, isLeading)
         },
+        work: (withCuts) => this.#listener?.work?.(withCuts) ?? [],
         leaders: leadersOf(spread),
         // The same as in the previous release, so that neither takes the leadership from the other.
         priority: 1,
