@@ -16,13 +16,14 @@ import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
 import { type Rushed, type RushState, rushOf } from '../checks/rush.ts'
 import { resolving } from '../faults/addresses.ts'
-import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { placementOf, reportWork, withChangingLoad } from '../faults/cpu-load.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
 export interface Counter extends Rushed {
   add: (name: string) => number
   count: () => number
+  work: (busyMs: number) => void
   names: (after: number) => readonly { readonly key: number; readonly value: string }[]
   block: (task: Task) => void
   start: (task: Task) => void
@@ -98,6 +99,7 @@ function counter(node: SimulatedNode, day: Day, perform: (task: Task) => Promise
       },
       count: query(() => state.count),
       names: query((after) => names.list({ start: after + 1, limit: 200 })),
+      work: query((busyMs) => reportWork(node, busyMs)),
       block: (task) => blockOnce(node, day, task),
       rush: (ticket) => node.outside(rushOf).handle(node, state, ticket),
       start: (task) => ctx.job('perform', task, { attempts: ATTEMPTS }),

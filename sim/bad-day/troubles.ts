@@ -95,6 +95,19 @@ const TROUBLES: Readonly<Record<string, (scene: Scene) => void | Promise<void>>>
       )
   },
 
+  /** Costly handlers fill more than two nodes for the rest of the day, so the counters split by load. */
+  async surge({ world, day, random }) {
+    while (world.nowMs < DURATION_MS) {
+      const counters = [...world.nodes.keys()].flatMap((name) => day.services.get(name) ?? [])[0]?.counters
+      const key = oneOf(random, KEYS)
+      if (counters !== undefined) {
+        ignore(day.increment(key, (name) => counters.get(key).ask('add', name, PATIENT)))
+        for (const busy of [key, `idle ${random.below(60)}`]) ignore(counters.get(busy).ask('work', 400, PATIENT))
+      }
+      await world.sleep(300)
+    }
+  },
+
   largeWrites({ services: { notes }, random }) {
     for (let i = 0; i < 3; i++) ignore(notes.put(`album ${i}`, 'x'.repeat(100_000 + random.below(900_000)), PATIENT))
   },

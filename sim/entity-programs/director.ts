@@ -15,7 +15,7 @@ import { entities as clientEntities, type FollowedRef } from '@troupe/data/clien
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
 import { type Rushed, type RushState, rushOf } from '../checks/rush.ts'
-import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
+import { reportWork, spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { withIdleLinks } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { type Interpreted, interpreter, PAGE, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
@@ -23,7 +23,18 @@ import { type Answer, type Journal, journalOf, type Listing, type Subscription, 
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
 import { Plain } from './neighbours.ts'
-import { ADDED, FAULTS, has, keysOf, keysOfPart, type Part, type Program, SPLIT_BYTES, settingOf } from './program.ts'
+import {
+  ADDED,
+  FAULTS,
+  has,
+  keysOf,
+  keysOfPart,
+  type Part,
+  type Program,
+  SURGE_GAP_MS,
+  SPLIT_BYTES,
+  settingOf,
+} from './program.ts'
 
 interface Written {
   readonly writes: readonly number[]
@@ -84,7 +95,8 @@ function joinEntities(node: SimulatedNode): void {
     const message = event.type === 'dead-letter' ? messages[(event.payload as Payload | undefined)?.id ?? -1] : null
     if (message) message.isDeadLetter = true
   })
-  const surroundings = { system, journal, version: Number(node.version), plain, stopped }
+  const work = (): void => reportWork(node, has(program, 'surge') ? 2 * SURGE_GAP_MS : 0)
+  const surroundings = { system, journal, version: Number(node.version), plain, stopped, work }
   const replicas = {
     ...spreadOf(node),
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
@@ -158,6 +170,7 @@ export class Director {
     for (const line of program) {
       if (line.op === 'wait') await this.#world.sleep(line.n!)
       else if (line.op === 'stream' || line.op === 'split') running.push(this.#series(line))
+      else if (line.op === 'surge') running.push(this.#surge(line))
       else if (has([line], ...FAULTS)) running.push(this.#fault(line))
       else if (line.to !== undefined) this.#call(line, line.to)
     }
@@ -338,6 +351,14 @@ export class Director {
     for (const [i, key] of keys.entries()) {
       this.#call({ ...line, op: 'stream' }, key)
       await this.#world.sleep(line.op === 'split' ? 1 : 1 + i * i)
+    }
+  }
+
+  async #surge(line: Part): Promise<void> {
+    const keys = keysOfPart(line)
+    for (let i = 0; i < line.n!; i++) {
+      this.#call({ ...line, op: 'stream' }, keys[i % keys.length]!)
+      await this.#world.sleep(SURGE_GAP_MS)
     }
   }
 

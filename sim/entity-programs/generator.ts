@@ -238,5 +238,10 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
     const pause: Part = { op: 'wait', n: 200 * random.below(15) }
     program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys), body }, pause)
   }
+  if (chance(10)) {
+    const surge: Part = { op: 'surge', to: pick(keys), n: 60, body: [{ op: 'write' }] }
+    // The next lines run at about the time of the first split by load.
+    program.splice(random.below(program.length), 0, surge, { op: 'wait', n: 7_000 + 100 * random.below(20) })
+  }
   return program
 }

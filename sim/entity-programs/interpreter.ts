@@ -59,6 +59,8 @@ export interface Surroundings {
   readonly version: number
   readonly plain: Ref<Interpreted>
   readonly stopped: Ref<Interpreted>
+  /** Reports the busy time of a handler. */
+  readonly work: () => void
 }
 
 interface State {
@@ -182,6 +184,7 @@ class Life {
       if (!this.#neighbours.areChildrenListed) notice('E12 An entity is an actor: the list of children is wrong')
       if (message.isCancelled && message.turns.length === 1)
         notice('E12 An entity is an actor: a notice follows unwatch')
+      this.#node.work()
       return this.#handle(turn)
     }
     const tick = (name: keyof typeof PERIODS) => () =>

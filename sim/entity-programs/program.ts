@@ -36,6 +36,7 @@ export const FAULTS = [
   'drain',
   'update',
   'split',
+  'surge',
   'break set-up',
   'database outage',
   'database lost-answers',
@@ -155,10 +156,13 @@ export const ADDED = 'added/a'
 /** The size of a shard in a program with a split. */
 export const SPLIT_BYTES = 40_000
 
+/** A surge sends `n` asks at this interval. Each handler of such a program reports twice that time, so shards split by load. */
+export const SURGE_GAP_MS = 200
+
 /** A split asks enough keys for their states to exceed the size of a shard. Shards merge again when those are forgotten. */
 export function keysOfPart({ op, to }: Part): string[] {
   if (to === undefined) return []
-  return op === 'split' ? Array.from({ length: 12 }, (_, i) => `${to}${i}`) : [to]
+  return op === 'split' || op === 'surge' ? Array.from({ length: 12 }, (_, i) => `${to}${i}`) : [to]
 }
 
 /** Whether the set-up of an entity declares cron alarms. With the many keys of a split, they would make a run slow. */

@@ -6,11 +6,19 @@ const MAX_BUSY_MS = 12_000
 const MAX_FIRST_IDLE_MS = 4_000
 const MAX_IDLE_MS = 120_000
 
+const reportedMs = new WeakMap<SimulatedNode, number>()
+
+/** Makes the running handler look costly to `withChangingLoad`, so that a few requests a second split its shard. */
+export function reportWork(node: SimulatedNode, ms: number): void {
+  reportedMs.set(node, (reportedMs.get(node) ?? 0) + ms)
+}
+
 /**
  * The runtime of a node whose CPU is saturated now and then, which moves the leaders of entities that are spread by need. Only the
  * reported load changes: handlers still take no virtual time.
  */
-export function withChangingLoad({ runtime, random }: SimulatedNode): Runtime {
+export function withChangingLoad(node: SimulatedNode): Runtime {
+  const { runtime, random } = node
   const { clock } = runtime
   const dice = random.stream('cpu load')
   let untilMs = clock.now() + dice.below(MAX_FIRST_IDLE_MS)
@@ -29,7 +37,7 @@ export function withChangingLoad({ runtime, random }: SimulatedNode): Runtime {
       untilMs += dice.below(isBusy ? MAX_BUSY_MS : MAX_IDLE_MS)
     }
     advance(nowMs)
-    return totalMs
+    return totalMs + (reportedMs.get(node) ?? 0)
   }
   return { ...runtime, clock: { now: () => clock.now(), wall: () => clock.wall(), busyMs } }
 }
