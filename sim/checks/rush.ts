@@ -42,7 +42,7 @@ export class Rush {
       const options = { timeoutMs: TIMEOUT_MS, ...(i % 5 === 0 && { id: `rush ${number}` }) }
       ask({ sender, number, computes }, options).catch((error) => {
         if (!(error instanceof AskError) || error.outcome !== 'not-sent') return
-        if (isOverloaded(error.cause)) node.record('refused', number)
+        if (isOverloaded(error.cause)) node.note('refused', String(number))
         this.#refused.add(number)
         this.#checkEffect(number)
       })
