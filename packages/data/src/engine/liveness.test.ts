@@ -173,6 +173,16 @@ test('a lease query gets the next free connection, or one of two spare ones befo
   t.is(running(), 'commit,members,heartbeat')
 })
 
+test('one of 50 nodes replaces the connection of a slow lease query, instead of opening further ones', async (t) => {
+  const { world, system } = await oneNode()
+  const events = []
+  const scheduler = new Scheduler(system, { leaseMs: 5_000 }, { dropSilent: (_, which) => events.push(which) })
+  await scheduler.run('heartbeat', async () => scheduler.divide(100, 50))
+  for (let i = 0; i < 2; i++) void scheduler.run('members', () => new Promise(() => events.push('sent')))
+  await world.advance(2_500)
+  t.deepEqual(events, ['sent', 'idle', 'idle', 'all', 'all'])
+})
+
 test('nodes divide half of the connections of the server, and each has 1 to 4', async (t) => {
   const { system } = await oneNode()
   const kept = []

@@ -9,11 +9,13 @@ const LEASES: readonly (keyof Database)[] = ['members', 'heartbeat', 'leave']
 const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'split', 'claim', 'drain', 'expireIfDisconnected']
 
 const DEFAULT_CONNECTIONS = 10
+/** The default of PostgreSQL. */
+export const DEFAULT_MAX_CONNECTIONS = 100
 /** The default maximum of a node's share: two for commits, and two for reads. */
 const MAX_SHARE = 4
 /** The shares of all nodes add up to at most this part of the server's connections, unless that leaves a node none. */
 const CLUSTER_PART = 0.5
-/** A node warns if the shares add up to more than this part. */
+/** Spare connections stay within this part, and a node warns if the shares alone exceed it. */
 const CROWDED_PART = 0.8
 /** Leases may open this many connections above the share: one for the membership, and one for the heartbeat. */
 export const RESERVED_CONNECTIONS = 2
@@ -52,6 +54,11 @@ export class Scheduler {
   #share: number
   /** The number of queries that may run besides leases: `1 <= limit <= maxLimit`. */
   #limit: number
+  /** As of the last heartbeat. */
+  #maxConnections = DEFAULT_MAX_CONNECTIONS
+  #nodes: number | null = null
+  /** Whether any lease query has succeeded. */
+  #hasLease = false
   #running = 0
   #runningLeases = 0
   /** The operations of the lease queries that wait or run. */
@@ -75,6 +82,8 @@ export class Scheduler {
 
   /** Adapts the share after a heartbeat. It grows by one at a time, because further nodes may be starting. */
   divide(maxConnections: number, nodes: number): void {
+    this.#maxConnections = maxConnections
+    this.#nodes = nodes
     const fair = Math.max(1, Math.floor((CLUSTER_PART * maxConnections) / nodes))
     const share = this.#engine.share ?? Math.min(fair, MAX_SHARE, this.#share + 1)
     if (this.#engine.share === undefined && nodes > CROWDED_PART * maxConnections) this.#warn(maxConnections, nodes)
@@ -100,6 +109,21 @@ export class Scheduler {
   /** Negative while spare connections are open. */
   get #free(): number {
     return this.#share - this.#running - this.#runningLeases
+  }
+
+  /** The spare connections that all nodes can open at the same time, as they do when the server is slow. */
+  get #spares(): number {
+    if (this.#engine.share !== undefined) return RESERVED_CONNECTIONS
+    const nodes = this.#nodes ?? Math.max(1, this.#system.members.length)
+    const room = Math.floor((CROWDED_PART * this.#maxConnections) / nodes) - this.#share
+    return Math.max(0, Math.min(RESERVED_CONNECTIONS, room))
+  }
+
+  #hasRoomForLease(isUrgent: boolean): boolean {
+    if (this.#free > 0) return true
+    // A starting node has no lease to lose, and many may start together.
+    if (!isUrgent || !this.#hasLease) return false
+    return this.#runningLeases === 0 || this.#free > -this.#spares
   }
 
   get #hasRoom(): boolean {
@@ -138,7 +162,7 @@ export class Scheduler {
   }
 
   #startWaiting(): void {
-    while (this.#leases.length > 0 && this.#free > (this.#leases[0]!.isUrgent ? -RESERVED_CONNECTIONS : 0)) {
+    while (this.#leases.length > 0 && this.#hasRoomForLease(this.#leases[0]!.isUrgent)) {
       this.#runningLeases++
       this.#leases.shift()!.start()
     }
@@ -181,10 +205,11 @@ export class Scheduler {
     // A node repeats a lease query only if the previous one is late.
     const isRepeated = this.#unanswered.includes(operation)
     this.#unanswered.push(operation)
-    if (this.#free > (isRepeated ? -RESERVED_CONNECTIONS : 0)) this.#runningLeases++
+    if (this.#hasRoomForLease(isRepeated)) this.#runningLeases++
     else await this.#connectionForLease()
     try {
       const result = await query()
+      this.#hasLease = true
       if (isUnhindered) this.#baselineMs = clock.now() - sentMs
       if (!isLate) this.#limit = Math.min(this.#maxLimit, this.#limit + 1)
       return result
@@ -216,8 +241,8 @@ export class Scheduler {
   /** Interrupts the queries that may hold up a lease. Their callers retry. */
   #makeRoom(sentMs: number, isUnhindered: boolean): void {
     this.#limit = 1
-    // In so small a pool the unanswered lease queries leave no connection for the next attempt. That attempt gets more time.
-    const isFull = this.#connections <= RESERVED_CONNECTIONS
+    // With so few connections the unanswered lease queries leave no connection for the next attempt. That attempt gets more time.
+    const isFull = this.#connections <= RESERVED_CONNECTIONS || (this.#hasLease && this.#spares === 0)
     if (isFull && isUnhindered) this.#baselineMs = this.#system.clock.now() - sentMs
     this.#database.dropSilent?.(sentMs, isFull ? 'all' : 'requests')
   }

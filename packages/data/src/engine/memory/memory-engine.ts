@@ -24,6 +24,7 @@ import {
   type Write,
 } from '../engine.ts'
 import { type Outbox, POLL_MS } from '../outbox.ts'
+import { DEFAULT_MAX_CONNECTIONS } from '../scheduler.ts'
 import { isRoot, RETIRED, rootOf } from '../splits.ts'
 import { MemoryMembers, type Moment } from './memory-members.ts'
 import { inTransaction, MemoryOutbox } from './memory-outbox.ts'
@@ -43,8 +44,6 @@ const SLOW_LATENCY_MS = 100
 const TIMEOUT_MS = 1_000
 /** A delayed query takes effect after its caller has retried. */
 const DELAY_MS = 1_500
-/** The default of PostgreSQL. It decides on the share of each node, but this engine refuses no connection. */
-const MAX_CONNECTIONS = 100
 
 interface Shard {
   readonly shard: number
@@ -153,7 +152,7 @@ export class MemoryEngine implements Engine {
       open: query((name, shards, partition) => this.#open(name, shards, partition)),
       heartbeat: query((node, spaces, since = 0) => ({
         ...this.#tables.members.heartbeat(node, since, this.#moment),
-        maxConnections: MAX_CONNECTIONS,
+        maxConnections: DEFAULT_MAX_CONNECTIONS,
         spaces: spaces.flatMap(({ id, digest: known }) => {
           const stored = this.#tables.shards.get(id)?.filter(({ owner }) => owner !== RETIRED) ?? []
           const shards = stored.map(({ shard, owner, holder, fence, revision }) => ({

@@ -137,11 +137,14 @@ export class Queries {
     isLease = false,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<unknown> {
+    // With one connection the next query cancels first, because the server may have no room for another one of each node.
+    const cancelsAside = this.maxOpen > 1
+    if (!cancelsAside && this.#uncancelled.length > 0) await this.#cancelAbandoned()
     for (let attempt = 1; ; attempt++) {
       const sentMs = this.#system.clock.now()
       try {
         const result = await this.#attempt(text, values, { isLease, timeoutMs: Math.min(timeoutMs, this.#timeoutMs) })
-        void this.#cancelAbandoned()
+        if (cancelsAside) void this.#cancelAbandoned()
         return result
       } catch (cause) {
         if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) continue
@@ -153,7 +156,7 @@ export class Queries {
         const error = cause instanceof EngineError ? cause : this.#explained(cause as Error)
         // After a failover the other connections would fail too, one at a time.
         if (FAILOVER.includes(error.reason)) this.dropSilent(sentMs, 'idle')
-        if (error.reason === 'timeout') void this.#cancelAbandoned()
+        if (error.reason === 'timeout' && cancelsAside) void this.#cancelAbandoned()
         throw error
       }
     }
