@@ -239,9 +239,10 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
     program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys), body }, pause)
   }
   if (chance(10)) {
-    const surge: Part = { op: 'surge', to: pick(keys), n: 60, body: [{ op: 'write' }] }
-    // The next lines run at about the time of the first split by load.
-    program.splice(random.below(program.length), 0, surge, { op: 'wait', n: 7_000 + 100 * random.below(20) })
+    const surge: Part = { op: 'surge', to: pick(keys), n: hasEngine ? 130 : 60, body: [{ op: 'write' }] }
+    // The next lines run at about the time of a split by load. The nodes of an engine decide every 6 s.
+    const splitMs = hasEngine ? pick([12_000, 18_000]) : 7_000
+    program.splice(random.below(program.length), 0, surge, { op: 'wait', n: splitMs + 100 * random.below(20) })
   }
   return program
 }

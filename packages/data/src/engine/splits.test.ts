@@ -71,7 +71,7 @@ test('a split separates two busy keys that are close together', (t) => {
   t.is(spanOf(parts.find(({ moves }) => moves).shard, 1).from, 'a8000000')
 })
 
-slowTest('a raised `shards` waits for the release, and keeps all states, alarms and indexes', async (t) => {
+slowTest('a raised `shards` waits for the release, and keeps all states, alarms and indexes (P5)', async (t) => {
   const { world, nodes, settings, growTo, restart, askAll, status, log } = clusterOf({
     options: { shards: 3 },
     storeOptions: { keepRelease: '0.2' },
@@ -102,7 +102,7 @@ slowTest('entities continue from the stored states after a rewind to before a sp
   t.deepEqual(new Set(await askAll('add')), new Set([2]))
 })
 
-slowTest('a busy type on an engine uses added nodes without a failed request, and then stays in place', async (t) => {
+slowTest('a busy type on an engine uses added nodes without a failed request, and then stays in place (P1, P2)', async (t) => {
   const { growTo, offer, askAll, status } = clusterOf({ options: { shards: 2 } })
   await growTo(2)
   await offer(16, 12_000)
