@@ -47,6 +47,8 @@ export interface HeldReplica {
 const REPLICA_BYTES = 64 * 1024
 /** A reserved move shows in the measurements after this time, or it was abandoned. */
 const RESERVED_MS = 3_000
+/** Fewer calls in a second leave a host quiescent. */
+const WAKING_CALLS = 5
 
 export function weightOf(bytes: number): number {
   return REPLICA_BYTES + bytes
@@ -58,6 +60,7 @@ export class KeyspaceUsage {
   readonly #clock: Clock
   readonly #replicas: () => readonly HeldReplica[] | null
   readonly #work: (withCuts: boolean) => readonly ShardWork[]
+  #calls = 0
   #movesWorkUntilMs = Number.NEGATIVE_INFINITY
   #move: (ReplicaReservation & { readonly untilMs: number }) | null = null
 
@@ -76,6 +79,13 @@ export class KeyspaceUsage {
 
   close(): void {
     this.#all.delete(this)
+  }
+
+  /** Whether handlers have run since the previous check. Those that only read change no replica, and must wake the host too. */
+  hasCalls(): boolean {
+    const before = this.#calls
+    this.#calls = this.#work(false).reduce((sum, { calls }) => sum + calls, 0)
+    return this.#calls - before >= WAKING_CALLS
   }
 
   read({ withCuts, withWeight }: UsageRequest): Usage {

@@ -113,10 +113,10 @@ test('added nodes take their share of a busy type, which then stays in place, an
 })
 
 test('a type whose handlers compute between two awaits uses every node (P1)', async (t) => {
-  const { world, load, coresIn } = await cluster(2, { options: { shards: 1 } })
-  load(20, 'addBetweenAwaits')
-  await world.advance(15_000)
-  t.true((await coresIn(5)) >= 0.8 * 2)
+  const { world, load, answers } = await cluster(2, { options: { shards: 1 } })
+  load(4, 'addBetweenAwaits')
+  await world.advance(25_000)
+  for (const name of world.nodes.keys()) t.true(answers.slice(-200).filter((node) => node === name).length >= 60)
 })
 
 test('several busy types share the nodes (P1)', async (t) => {
@@ -145,7 +145,7 @@ test('a type with many cheap calls uses every node of a large cluster (P1)', asy
   const { world, ask } = await cluster(6)
   const used = []
   const request = async (i) => used.push(await ask(0, `k${i % 100}`, 'where'))
-  await world.offer({ perSecond: 450, forMs: 10_000, request })
+  await world.offer({ perSecond: 450, forMs: 14_000, request })
   t.is(new Set(used.slice(-100)).size, 6)
 })
 

@@ -39,8 +39,9 @@ export class Upkeep {
 
   /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
   isBusy(): boolean {
-    const { replicas, peers, feeds, controller, bootstrap, map } = this.#node
-    const hasWork = replicas.hasWork(2 * POLL_MS) || !this.#isSteady
+    const { replicas, peers, feeds, controller, bootstrap, map, usage } = this.#node
+    const hasCalls = usage.hasCalls()
+    const hasWork = replicas.hasWork(2 * POLL_MS) || hasCalls || !this.#isSteady
     if (hasWork) peers.wake()
     const hasWaiters =
       feeds.hasWaiters || controller.isBusy || controller.release.isBusy || bootstrap.rollout.isUndecided
