@@ -163,10 +163,7 @@ export class Director {
     }
     if (program.some(({ node }) => node === 'page')) await this.#openPage()
     const running: Promise<void>[] = []
-    if (this.#anyNode().outside(rushedOf).isDrawn) {
-      running.push(this.#rush())
-      await this.#world.sleep(RUSH_AHEAD_MS)
-    }
+    if (this.#anyNode().outside(rushedOf).isDrawn) await this.#startRush(running)
     for (const line of program) {
       if (line.op === 'wait') await this.#world.sleep(line.n!)
       else if (line.op === 'stream' || line.op === 'split') running.push(this.#series(line))
@@ -184,10 +181,14 @@ export class Director {
     return this.#finish()
   }
 
-  #rush(): Promise<void> {
+  async #startRush(running: Promise<void>[]): Promise<void> {
     const node = [...this.#cluster.nodes.values()].at(-1)!
     const hot = node.outside(rushedOf).joined.get(node)!.get('key')
-    return node.outside(rushOf).run(this.#world, node, false, (ticket, options) => hot.ask('rush', ticket, options))
+    const first = { sender: 'start', number: Number.MAX_SAFE_INTEGER, computes: false }
+    await this.#cluster.operation('start', { key: 'hot' }, () => hot.ask('rush', first, { timeoutMs: PATIENT_MS }))
+    const rush = node.outside(rushOf)
+    running.push(rush.run(this.#world, node, false, (ticket, options) => hot.ask('rush', ticket, options)))
+    await this.#world.sleep(RUSH_AHEAD_MS)
   }
 
   async #openPage(): Promise<void> {
