@@ -8,7 +8,7 @@ const FORESIGHT = 3
 /** A faster queue refuses nothing, because a refusal costs as much as its handler. */
 const MIN_PACE_MS = 0.05
 /** Neither does a queue with a shorter delay. */
-const MIN_DELAY_MS = 10
+const MIN_DELAY_MS = 25
 const MIN_SAMPLES = 4
 /** The pace is measured over at least this many samples, once there are as many. */
 const WINDOW_SAMPLES = 16
@@ -119,6 +119,11 @@ export class Admission {
 
   /** Call it before messages leave the queue. @param queued their number, with those that stay */
   serving(nowMs: number, queued: number): void {
+    // The dispatcher looks at the clock once for many fast turns, which then share a sample.
+    if (nowMs !== this.#servingSinceMs || this.#isIdle || this.isSlow) this.#measure(nowMs, queued)
+  }
+
+  #measure(nowMs: number, queued: number): void {
     const turns = this.#taken - this.#skipped
     this.#leftInRound = Math.min(queued, this.#leftInRound - this.#taken)
     this.#taken = 0

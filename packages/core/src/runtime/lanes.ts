@@ -92,6 +92,8 @@ export class Lanes {
   /** The asynchronous handlers and the tasks that have started in this slice, outside of lanes. */
   #awaited = 0
   #tasks = 0
+  /** False once the continuations of this slice have proved cheap. */
+  timesContinuations = true
 
   constructor(clock: Clock, scheduler: Scheduler, host: LaneHost) {
     this.#clock = clock
@@ -143,6 +145,7 @@ export class Lanes {
   beginSlice(): void {
     this.#awaited = 0
     this.#tasks = 0
+    this.timesContinuations = true
     const stall = this.#continuations.beginIteration()
     if (stall !== null) this.#opened(stall.kind).throttle.stalled(this.#clock.now(), stall.costMs)
   }
@@ -161,9 +164,9 @@ export class Lanes {
   }
 
   /** A handler has returned a promise. */
-  awaited(kind: string | null): void {
+  awaited(actor: { readonly kind: string | null }): void {
     if (this.#serving !== null) this.#serving.throttle.started()
-    else if (++this.#awaited === FIRST_QUOTA && kind !== null) void this.#probe(kind)
+    else if (++this.#awaited === FIRST_QUOTA && actor.kind !== null) void this.#probe(actor.kind)
   }
 
   async #probe(kind: string): Promise<void> {
@@ -172,8 +175,9 @@ export class Lanes {
 
   /** The promise of a handler or a task has resolved. */
   continued(kind: string | null): void {
-    if (kind === null || !this.#continuations.areTimed) return
+    if (kind === null || !this.timesContinuations) return
     const tookMs = this.#continuations.ended(kind)
+    this.timesContinuations = this.#continuations.areTimed
     const costMs = this.#continuations.stallOf(kind)
     if (costMs === null) this.#open.get(kind)?.throttle.continued(tookMs)
     else this.#opened(kind).throttle.stalled(this.#clock.now(), costMs)

@@ -64,7 +64,7 @@ export class Overload {
 
   /** See `Admission.admitsArrival`. */
   admitsArrival(kind: string, { admission, queued }: AskQueue, remainingMs: number, afterMs = 0): boolean {
-    const nowMs = this.#timers.nowMs()
+    const nowMs = this.#nowMs
     const lane = this.#dispatcher.lanes.of(kind)
     if (lane !== undefined) {
       // Each message before it passes through the whole lane, which stays this long only during an overload.
@@ -78,7 +78,7 @@ export class Overload {
 
   /** See `Admission.admitsTurn`. */
   admitsTurn(kind: string, { admission, queued }: AskQueue, remainingMs: number, afterMs = 0): boolean {
-    const nowMs = this.#timers.nowMs()
+    const nowMs = this.#nowMs
     const lane = this.#dispatcher.lanes.of(kind)
     const isAdmitted =
       admission?.admitsTurn(nowMs, remainingMs, queued, afterMs) !== false &&
@@ -93,7 +93,7 @@ export class Overload {
     const lane = this.#dispatcher.lanes.of(kind)
     if (lane === undefined) return
     lane.isSkipping = true
-    lane.admission.timedOut(this.#timers.nowMs())
+    lane.admission.timedOut(this.#nowMs)
   }
 
   /** The cause of each refusal. They share it, because an error costs microseconds. */
@@ -126,8 +126,14 @@ export class Overload {
     })
   }
 
+  /** A busy dispatcher has looked at the clock a moment ago. */
+  get #nowMs(): number {
+    const { running, hasLanes, lastLookMs } = this.#dispatcher
+    return running !== null || hasLanes ? lastLookMs : this.#timers.nowMs()
+  }
+
   #count(kind: string): void {
-    const nowMs = this.#timers.nowMs()
+    const nowMs = this.#nowMs
     const series = this.#series.get(kind) ?? { total: 0, count: 0, sinceMs: nowMs, lastMs: nowMs }
     this.#series.set(kind, series)
     if (nowMs - series.lastMs > GAP_MS) {

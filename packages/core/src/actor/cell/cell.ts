@@ -24,7 +24,7 @@ import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
-import { measureRest, measureVisit, refusesArrival, refusesTurn } from './refusals.ts'
+import { measureRest, noteBacklog, refusesArrival, refusesTurn } from './refusals.ts'
 import { emptyStash } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import { awaitTurn, type PendingTurn, turnFailed } from './turns.ts'
@@ -356,7 +356,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const most = dispatcher.beginVisit()
     const queued = waitingIn(waiting)
     if (queued > 0) waiting.taken++
-    const admission = measureVisit(waiting, dispatcher.lastLookMs, queued)
+    if (waiting.admission === null && queued > 1) noteBacklog(waiting, dispatcher.lastLookMs)
+    const { admission } = waiting
+    if (admission !== null) admission.serving(dispatcher.lastLookMs, queued)
     let taken = 0
     // There is usually only one queue. Code that creates another one sets DISTURBED.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
@@ -408,7 +410,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       if (this.actor.isUrgent === true) this.dispatcher.urgent.add(this)
       return
     }
-    if (waiting.crowdedVisits > 0) measureRest(waiting, this.dispatcher.lastLookMs)
+    if (waiting.backlogSinceMs !== null) measureRest(waiting, this.dispatcher.lastLookMs)
     waiting.unstashed = null
     waiting.interleaved = null
     waiting.deferred = null

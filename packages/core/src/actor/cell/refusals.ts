@@ -5,15 +5,13 @@ import type { Origin } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import type { Waiting } from './waiting.ts'
 
-/** Most queues are empty after fewer visits, and are never measured. */
-const UNMEASURED_VISITS = 2
+/** Most queues are empty again within this time, in ms, and are never measured. */
+const UNMEASURED_MS = 50
 
-/** Called at the start of a visit. */
-export function measureVisit(waiting: Waiting, nowMs: number, queued: number): Admission | null {
-  if (waiting.admission === null && queued > 1 && ++waiting.crowdedVisits > UNMEASURED_VISITS)
-    waiting.admission = new Admission()
-  waiting.admission?.serving(nowMs, queued)
-  return waiting.admission
+/** Called at the start of a visit while the queue is not measured. */
+export function noteBacklog(waiting: Waiting, nowMs: number): void {
+  waiting.backlogSinceMs ??= Math.floor(nowMs)
+  if (nowMs - waiting.backlogSinceMs >= UNMEASURED_MS) waiting.admission = new Admission()
 }
 
 /** Called when the actor becomes idle after a backlog. */
@@ -21,7 +19,7 @@ export function measureRest(waiting: Waiting, nowMs: number): void {
   waiting.admission?.rest()
   if (waiting.admission?.isOverloaded(nowMs) === true) return
   waiting.admission = null
-  waiting.crowdedVisits = 0
+  waiting.backlogSinceMs = null
 }
 
 /** Refuses an arriving ask that would wait too long. @returns whether it did */

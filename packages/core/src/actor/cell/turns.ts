@@ -48,7 +48,7 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   turn.overMs = null
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
-  dispatcher.lanes.awaited(cell.kind)
+  dispatcher.lanes.awaited(cell)
   promise.then(turn.onValue, turn.onReason)
 }
 
@@ -108,7 +108,7 @@ export class PendingTurn implements PendingHandler {
   #resolved(value: unknown): void {
     const cell = this.#cell
     const { head } = this
-    cell.dispatcher.lanes.continued(cell.kind)
+    if (cell.dispatcher.lanes.timesContinuations === true) cell.dispatcher.lanes.continued(cell.kind)
     if (this.#end()) {
       cell.answer(value)
       if (head !== null) cell.host.hooks?.handled(head, null)

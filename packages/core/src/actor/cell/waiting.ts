@@ -57,8 +57,8 @@ export class Waiting {
   outlet: Outlet | null = null
   /** Counts the visits that have found a message, and the progress of the outlet. */
   taken = 0
-  /** Counts the first visits that have found several messages, since the actor was idle. */
-  crowdedVisits = 0
+  /** The time of the first visit that has found several messages, since the actor was idle. */
+  backlogSinceMs: number | null = null
   admission: Admission | null = null
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */
