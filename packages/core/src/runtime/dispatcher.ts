@@ -21,6 +21,8 @@ const SLOW_MESSAGE_MS = VISIT_MS / TURN_MESSAGES
 /** After this time between two looks, in ms, the next messages have a look each, which shows whose handler is costly. */
 const SUSPECT_MS = 1
 const SUSPECT_LOOKS = 32
+/** So many messages between two looks show that the handlers are fast. */
+const FAST_MESSAGES = 16
 
 /** The entry of a turn that an urgent actor gets ahead of its place in the ring. */
 export const EARLY_VISIT: unknown = Object.freeze({ entry: 'early visit' })
@@ -271,6 +273,7 @@ export class Dispatcher {
       } else break
       if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
         this.#isBehind = isRingServed
+        if (first) this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
         this.#forget()
         this.#scheduler.yield(this.#resume)
         return
@@ -284,6 +287,7 @@ export class Dispatcher {
     if (first) {
       this.look()
       this.lanes.clearCharges()
+      this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
       // Promise reactions follow now. They may be slow although the handlers were fast.
       this.stretch = 1
       this.#scheduler.yield(this.#endSlice)
@@ -491,6 +495,7 @@ export class Dispatcher {
     }
     if (this.onLook !== null && this.running !== null) this.onLook(this.running, this.sinceLook, tookMs)
     if (this.slow && this.sinceLook === 1 && this.running !== null) this.lanes.charge(this.running.kind, tookMs)
+    else if (!this.slow && this.sinceLook >= FAST_MESSAGES) this.lanes.clearCharges()
     if (tookMs >= SUSPECT_MS) this.#suspectLooks = SUSPECT_LOOKS
     else if (this.#suspectLooks > 0) this.#suspectLooks--
     if (this.slow || this.#suspectLooks > 0) this.stretch = 1

@@ -94,6 +94,10 @@ export class Lanes {
   #tasks = 0
   /** False once the continuations of this slice have proved cheap. */
   timesContinuations = true
+  /** The total time of the first drains of slices. They run among promise reactions, and do not count as such. */
+  drainedMs = 0
+  /** The kind whose reactions were slow at the last probe. A single probe may have met a pause of the process. */
+  #suspect: string | null = null
 
   constructor(clock: Clock, scheduler: Scheduler, host: LaneHost) {
     this.#clock = clock
@@ -158,7 +162,7 @@ export class Lanes {
     else this.#opened(kind)
   }
 
-  /** The ring is empty, so the work so far holds up nothing. */
+  /** The ring is empty, or fast, so the work so far holds up nothing. */
   clearCharges(): void {
     if (this.#charges.size > 0) this.#charges.clear()
   }
@@ -170,7 +174,9 @@ export class Lanes {
   }
 
   async #probe(kind: string): Promise<void> {
-    if ((await this.#reactionsMs()) >= BUSY_MS) this.#opened(kind)
+    const isSlow = (await this.#reactionsMs()) >= BUSY_MS
+    if (isSlow && this.#suspect === kind) this.#opened(kind)
+    this.#suspect = isSlow ? kind : null
   }
 
   /** The promise of a handler or a task has resolved. */
@@ -187,9 +193,9 @@ export class Lanes {
 
   /** The time of the promise reactions that are due, and of short chains that follow them. */
   async #reactionsMs(): Promise<number> {
-    const sinceMs = this.#clock.now()
+    const sinceMs = this.#clock.now() - this.drainedMs
     for (let i = 0; i < REACTION_DEPTH; i++) await undefined
-    return this.#clock.now() - sinceMs
+    return this.#clock.now() - this.drainedMs - sinceMs
   }
 
   // Turns

@@ -4,8 +4,8 @@ import type { Clock } from './runtime.ts'
 /** A new lane starts this much asynchronous work in its first turn. */
 export const FIRST_QUOTA = 8
 const MAX_QUOTA = 1_024
-/** The promise reactions after a turn may take this long, in ms. They include one slice of the ring. */
-const REACTIONS_MS = 8
+/** The promise reactions after a turn may take this long, in ms. */
+const REACTIONS_MS = 5
 /** A continuation is costly if it holds the thread for this time, in ms. */
 const COSTLY_MS = 1
 /** The continuations of a kind are throttled if so many costly ones take so long in one iteration of the event loop. */
@@ -123,7 +123,7 @@ export class Continuations {
     this.#batch = null
     this.#lastBatchCostMs = costMs
     const isSteady = batch.count >= STALL_COUNT && Math.max(costMs, lastMs) < 2 * Math.min(costMs, lastMs)
-    return isSteady ? { kind: batch.kind, costMs: Math.min(costMs, lastMs) } : null
+    return isSteady && costMs >= COSTLY_MS ? { kind: batch.kind, costMs: Math.min(costMs, lastMs) } : null
   }
 
   /** Call it when asynchronous work has ended. @returns the busy time since the last call */
