@@ -31,8 +31,8 @@ import {
   keysOfPart,
   type Part,
   type Program,
-  SURGE_GAP_MS,
   SPLIT_BYTES,
+  SURGE_GAP_MS,
   settingOf,
 } from './program.ts'
 

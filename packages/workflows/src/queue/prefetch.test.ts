@@ -11,7 +11,7 @@ const COST_MS = 20
 async function backlog(after = (_node, _starts) => undefined) {
   const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 600_000 })
   const seen = { starts: [], overlaps: 0 }
-  let jobs
+  let jobs = null
   for (const name of 'abc')
     world.add(name, async (node) => {
       const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 }, log: false })
