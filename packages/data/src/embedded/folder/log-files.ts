@@ -2,6 +2,7 @@ import { type Disk, type DiskFile, FileClosedError, Serial } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import { defectOfListed, type LogDefect, type LogRange, NO_FILES, numberIn, rangeFile, rangeIn } from './log-range.ts'
 import type { RecordFile } from './record-file.ts'
+import { isUnreadable } from './watched-disk.ts'
 
 /**
  * Keeps the list of the files of one log, so that a start notices a lost or truncated file.
@@ -68,6 +69,27 @@ export class LogFiles {
   /** Whether the log has passed its check, and has been created. */
   get exists(): boolean {
     return typeof this.#listed !== 'string'
+  }
+
+  /** Whether a file, which may be corrupt, contains one of some strings. An unreadable file contains none. */
+  async mention(texts: readonly string[]): Promise<boolean> {
+    for (const name of (await this.#disk.list()).filter((file) => numberIn(this.#log, file) > 0)) {
+      const content = await this.#textOf(name).catch((error: unknown) => {
+        if (isUnreadable(error)) return ''
+        throw error
+      })
+      if (texts.some((text) => content.includes(text))) return true
+    }
+    return false
+  }
+
+  async #textOf(name: string): Promise<string> {
+    const file = await this.#disk.open(name, { create: false })
+    try {
+      return new TextDecoder().decode(await file.read(0, file.sizeBytes))
+    } finally {
+      await file.close()
+    }
   }
 
   /** Writes the list of a new log. */

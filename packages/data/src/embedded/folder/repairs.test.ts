@@ -181,3 +181,22 @@ for (const end of ['returns', 'is removed'])
     t.is(asideFiles(cluster).length > 0, end === 'returns')
     t.deepEqual([await missedBy(cluster), asideFiles(cluster)], [[], []])
   })
+
+for (const isForeign of [false, true])
+  test(`a node with a zeroed record and a corrupt log ${isForeign ? 'refuses the files of another cluster' : 'is rebuilt'}`, async (t) => {
+    const cluster = await StoreCluster.start('abc')
+    const source = isForeign ? new StoreCluster(99) : cluster
+    if (isForeign) await source.start('abc')
+    await source.fill('a', 20)
+    for (const one of new Set([cluster, source])) await one.stop('a')
+    const files = source.world.files('a')
+    files.get('keyspace-rows.node').fill(0)
+    files.get('store-log.groups.1')[100] ^= 1
+    cluster.world.setFiles('a', files)
+
+    await cluster.start('a')
+    await cluster.world.advance(30_000)
+
+    const rows = await cluster.count('a').catch((error) => error.code)
+    t.deepEqual([rows, asideFiles(cluster).length > 0], isForeign ? ['KEYSPACE_FOLDER', false] : [20, true])
+  })

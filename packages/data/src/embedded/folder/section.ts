@@ -197,6 +197,13 @@ export class Section {
     return this.#serial.run(() => this.file.mentions(id))
   }
 
+  /** Whether the bytes of a corrupt log, which cannot list its replicas, contain one of some names. */
+  async corruptLogMentions(names: readonly string[]): Promise<boolean> {
+    for (const log of this.folder.logs.heldBy(this))
+      if (!(await isIntact(log)) && (await log.files.mention(names))) return true
+    return false
+  }
+
   // Changes of the record
 
   async save(map: ShardMap): Promise<void> {

@@ -46,10 +46,11 @@ export class ReplicaFiles {
     return this.#section.groups.storage(file)
   }
 
-  /** Whether the log has replicas, and all of them are of the keyspace of a map. Rejects if it is corrupt. */
+  /** Whether the log has replicas, and all of them are of the keyspace of a map. Rejects if a log of format 1 is corrupt. */
   async belongTo(map: ShardMap): Promise<boolean> {
     const shards = (await this.#section.replicas()).filter((file) => replicaIn(file).number !== 0)
-    return shards.length > 0 && shards.every((file) => isFileOf(map, file))
+    if (shards.length > 0) return shards.every((file) => isFileOf(map, file))
+    return this.#section.corruptLogMentions(map.shards.map(({ number }) => fileOf(map, number, '')))
   }
 
   async inventory(map: ShardMap, node: string): Promise<Inventory> {
