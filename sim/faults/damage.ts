@@ -39,6 +39,15 @@ export function rotOneDisk(cluster: SimulatedCluster, options: DamageOptions): v
   once(cluster, rot, options)
 }
 
+interface Flip {
+  readonly file: string
+  readonly before: Uint8Array
+  readonly after: Uint8Array
+}
+
+/** The time from the last flip until an operator reads the status. */
+const OPERATOR_MS = 12_000
+
 async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): Promise<void> {
   const { world } = cluster
   const random = world.random.stream('rot')
@@ -46,6 +55,7 @@ async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): P
   const ends = world.random.stream('log ends')
   const hitsEnd = ends.below(2) === 0
   let victim: string | undefined
+  const flips: Flip[] = []
   for (; cluster.nowMs < endMs; await cluster.sleep(1 + random.below(MAX_GAP_MS))) {
     victim ??= [...cluster.nodes.keys()][random.below(Math.max(1, cluster.nodes.size))]
     if (victim === undefined || !(await isWholeFor(cluster, victim, name))) continue
@@ -58,8 +68,38 @@ async function rot(cluster: SimulatedCluster, { name, endMs }: DamageOptions): P
       (file) => file.startsWith(`keyspace-${name}.`) || file.startsWith('store-log'),
     )
     const file = files[random.below(Math.max(1, files.length))]
-    if (file !== undefined && world.rot(victim, file)) cluster.nodes.get(victim)?.note('rot', { file })
+    if (file === undefined) continue
+    const before = world.files(victim).get(file)!
+    if (!world.rot(victim, file)) continue
+    flips.push({ file, before, after: world.files(victim).get(file)! })
+    cluster.nodes.get(victim)?.note('rot', { file })
   }
+  if (victim === undefined || flips.length === 0) return
+  await cluster.sleep(OPERATOR_MS)
+  if (await isOneOfTwo(cluster, victim, name)) restoreFiles(cluster, victim, flips)
+}
+
+/** Whether a node has refused its corrupt files because a drain after the flip has left it one of two replicas, which need each other. */
+async function isOneOfTwo(cluster: SimulatedCluster, victim: string, name: string): Promise<boolean> {
+  const other = [...cluster.nodes.keys()].find((node) => node !== victim) ?? victim
+  const status = await hostOn(cluster, other, name)
+    ?.ask('status', undefined, ASK)
+    .catch(() => undefined)
+  if (status === undefined || status.withoutMajority === 0) return false
+  const isRefused = status.nodes.some((node) => node.name === victim && node.problem?.includes('restore the files'))
+  return isRefused && status.nodes.filter(({ copies, isDraining }) => copies > 0 && !isDraining).length < 3
+}
+
+/** Follows the advice of that refusal. The cluster must then have all its data. */
+function restoreFiles({ world }: SimulatedCluster, victim: string, flips: readonly Flip[]): void {
+  const files = world.files(victim)
+  for (const { file, before, after } of flips.toReversed()) {
+    const bytes = files.get(file)
+    const at = after.findIndex((byte, i) => byte !== before[i])
+    if (bytes?.subarray(0, at + 1).every((byte, i) => byte === after[i])) bytes[at] = before[at]!
+  }
+  world.setFiles(victim, files)
+  void world.boot(victim)
 }
 
 /** Lets a node compact the cluster's files now and then, beside all faults. Call it from an invariant: the first call starts it. */
