@@ -31,6 +31,11 @@ test('a small gap moves work only after a long measurement (P2)', (t) => {
   t.deepEqual([reliefs(nodes, 3_000).length, reliefs(nodes, 40_000).length], [0, 1])
 })
 
+test('a type with cheap calls does not follow the noise of other work (P2)', (t) => {
+  const nodes = [node('a', 1, shard(1, 0.05, { callsPerSecond: 200 })), node('b', 0.8)]
+  t.deepEqual(reliefs(nodes, 3_000), [])
+})
+
 test('a single key that fills its node stays there (P2)', (t) => {
   const nodes = [node('a', 1, shard(1, 0.95, { cuts: [] })), node('b', 0)]
   t.deepEqual([...reliefs(nodes, 40_000), ...shares(nodes)], [])

@@ -35,6 +35,8 @@ const FULL = 0.9
 /** Two nodes must differ by this gap, plus `DEVIATIONS` standard deviations of the measurement. */
 const MIN_GAP = 0.08
 const DEVIATIONS = 4
+/** Cheaper calls measure a node no better, because its other work and its garbage collector vary too. */
+const MIN_CALL_MS = 20
 /** This gap is enough, however few calls were measured. */
 const SURE_GAP = 0.65
 /** Less work is not worth a move. */
@@ -57,7 +59,7 @@ export function reliefs(nodes: readonly BusyNode[], measuredMs: number): readonl
   return [...free].toReversed().flatMap((from) => {
     if (from.busy < BUSY || !free.delete(from)) return []
     // Calls arrive at random, so n of them measure a load to one part in the root of n.
-    const deviation = Math.sqrt(callMsOf(from) / measuredMs)
+    const deviation = Math.sqrt(Math.max(MIN_CALL_MS, callMsOf(from)) / measuredMs)
     const minGap = Math.min(SURE_GAP, MIN_GAP + DEVIATIONS * deviation + Math.max(0, FULL - from.busy))
     const targets = [...free].filter((to) => from.busy - to.busy >= minGap)
     return takeBest(from, targets, free, (to) => from.busy - to.busy, MIN_GAIN)
