@@ -174,7 +174,7 @@ export class Lanes {
   }
 
   async #probe(kind: string): Promise<void> {
-    const isSlow = (await this.#reactionsMs()) >= BUSY_MS
+    const isSlow = (await this.#reactionsMs()) >= Math.max(BUSY_MS, COSTLY_MS * this.#awaited)
     if (isSlow && this.#suspect === kind) this.#opened(kind)
     this.#suspect = isSlow ? kind : null
   }
