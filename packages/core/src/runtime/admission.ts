@@ -119,11 +119,6 @@ export class Admission {
 
   /** Call it before messages leave the queue. @param queued their number, with those that stay */
   serving(nowMs: number, queued: number): void {
-    // The dispatcher looks at the clock once for many fast turns, which then share a sample.
-    if (nowMs !== this.#servingSinceMs || this.#isIdle || this.isSlow) this.#measure(nowMs, queued)
-  }
-
-  #measure(nowMs: number, queued: number): void {
     const turns = this.#taken - this.#skipped
     this.#leftInRound = Math.min(queued, this.#leftInRound - this.#taken)
     this.#taken = 0

@@ -117,6 +117,8 @@ export class Dispatcher {
   /** Called at each look at the clock, with the running actor, and the messages and the time since the last look. */
   onLook: ((running: Runnable, messages: number, tookMs: number) => void) | null = null
   #sliceStartMs = 0
+  /** How many slices have begun. */
+  slices = 0
   /** How many slices have begun and looks have been taken. */
   #looks = 0
   /** The cell that has the turn; null between drains. The next two are its message, for `forward` and `stash`. */
@@ -468,6 +470,7 @@ export class Dispatcher {
   private beginSlice(): void {
     this.#inSlice = true
     this.#over = false
+    this.slices++
     this.lanes.beginSlice()
     this.#sliceStartMs = this.lastLookMs = this.#clock.now()
     this.#count()

@@ -24,7 +24,7 @@ import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
-import { measureRest, noteBacklog, refusesArrival, refusesTurn } from './refusals.ts'
+import { measureRest, measureVisit, refusesArrival, refusesTurn } from './refusals.ts'
 import { emptyStash } from './stash.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import { awaitTurn, type PendingTurn, turnFailed } from './turns.ts'
@@ -154,8 +154,17 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return true
   }
 
-  /** The slow path of `enqueue`: the actor has not started, is busy, is stopping or is observed by hooks, or the node is busy. */
+  /** The tells of a burst need none of the checks below (`npm run bench -- actors --only=counting`). */
   private enqueueQueued(head: Head, payload: unknown): boolean {
+    const { waiting } = this
+    const isPlain = typeof head === 'string' && (this.mode & QUEUED) !== 0 && this.host.tracing === null
+    if (!isPlain || waiting === null || waiting.plainMailbox === null || this.state >= STOPPING)
+      return this.enqueueScreened(head, payload)
+    return this.pushInto(waiting.plainMailbox, waiting, head, payload)
+  }
+
+  /** The slow path of `enqueue`: the actor has not started, is busy, is stopping or is observed by hooks, or the node is busy. */
+  private enqueueScreened(head: Head, payload: unknown): boolean {
     if (typeof head !== 'string' && this.host.overload.mayRefuse(this) && refusesArrival(this, head)) return true
     const { tracing } = this.host
     if (tracing !== null) return this.enqueueTraced(tracing, head, payload)
@@ -356,10 +365,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const most = dispatcher.beginVisit()
     const queued = waitingIn(waiting)
     if (queued > 0) waiting.taken++
-    if (waiting.admission === null && queued > 1) noteBacklog(waiting, dispatcher.lastLookMs)
-    const { admission } = waiting
-    if (admission !== null) admission.serving(dispatcher.lastLookMs, queued)
-    let taken = 0
+    if (waiting.measuredSlice !== dispatcher.slices) measureVisit(this, queued)
     // There is usually only one queue. Code that creates another one sets DISTURBED.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
     this.mode &= ~DISTURBED
@@ -367,14 +373,13 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     for (let left = queued < most ? queued : most; left > 0; left--) {
       const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
       if (queue === null) break
-      taken++
+      waiting.unmeasured++
       const { head, payload } = queue
       // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
       if (waiting.offers !== null && waiting.outlet === null) this.admitOffers(waiting, waiting.offers)
       this.handle(head as Head, payload)
       if (this.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
     }
-    admission?.took(taken)
     if (waiting.outlet !== null) this.outletChanged()
     this.schedule()
   }

@@ -8,10 +8,17 @@ import type { Waiting } from './waiting.ts'
 /** Most queues are empty again within this time, in ms, and are never measured. */
 const UNMEASURED_MS = 50
 
-/** Called at the start of a visit while the queue is not measured. */
-export function noteBacklog(waiting: Waiting, nowMs: number): void {
-  waiting.backlogSinceMs ??= Math.floor(nowMs)
-  if (nowMs - waiting.backlogSinceMs >= UNMEASURED_MS) waiting.admission = new Admission()
+/** Called at the first visit in a slice, and at each visit of a slow queue. */
+export function measureVisit({ dispatcher, ownWaiting: waiting }: Cell, queued: number): void {
+  const nowMs = dispatcher.lastLookMs
+  waiting.admission?.took(waiting.unmeasured)
+  waiting.unmeasured = 0
+  if (waiting.admission === null && queued > 1) {
+    waiting.backlogSinceMs ??= Math.floor(nowMs)
+    if (nowMs - waiting.backlogSinceMs >= UNMEASURED_MS) waiting.admission = new Admission()
+  }
+  waiting.admission?.serving(nowMs, queued)
+  waiting.measuredSlice = waiting.admission?.isSlow === true ? -1 : dispatcher.slices
 }
 
 /** Called when the actor becomes idle after a backlog. */

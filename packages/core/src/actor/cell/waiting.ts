@@ -59,6 +59,9 @@ export class Waiting {
   taken = 0
   /** The time of the first visit that has found several messages, since the actor was idle. */
   backlogSinceMs: number | null = null
+  /** The slice of the dispatcher in which the queue needs no further measurement, and the messages taken since the last one. */
+  measuredSlice = -1
+  unmeasured = 0
   admission: Admission | null = null
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */
