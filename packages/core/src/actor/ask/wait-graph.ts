@@ -93,6 +93,7 @@ function keyOf(paths: readonly string[]): string {
 
 /** Comes behind all that is queued by now, and looks again. */
 class Suspicion implements Runnable {
+  readonly kind = null
   readonly path: string
   readonly #look: () => void
 
