@@ -102,23 +102,26 @@ slowTest('entities continue from the stored states after a rewind to before a sp
   t.deepEqual(new Set(await askAll('add')), new Set([2]))
 })
 
-slowTest('a busy type on an engine uses added nodes without a failed request, and then stays in place (P1, P2)', async (t) => {
-  const { growTo, offer, askAll, status } = clusterOf({ options: { shards: 2 } })
-  await growTo(2)
-  await offer(16, 12_000)
-  await growTo(4)
-  for (const [perSecond, forMs] of [
-    [16, 20_000],
-    [30, 40_000],
-  ]) {
-    const { offered, answered } = await offer(perSecond, forMs)
-    t.is(answered, offered)
-  }
-  t.true((await status()).nodes.every(({ copies }) => copies > 0))
-  const fences = await askAll('fence')
-  await offer(30, 40_000)
-  t.deepEqual(await askAll('fence'), fences)
-})
+slowTest(
+  'a busy type on an engine uses added nodes without a failed request, and then stays in place (P1, P2)',
+  async (t) => {
+    const { growTo, offer, askAll, status } = clusterOf({ options: { shards: 2 } })
+    await growTo(2)
+    await offer(16, 12_000)
+    await growTo(4)
+    for (const [perSecond, forMs] of [
+      [16, 20_000],
+      [30, 40_000],
+    ]) {
+      const { offered, answered } = await offer(perSecond, forMs)
+      t.is(answered, offered)
+    }
+    t.true((await status()).nodes.every(({ copies }) => copies > 0))
+    const fences = await askAll('fence')
+    await offer(30, 40_000)
+    t.deepEqual(await askAll('fence'), fences)
+  },
+)
 
 slowTest('neither a light load nor one hot key splits a type on an engine', async (t) => {
   const { growTo, offer, status } = clusterOf({ options: { shards: 1 } })

@@ -60,7 +60,7 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'inMemory' | 'row
   readonly runsEntities?: boolean
   /**
    * The minimum number of shards, which are the units of rebalancing. Default 4, but a type with rows in files has one until it is
-   * large or uses more nodes. With an engine the default is 16, and the number never changes.
+   * large or uses more nodes. With an engine the default is 16, and shards never merge.
    */
   readonly shards?: number
   /** A shard is split when it exceeds this size. Default 64 MiB. */
