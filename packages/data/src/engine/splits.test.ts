@@ -1,4 +1,5 @@
 import { protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
@@ -32,7 +33,7 @@ function clusterOf(settings = {}) {
     }
     const definition = (i) => entity(protocol(`type-${i}`), setup, { index: { n: ({ n }) => n } })
     const all = Array.from({ length: types }, (_, i) => entities(system, definition(i), options))
-    nodes[index] = { engine, data, all, counters: all[0] }
+    nodes[index] = { system, engine, data, all, counters: all[0] }
   }
   const ask = (key, ...message) => nodes[0].counters.get(key).ask(...message)
   return {
@@ -102,31 +103,33 @@ slowTest('entities continue from the stored states after a rewind to before a sp
   t.deepEqual(new Set(await askAll('add')), new Set([2]))
 })
 
-slowTest(
-  'a busy type on an engine uses added nodes without a failed request, and then stays in place (P1, P2)',
-  async (t) => {
-    const { growTo, offer, askAll, status } = clusterOf({ options: { shards: 2 } })
-    await growTo(2)
-    await offer(16, 12_000)
-    await growTo(4)
-    for (const [perSecond, forMs] of [
-      [16, 20_000],
-      [30, 40_000],
-    ]) {
-      const { offered, answered } = await offer(perSecond, forMs)
-      t.is(answered, offered)
-    }
-    t.true((await status()).nodes.every(({ copies }) => copies > 0))
-    const fences = await askAll('fence')
-    await offer(30, 40_000)
-    t.deepEqual(await askAll('fence'), fences)
-  },
-)
+slowTest('a busy type on an engine uses added nodes without a failure, and stays in place (P1, P2)', async (t) => {
+  const { growTo, offer, askAll, status } = clusterOf({ options: { shards: 2 } })
+  await growTo(2)
+  await offer(16, 12_000)
+  await growTo(4)
+  for (const [perSecond, forMs] of [
+    [16, 20_000],
+    [30, 40_000],
+  ]) {
+    const { offered, answered } = await offer(perSecond, forMs)
+    t.is(answered, offered)
+  }
+  t.true((await status()).nodes.every(({ copies }) => copies > 0))
+  const fences = await askAll('fence')
+  await offer(30, 40_000)
+  t.deepEqual(await askAll('fence'), fences)
+})
 
-slowTest('neither a light load nor one hot key splits a type on an engine', async (t) => {
-  const { growTo, offer, status } = clusterOf({ options: { shards: 1 } })
+slowTest('neither light load nor a hot key splits a type on an engine, and the key is named (P4)', async (t) => {
+  const { nodes, growTo, offer, status } = clusterOf({ options: { shards: 1 } })
   await growTo(2)
   await offer(9, 20_000, () => 'hot')
+  const parts = nodes.flatMap(({ system }) => [...system.extension(statusParts)])
+  t.like(
+    parts.flatMap((part) => part.read().hotKeys ?? []),
+    [{ key: 'hot' }],
+  )
   await offer(1, 20_000, () => 'hot')
   await offer(2, 20_000)
   t.is((await status()).shards, 1)
