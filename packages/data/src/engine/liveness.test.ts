@@ -173,6 +173,15 @@ test('a lease query gets the next free connection, or one of two spare ones befo
   t.is(running(), 'commit,members,heartbeat')
 })
 
+test('a series of lease queries leaves a single connection to requests in between (liveness)', async (t) => {
+  const { run, endAll, running } = await scheduled(10, 1)
+  for (const operation of ['members', 'heartbeat', 'commit']) void run(operation)
+  await endAll('members')
+  void run('members')
+  await endAll('heartbeat')
+  t.is(running(), 'commit')
+})
+
 test('one of 50 nodes replaces the connection of a slow lease query, instead of opening further ones', async (t) => {
   const { world, system } = await oneNode()
   const events = []

@@ -22,6 +22,7 @@ export const RESERVED_CONNECTIONS = 2
 const MAX_WAITING = 4_096
 /** A node repeats a lease query that has no answer, so more of them would only be stale when they are sent. */
 const MAX_WAITING_LEASES = 4
+const MAX_LEASES_IN_A_ROW = 2
 /** A lease query opens a spare connection after it has waited for about this part of the lease. */
 const URGENT = 0.1
 /** A lease query is late after this part of the lease: shortly before it is sent again, after a fifth. */
@@ -61,6 +62,8 @@ export class Scheduler {
   #hasLease = false
   #running = 0
   #runningLeases = 0
+  /** The lease queries that have ended since another query last ran. */
+  #leasesInARow = 0
   /** The operations of the lease queries that wait or run. */
   readonly #unanswered: (keyof Database)[] = []
   /** The waiting lease queries. An urgent one may open a spare connection. */
@@ -151,6 +154,7 @@ export class Scheduler {
     const { clock } = this.#system
     const sentMs = clock.now()
     this.#running++
+    this.#leasesInARow = 0
     try {
       const result = await query()
       this.#rejectBefore(clock.now() + 2 * Math.min(clock.now() - sentMs, this.#lateMs))
@@ -162,10 +166,16 @@ export class Scheduler {
   }
 
   #startWaiting(): void {
+    // Slow lease queries follow each other without a gap, and would keep a single connection to themselves.
+    if (this.#leasesInARow >= MAX_LEASES_IN_A_ROW) this.#startOthers()
     while (this.#leases.length > 0 && this.#hasRoomForLease(this.#leases[0]!.isUrgent)) {
       this.#runningLeases++
       this.#leases.shift()!.start()
     }
+    this.#startOthers()
+  }
+
+  #startOthers(): void {
     while (this.#hasRoom) {
       const next = this.#placements.shift() ?? this.#requests.shift()
       if (next === undefined) return
@@ -216,6 +226,7 @@ export class Scheduler {
     } finally {
       timer.cancel()
       this.#runningLeases--
+      if (this.#running === 0) this.#leasesInARow++
       this.#unanswered.splice(this.#unanswered.indexOf(operation), 1)
       this.#startWaiting()
     }
