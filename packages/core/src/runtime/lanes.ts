@@ -220,7 +220,7 @@ export class Lanes {
 
   readonly #turn = (): void => {
     const lane = this.#nextDue()
-    if (lane === null) return void this.#scheduler.after(1, this.#turn)
+    if (lane === null) return void this.#turnAfterPause()
     this.#open.delete(lane.kind)
     this.#open.set(lane.kind, lane)
     this.#serving = lane
@@ -231,6 +231,19 @@ export class Lanes {
       if (lane.throttle.hasStarted) void this.#reactionsMs().then((tookMs) => lane.reacted(tookMs))
       this.#schedule()
     }
+  }
+
+  /** Messages are delivered under fake timers too, so a real timer also ends the pause. */
+  #turnAfterPause(): void {
+    let isOver = false
+    const end = (): void => {
+      if (isOver) return
+      isOver = true
+      timer.cancel()
+      this.#turn()
+    }
+    const timer = this.#scheduler.after(1, end)
+    this.#scheduler.afterRealTime?.(1, end)
   }
 
   #nextDue(): Lane | null {
