@@ -324,3 +324,29 @@ for (const [batch, how, hasEngine] of [
       t.true(report.p99Ms <= 250, `${report.p99Ms} ms`)
     },
   )
+
+for (const batch of ['workflow runs', 'parallel steps'])
+  test.serial(`a stop leaves the ${batch} that wait for the thread to the next start`, async (t) => {
+    const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 60_000 })
+    const ran = []
+    let begin = null
+    world.add('a', async (node) => {
+      const system = await node.createSystem({ seeds: node.others, membership: { foundAfterMs: 100 }, log: false })
+      store(system, { disk: node.disk })
+      const work = ({ index, ms }) => {
+        ran.push(index)
+        node.compute(ms)
+      }
+      begin = BATCHES[batch](system, work, { runsEntities: true })
+    })
+    await world.start()
+    await world.advance(5_000)
+    const { system } = world.nodes.get('a')
+    system.after(0, begin)
+    await world.until('too few steps', () => ran.length >= 40)
+    await world.during(world.stop('a'))
+    t.true(ran.length < 60, `${ran.length} have run`)
+    await world.during(world.boot('a'))
+    await world.advance(10_000)
+    t.deepEqual([ran.length, new Set(ran).size], [BATCH.length, BATCH.length])
+  })

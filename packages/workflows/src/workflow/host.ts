@@ -127,10 +127,17 @@ export class RunHost {
     else grant()
   }
 
-  /** Starts a step. If the steps of this workflow keep the thread busy, they take turns with other work. */
-  inTurn<T>(start: () => Promise<T>): Promise<T> {
+  /**
+   * Starts a step. If the steps of this workflow keep the thread busy, they take turns with other work, and wait without their permits.
+   *
+   * @param permit null for an attempt that is aborted, and needs none
+   * @returns null if the step has not got its permit back, and has not started
+   */
+  inTurn<T>(permit: Permit | null, start: () => Promise<T>): Promise<T | null> {
     return new Promise((resolve, reject) => {
-      internalsOf(this.system).runInTurn(`steps of ${this.settings.id}`, () => start().then(resolve, reject))
+      const task = (): Promise<void> | undefined =>
+        permit?.acquire() === false ? void resolve(null) : start().then(resolve, reject)
+      if (!internalsOf(this.system).runInTurn(`steps of ${this.settings.id}`, task)) permit?.release()
     })
   }
 

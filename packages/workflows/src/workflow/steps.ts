@@ -72,19 +72,21 @@ export class Steps {
     const attempt = new Attempt()
     calls.attempts.set(number, attempt)
     const work = entry.kind === 'undo' ? this.#undoOf(call) : call.work!
-    const hasSlot =
-      (permit.acquire() && this.#host.takeSlot()) ||
-      (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
-    if (!hasSlot) job.signal.throwIfAborted()
     const { clock } = this.#host.system
     let startedMs = 0
-    const attempted = await this.#host.inTurn(() => {
-      // The job may have ended during the wait.
-      if (hasSlot && !permit.acquire()) attempt.follow(job.signal)
+    const start = (): Promise<Attempted> => {
       startedMs = clock.now()
       return runStep(this.#stepHost, entry, call.options, work, attempt, job)
-    })
-    if (hasSlot) this.#host.freeSlot()
+    }
+    let attempted: Attempted | null = null
+    while (attempted === null) {
+      const hasSlot =
+        (permit.acquire() && this.#host.takeSlot()) ||
+        (await this.#host.waitForSlot(permit, [attempt.signal, job.signal]))
+      if (!hasSlot) job.signal.throwIfAborted()
+      attempted = await this.#host.inTurn<Attempted>(hasSlot ? permit : null, start)
+      if (hasSlot) this.#host.freeSlot()
+    }
     if (entry.kind === 'step' && 'value' in attempted && clock.now() - startedMs >= SLOW_STEP_MS)
       this.#handIn(entry.id!, attempted.value)
     return () => this.#run.turn(() => this.#attempted(entry, attempted))
