@@ -266,7 +266,7 @@ export function outcomeTuple(outcome: Outcome): OutcomeTuple {
 export interface Next {
   readonly priority: number
   readonly changes: number
-  /** The number of leased jobs that were ever cancelled. */
+  /** The number of leased jobs that were ever cancelled, plus the number of pauses. */
   readonly cancellations: number
 }
 

@@ -155,14 +155,16 @@ export class Link {
     this.#isDue ||= this.#version < (this.#host.options.stored?.version ?? 0)
   }
 
-  /** Called with each value of the followed `next`. */
-  hear({ priority, cancellations }: Next): void {
+  /** Called with each value of the followed `next`. @returns whether the partition has cancelled a job, or was paused */
+  hear({ priority, cancellations }: Next): boolean {
+    const isRecall = cancellations !== this.#cancellations && this.hasTerm
     this.priority = priority
     this.#announced = Math.min(this.#announced, priority)
     // The answer to an exchange names the cancelled jobs.
-    if (cancellations !== this.#cancellations && this.hasTerm) this.#isDue = true
+    if (isRecall) this.#isDue = true
     this.#cancellations = cancellations
     this.#host.onChange()
+    return isRecall
   }
 
   publish(token: number, value: Uint8Array): void {

@@ -28,7 +28,7 @@ async function backlog(after = (_node, _starts) => undefined) {
   await world.start()
   await world.advance(10_000)
   await world.during(Promise.all(Array.from({ length: JOBS }, (_, i) => jobs.add(i, { id: `job-${i}` }))))
-  return { world, seen }
+  return { world, seen, jobs }
 }
 
 test('workers with short computing jobs keep their nodes busy, within their concurrency (Q6, P1)', async (t) => {
@@ -44,6 +44,19 @@ test('prefetched jobs go to other workers if a long job takes their slot (Q1)', 
   const { world, seen } = await backlog((_, starts) => (starts === 200 ? new Promise(() => {}) : undefined))
   await world.advance(8_000)
   t.deepEqual([seen.starts.length, new Set(seen.starts).size, seen.overlaps], [JOBS, JOBS, 0])
+})
+
+test('a pause returns the prefetched jobs, which run after it', async (t) => {
+  const { world, seen, jobs } = await backlog()
+  await world.until('half of the jobs have not started', () => seen.starts.length >= JOBS / 2)
+  await world.during(jobs.pause())
+  const before = seen.starts.length
+  await world.advance(3_000)
+  // A job may have been on its way to the slot of each worker.
+  t.true(seen.starts.length - before <= 3, `${seen.starts.length - before}`)
+  await world.during(jobs.resume())
+  await world.advance(8_000)
+  t.deepEqual([seen.starts.length, new Set(seen.starts).size], [JOBS, JOBS])
 })
 
 test('a stopping node returns its prefetched jobs (Q7)', async (t) => {

@@ -241,7 +241,9 @@ export class Worker {
   #follow(link: Link): void {
     if (this.#stopping !== null) return
     const following = link.ref.follow('next').subscribe({
-      next: (next) => link.hear(nextOf(next)),
+      next: (next) => {
+        if (link.hear(nextOf(next))) for (const run of this.#prefetched) this.#putBack(run)
+      },
       error: (error) => this.#retry('follow a partition', error, () => this.#follow(link)),
     })
     this.#following.set(link, following)
@@ -420,7 +422,8 @@ export class Worker {
   #startAfter(run: Run, delayMs: number): void {
     const { system } = this.#queue
     if (delayMs <= RESERVED_MS) {
-      run.timer = system.after(delayMs, () => this.#runInTurn(run))
+      // A wait for the thread's turn could move the start into a later window.
+      run.timer = system.after(delayMs, () => void this.#run(run))
       return
     }
     this.#putBack(run)

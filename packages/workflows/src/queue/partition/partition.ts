@@ -205,19 +205,27 @@ export class Partition {
     jobs.dropReplacement(job)
     job.extras = { ...job.extras, cancelled: reason }
     jobs.save(job)
+    this.#recall()
+    return true
+  }
+
+  /** Makes the workers ask for their cancelled jobs, and return their prefetched ones. */
+  #recall(): void {
+    const { state } = this.#parts
     const next = nextOf(state.next)
     state.next = nextTuple({ ...next, cancellations: next.cancellations + 1 })
-    return true
   }
 
   #pause(isPaused: boolean): void {
     const { state } = this.#parts
+    if (isPaused && !this.#parts.isPaused) this.#recall()
     state.isPaused = isPaused
     if (!isPaused) delete state.pausedUntilMs
   }
 
   #pauseFor(forMs: number): void {
     const { ctx, state } = this.#parts
+    if (!this.#parts.isPaused) this.#recall()
     state.pausedUntilMs = Math.max(state.pausedUntilMs ?? 0, ctx.clock.wall() + forMs)
   }
 
