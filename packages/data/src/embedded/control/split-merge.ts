@@ -101,7 +101,9 @@ export class SplitMerge {
   /** @param loads of the shards that take part in no transfer */
   async #splitFirstShards(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
     if (loads.some(({ isRestoring }) => isRestoring)) return
-    const splits = firstSplits(map, this.#options).filter(({ shard }) => loads.some((load) => load.shard === shard))
+    const splits = firstSplits(map, this.#options)
+      .filter(({ shard }) => loads.some((load) => load.shard === shard))
+      .slice(0, Math.max(0, MAX_SPLITS - map.transfers.length))
     if (splits.length === 0) return
     await changeMap(control, (latest) => {
       const started = splits.reduce((next, { shard, at }) => splitStarted(next, shard, at), latest)
