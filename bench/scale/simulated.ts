@@ -63,7 +63,7 @@ export const experiments: Readonly<Record<Experiment, (setup: Setup) => Promise<
     const statuses = await cluster.world.during(Promise.all(types.map((type) => type.status())))
     const replicas = new Map(cluster.workers.map(({ name }) => [name, 0]))
     for (const { name, copies } of statuses.flatMap(({ nodes }) => nodes))
-      if (replicas.has(name)) replicas.set(name, replicas.get(name)! + copies)
+      if (name !== null && replicas.has(name)) replicas.set(name, replicas.get(name)! + copies)
     return [{ busiestOverMean, fullestOverMean: largestOverMean([...replicas.values()]) }]
   },
 
