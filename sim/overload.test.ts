@@ -202,6 +202,20 @@ for (const [what, pass] of Object.entries({
     t.deepEqual([[...outcomes], b.system.stats().failures], [['unknown'], 0])
   })
 
+test.serial('a refused ask that an entity has forwarded is unknown (law 20)', async (t) => {
+  const scene = await start()
+  const target = (await TARGETS['a remote actor'](scene, scene.handlerOf('awaits')))(0)
+  const front = entity(protocol('front'), (ctx) => ({ work: () => ctx.forward(target) }))
+  const [, fronts] = [scene.a, scene.b].map(({ system }) =>
+    entities(system, front, { runsEntities: system.name === 'b' }),
+  )
+  const outcomes = new Set()
+  const note = ({ outcome, cause }) => cause?.message.includes('overloaded') && outcomes.add(outcome)
+  const request = (index) => fronts.get(`${index}`).ask('work', { index }).catch(note)
+  await scene.world.offer({ perSecond: 60, forMs: 6_000, request })
+  t.deepEqual([...outcomes], ['unknown'])
+})
+
 test.serial('callers that retry immediately do not occupy an overloaded node', async (t) => {
   const scene = await start()
   const { world } = scene
