@@ -73,6 +73,8 @@ export class Dispatcher {
   readonly urgent: Set<Runnable> = new Set()
   /** Whether the last slice has ended with work left, after other actors than urgent ones had a turn. */
   #isBehind = false
+  /** The actor whose turn has ended that slice. An early turn would be its second in a row. */
+  #lastOfSlice: Runnable | null = null
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #timers: TimerQueue
@@ -276,6 +278,7 @@ export class Dispatcher {
       if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
         this.#isBehind = isRingServed
         if (first) this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
+        this.#lastOfSlice = this.running
         this.#forget()
         this.#scheduler.yield(this.#resume)
         return
@@ -288,6 +291,7 @@ export class Dispatcher {
   #rest(first: boolean): void {
     if (first) {
       this.look()
+      this.#lastOfSlice = null
       this.lanes.clearCharges()
       this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
       // Promise reactions follow now. They may be slow although the handlers were fast.
@@ -332,6 +336,10 @@ export class Dispatcher {
     const [cell] = this.urgent
     this.urgent.delete(cell!)
     this.urgent.add(cell!)
+    if (cell === this.#lastOfSlice) {
+      this.putAside()
+      return true
+    }
     this.running = cell!
     this.switches++
     cell!.receive(EARLY_VISIT, undefined)
