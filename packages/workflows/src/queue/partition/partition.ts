@@ -189,7 +189,7 @@ export class Partition {
 
   /** A leased job keeps its lease, and so its place in its group, until its worker has aborted it. */
   async #cancel(key: string, reason: string): Promise<boolean> {
-    const { state, jobs, leases, history } = this.#parts
+    const { jobs, leases, history } = this.#parts
     const lease = leases.of(key)
     const job = lease?.job ?? (await jobs.get(key))
     if (job === undefined || job.phase === 'dead' || job.phase === 'completed') return false
