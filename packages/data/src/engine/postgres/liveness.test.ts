@@ -201,7 +201,9 @@ serialTest('the nodes leave half of the CONNECTION LIMIT of their database to ot
     await times(90, (key) => keyspaces[key % 3].put(key, 1, PATIENT))
     return nodes.every(({ pool }) => pool.totalCount === 1)
   })
-  t.pass()
+  const count = `SELECT count(*)::int AS used FROM pg_stat_activity WHERE datname = 'small' AND backend_type = 'client backend'`
+  const isHalfFree = async () => (await admin.query(count)).rows[0].used <= 3
+  await t.notThrowsAsync(until('the server counts more than three connections', isHalfFree))
 })
 
 slowTest('an idle node with 30 entity types sends at most 3 queries, and reads at most 5 kB, a second', async (t) => {
