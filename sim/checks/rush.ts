@@ -26,7 +26,7 @@ export interface RushState {
 
 type Ask = (ticket: Ticket, options: { readonly timeoutMs: number; readonly id?: string }) => Promise<unknown>
 
-/** What a run remembers of its rushes, outside of its machines. */
+/** The record of a run's rushes, kept outside of its machines. */
 export class Rush {
   readonly #handled = new Set<number>()
   readonly #refused = new Set<number>()

@@ -38,7 +38,7 @@ interface Waiting {
 
 /** Routing and saving take at least this long, however cheap the handler is. */
 const CALL_MS = 0.01
-/** Of cheaper handlers, only one in `SAMPLING` is timed. */
+/** Cheaper handlers are timed only once in `SAMPLING` calls. */
 const CHEAP_MS = 0.1
 const SAMPLING = 32
 /** Steps of this size never fall into the rhythm of a periodic load. */

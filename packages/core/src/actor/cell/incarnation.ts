@@ -385,7 +385,7 @@ function forwardFrom(cell: Cell, to: AnyRef, name: string | undefined, payload: 
   if (name === undefined && current === null) throw new NoMessageError(cell.path, 'forward')
   const target = asActorRef(to)
   const taken = cell.takeOrigin()
-  // An ask goes on to the other actor. A timer or notice of this actor becomes a plain message there.
+  // The other actor takes over an ask. A timer or notice of this actor becomes a plain message there.
   const origin = taken?.remainingMs() == null ? tellBy(callerOf(current), name ?? nameOf(current!)) : taken
   if (name === undefined) target.deliver(nameOf(current!), currentPayload, origin)
   else target.deliver(name, payload, origin)
