@@ -199,7 +199,8 @@ export async function restoreEngine(node: EngineNode, backup: BackupSource, time
 /** Creates the space of a type that the program does not open. */
 async function openDropped({ system, breakers }: Lease, saved: SavedKeyspace): Promise<Destination> {
   const partition = partitionNamed(saved.partition)!
-  const space = await breakers.unguarded.open(saved.name, partition.starts(SHARDS).length, partition.name)
+  const shards = partition.starts(SHARDS).length
+  const space = await breakers.callUnguarded('open', (database) => database.open(saved.name, shards, partition.name))
   if (space.partition !== partition.name)
     throw new BackupError(
       'mismatch',
