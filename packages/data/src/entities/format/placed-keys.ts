@@ -23,7 +23,7 @@ export const SUFFIX_LENGTH = 3
 const SUFFIX_BYTES = 3 * SUFFIX_LENGTH
 
 /**
- * Appends the characters that give a row the position of the entity with `key`. The search takes two steps on average.
+ * Appends the characters that give a row the position of the entity with `key`.
  *
  * @throws {KeyspaceLimitError}
  */
@@ -34,9 +34,21 @@ export function placed(row: string, key: string): string {
       `a row key or an indexed value of the entity "${key}" is too long; at most 1,900 bytes of UTF-8 are allowed, ` +
         "including the entity's key and the name of the collection or index",
     )
-  const start = fnv(row, 1)
+  return row + suffixBetween(fnv(row, 1), fnv(key, 0))
+}
+
+/** Appends the characters that give a text this `hash32`. */
+export function withHash(text: string, hash: number): string {
+  // Undoes the steps of the bijection, from the last to the first.
+  let state = Math.imul(hash ^ (hash >>> 16), 0x7ed1b41d)
+  state = Math.imul(state ^ (state >>> 13) ^ (state >>> 26), 0xa5cb9243)
+  return text + suffixBetween(fnv(text, 0), state ^ (state >>> 16))
+}
+
+/** The characters that take FNV-1a from one state to another. The search takes two steps on average. */
+function suffixBetween(start: number, end: number): string {
   // The state before the last multiplication. The third character sets its low half, so the other two must produce its high half.
-  const goal = Math.imul(fnv(key, 0), INVERSE)
+  const goal = Math.imul(end, INVERSE)
   for (let step = 0; ; step++) {
     assert(step < SURROGATES, 'each row key has a suffix')
     const first = (step * STRIDE) % SURROGATES
@@ -45,7 +57,7 @@ export function placed(row: string, key: string): string {
     const lowHalf = (Math.ceil((distance % PRIME) / HIGH_STEP) << 8) | Math.floor(distance / PRIME)
     const second = (state ^ lowHalf) & 0xffff
     const third = (Math.imul(state ^ second, PRIME) ^ goal) >>> 0
-    if (second < SURROGATES && third < SURROGATES) return row + String.fromCharCode(first, second, third)
+    if (second < SURROGATES && third < SURROGATES) return String.fromCharCode(first, second, third)
   }
 }
 

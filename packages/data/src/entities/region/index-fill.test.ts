@@ -6,8 +6,9 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, memoryEngine, store } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
-import { indexRow } from '../format/row-keys.ts'
+import { indexRow, positionOf } from '../format/row-keys.ts'
 import { sortedTerm } from '../format/sorted-terms.ts'
+import { IndexFill } from './index-fill.ts'
 
 const BY_TOTAL = { total: { sortBy: (state) => state.total } }
 
@@ -207,5 +208,17 @@ slowTest('indexed waits for the rows of a restore, although the shards were clai
       return orders.count({ where: { total: {} } })
     }
     t.is(await cluster.during(count()), 4)
+  }
+})
+
+test('a shard with a single position finds its marker in a bounded number of steps', (t) => {
+  for (const from of ['', '00000001', '7fffffff', '9e3779b9', 'fffffffe']) {
+    const to = (Number(`0x0${from}`) + 1).toString(16).padStart(8, '0')
+    let steps = 0
+    const owns = (key) => {
+      if (++steps > 10_000) throw new Error('the search continues')
+      return from <= positionOf(key) && positionOf(key) < to
+    }
+    t.true(owns(new IndexFill({ spans: [{ from, to }], owns }, null, BY_TOTAL).marker))
   }
 })

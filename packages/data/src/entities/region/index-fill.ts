@@ -11,6 +11,7 @@ import type { Change, StoredRow } from '../../rows/operations.ts'
 import { Inbound } from '../activation/inbound.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Outcome } from '../format/outcome.ts'
+import { withHash } from '../format/placed-keys.ts'
 import { after, alarmRow, keyOf, stateRow } from '../format/row-keys.ts'
 import { SORTED } from '../format/sorted-terms.ts'
 import { AT_CLAIM, EntityRow } from '../row/entity-row.ts'
@@ -24,6 +25,8 @@ import type { Row } from '../shard/listings.ts'
 const BATCH = 200
 /** The time until a pass continues after a failure, or checks a full store again. */
 const PAUSE_MS = 1_000
+/** The search for a marker finds the stored ones of earlier releases, unless their shard is very narrow. */
+const MAX_MARKER_ATTEMPTS = 4_096
 
 /** The entities of the shard that are in memory. */
 interface Runners {
@@ -162,16 +165,18 @@ export class IndexFill {
   }
 }
 
-/** A key that the shard owns. The search takes as many steps as there are shards, on average. */
+/** A key that the shard owns. */
 function markerOf(shard: ClaimedShard, indexes: Indexes): string {
   const sources = Object.entries(indexes).map(([name, index]) =>
     isSorted(index) ? [name, SORTED, String(index.sortBy)] : [name, String(index)],
   )
   const text = JSON.stringify([sources.sort(), shard.spans.map(({ from, to }) => [from, to])])
-  for (let attempt = 0; ; attempt++) {
-    const key = `\uffffindexes ${hash32(text)} ${hash32(text, 1)} ${attempt}`
+  const prefix = `\uffffindexes ${hash32(text)} ${hash32(text, 1)} `
+  for (let attempt = 0; attempt < MAX_MARKER_ATTEMPTS; attempt++) {
+    const key = prefix + attempt
     if (shard.owns(key) || shard.spans.length === 0) return key
   }
+  return withHash(prefix, Number.parseInt(shard.spans[0]!.from.padEnd(8, '0'), 16))
 }
 
 /** A message whose turn does nothing. It is answered when the effects of the setup are saved. */
