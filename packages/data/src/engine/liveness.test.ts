@@ -4,6 +4,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, keyspace, memoryEngine, query, store } from '../index.ts'
 import { membershipOf } from './breakers.ts'
+import { Queries } from './postgres/queries.ts'
 import { Queue } from './queue.ts'
 import { Scheduler } from './scheduler.ts'
 
@@ -190,6 +191,48 @@ test('one of 50 nodes replaces the connection of a slow lease query, instead of 
   for (let i = 0; i < 2; i++) void scheduler.run('members', () => new Promise(() => events.push('sent')))
   await world.advance(2_500)
   t.deepEqual(events, ['sent', 'idle', 'idle', 'all', 'all'])
+})
+
+test('a lease query on a single connection does not wait for the cancellation of a request (liveness)', async (t) => {
+  const { world, system } = await oneNode()
+  const sent = []
+  const query = ({ text }) => {
+    sent.push(/cancel|commit|renew/.exec(text)[0])
+    return text.includes('renew') ? Promise.resolve({ rows: [] }) : new Promise(() => {})
+  }
+  const pool = { on() {}, connect: async () => ({ query, on() {}, off() {}, release() {} }) }
+  const queries = Object.assign(new Queries(system, pool, 'the database', 5_000), { maxOpen: 1 })
+  await world.during(t.throwsAsync(queries.run('commit')))
+
+  for (let i = 0; i < 2; i++) await world.during(queries.run('renew', [], true))
+
+  t.deepEqual(sent, ['commit', 'renew', 'cancel', 'renew'])
+})
+
+test('slow counts of the outbox hold up no commit on a single connection, and share one more (liveness)', async (t) => {
+  const world = new World({ seed: 1, mode: 'fifo' })
+  const node = { kept: [] }
+  world.add('a', async (own) => {
+    const database = own.outside((clock) => memoryEngine(clock, { outbox: true }))
+    const { name, leaseMs, timeoutMs, outboxPollMs } = database
+    const backlog = () => new Promise((resolve) => system.after(4_000, () => resolve([])))
+    const replaced = { backlog, keepConnections: (count) => node.kept.push(count) }
+    const connect = (system) =>
+      new Proxy(database.connect(system), { get: (real, name) => replaced[name] ?? real[name] })
+    const engine = { name, leaseMs, timeoutMs, outboxPollMs, share: 1, connect }
+    const system = await own.createSystem({ membership: membershipOf(engine), log: false })
+    node.data = store(system, { engine })
+    node.rows = keyspace(system, 'rows')
+  })
+  await world.start()
+  await world.during(node.rows.put('x', 1, PATIENT))
+  const statuses = Promise.all([node.data.status(), node.data.status(), node.data.status()])
+  await world.advance(50)
+
+  await world.during(node.rows.put('x', 2, { timeoutMs: 1_000 }))
+
+  await world.during(statuses)
+  t.deepEqual([Math.max(...node.kept), node.kept.at(-1)], [2, 1])
 })
 
 test('nodes divide half of the connections of the server, and each has 1 to 4', async (t) => {

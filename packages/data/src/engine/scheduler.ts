@@ -29,6 +29,8 @@ const URGENT = 0.1
 const LATE = 0.16
 /** The lease is at risk after this multiple of that time, which leaves 1.6 s of a lease of 5 s for a new connection. */
 const AT_RISK = 3
+/** A scan that takes longer continues on a connection above the share. */
+const SLOW_SCAN_MS = 100
 /** A timer that is this late shows that the process was blocked. */
 const BLOCKED_MS = 100
 
@@ -62,6 +64,8 @@ export class Scheduler {
   #hasLease = false
   #running = 0
   #runningLeases = 0
+  /** They do not count as running. */
+  #slowScans = 0
   /** The lease queries that have ended since another query last ran. */
   #leasesInARow = 0
   /** The operations of the lease queries that wait or run. */
@@ -94,7 +98,7 @@ export class Scheduler {
     const growth = Math.max(0, share - this.#share)
     this.#share = share
     this.#limit = Math.min(this.#maxLimit, this.#limit + growth)
-    this.#database.keepConnections?.(share)
+    this.#database.keepConnections?.(share + this.#slowScans)
     this.#startWaiting()
   }
 
@@ -148,6 +152,34 @@ export class Scheduler {
     return new Promise((resolve, reject) => {
       queue.push({ untilMs, reject, start: () => void this.#runCounted(query).then(resolve, reject) })
     })
+  }
+
+  /** Like `run`, for a query that reads a whole table. A slow one gives its place to the next query, so run only one at a time. */
+  scan<T>(operation: keyof Database, query: () => Promise<T>): Promise<T> {
+    if (this.#connections <= RESERVED_CONNECTIONS) return this.run(operation, query)
+    return new Promise((resolve, reject) => {
+      this.run(operation, () => this.#untilSlow(query().then(resolve, reject))).catch(reject)
+    })
+  }
+
+  /** Resolves when a scan has ended, or has got a connection above the share. */
+  #untilSlow(scan: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = afterSilence(this.#system, SLOW_SCAN_MS, () => {
+        this.#addSlowScans(1)
+        void scan.then(() => this.#addSlowScans(-1))
+        resolve()
+      })
+      void scan.then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
+  }
+
+  #addSlowScans(count: number): void {
+    this.#slowScans += count
+    this.#database.keepConnections?.(this.#share + this.#slowScans)
   }
 
   async #runCounted<T>(query: () => Promise<T>): Promise<T> {

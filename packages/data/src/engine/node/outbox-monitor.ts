@@ -1,20 +1,26 @@
 /** Reports the calls that stay in the outbox: in the status, to consoles and in the log. */
 import { statusParts } from '@troupe/core/internal'
 import type { OutboxBacklog, OutboxView } from '../../shards/views.ts'
-import { RELAYS } from '../engine.ts'
+import { type Backlog, RELAYS } from '../engine.ts'
+import { Queue, type Queued } from '../queue.ts'
 import type { Lease } from './lease.ts'
 
 const SURVEY_MS = 5_000
 /** A waiting call is reported after this time, which outlasts a failover. */
 const STUCK_MS = 30_000
 
+interface Count extends Queued {
+  resolve(backlog: readonly Backlog[]): void
+}
+
+const counts = new WeakMap<Lease, Queue<Count>>()
+
 /** @returns null if the engine has no outbox, or does not answer */
 export async function backlogOf(lease: Lease): Promise<readonly OutboxBacklog[] | null> {
   const { engine, breakers, peers, system } = lease
   if (engine.outboxPollMs === undefined || lease.hasLapsed || breakers.problem !== null) return null
   try {
-    // Counting a huge backlog may time out, which must not make the node unready.
-    const backlog = await breakers.callUnguarded('backlog', (database) => database.backlog())
+    const backlog = await count(lease)
     const relays = [...peers.census.live.values()].filter(({ offers }) => offers.includes(RELAYS))
     return backlog.map(({ space, ...calls }) => {
       const hasRelay = space !== null && relays.some(({ offers }) => offers.includes(space))
@@ -24,6 +30,19 @@ export async function backlogOf(lease: Lease): Promise<readonly OutboxBacklog[] 
     system.log.debug('cannot count the calls in the outbox', error)
     return null
   }
+}
+
+/** A node runs one count at a time. The callers that arrive meanwhile share the next one. */
+function count(lease: Lease): Promise<readonly Backlog[]> {
+  const { breakers } = lease
+  const answer = async (requests: readonly Count[]): Promise<readonly Count[]> => {
+    // Counting a huge backlog may time out, which must not make the node unready.
+    const backlog = await breakers.scheduler.scan('backlog', () => breakers.unguarded.backlog())
+    for (const { resolve } of requests) resolve(backlog)
+    return []
+  }
+  if (!counts.has(lease)) counts.set(lease, new Queue(lease, answer))
+  return new Promise((resolve, reject) => counts.get(lease)!.add({ resolve, reject }))
 }
 
 /** Counts the calls regularly, if its node is the first of the cluster that has an outbox. */

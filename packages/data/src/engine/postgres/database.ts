@@ -235,6 +235,8 @@ export class PostgresDatabase implements Database {
       return answer
     })
     this.#checkFormat(leases.format)
+    const own = leases.nodes.find((node) => node.uid === uid)
+    if (own !== undefined) this.#queries.watchedUid = own.offers.includes(IS_WATCHED) ? uid : null
     const nodes = leases.nodes.map((node) => ({
       ...node,
       offers: node.offers.filter((id) => id !== IS_WATCHED),

@@ -571,6 +571,21 @@ slowTest('a user who may take no advisory lock renews a lease, which only its ti
   t.false(await (await databaseOf(t, 'troupe', owner)).expireIfDisconnected('a'))
 })
 
+slowTest('a node keeps its advisory lock when the connection of its heartbeat closes', async (t) => {
+  const [schema, pool] = [newSchema(), poolOf({ idleTimeoutMillis: 0 })]
+  const [node, other] = [await databaseOf(t, schema, pool), await databaseOf(t, schema)]
+  await node.open('cart', 1, 'hash')
+  await node.heartbeat({ uid: schema, name: 'a', leaseMs: 600_000, offers: [1], problem: null }, [])
+  const first = await pool.connect()
+  await node.spaces()
+
+  first.release(true)
+
+  const backend = () => admin.query('SELECT FROM pg_stat_activity WHERE pid = $1', [first.processID])
+  await until('the connection is still open', async () => (await backend()).rowCount === 0)
+  t.false(await other.expireIfDisconnected(schema))
+})
+
 /** A pool whose connections can be cut as by `kill -9`. It then opens no new one. */
 function mortalPool(options = {}) {
   const pool = poolOf({ idleTimeoutMillis: 60_000, ...options }).on('error', () => {})

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
+import { TAKE_NODE_LOCK } from './statements.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */
 export interface PostgresPool {
@@ -62,6 +63,7 @@ const MAX_ATTEMPTS = 10
 /** SQLSTATE codes, from "PostgreSQL Error Codes". */
 const CONCURRENT: readonly string[] = ['40001', '40P01']
 const IN_FAILED_TRANSACTION = '25P02'
+const NO_PRIVILEGE = '42501'
 
 /** The failures that a connection to a former primary has. */
 const FAILOVER: readonly EngineError['reason'][] = ['unreachable', 'read-only', 'timeout']
@@ -92,6 +94,8 @@ let labels = 0
 export class Queries {
   /** See `Database.keepConnections`. */
   maxOpen: number = Number.POSITIVE_INFINITY
+  /** The uid of this node, while other nodes take the release of its advisory lock for the end of its process. */
+  watchedUid: string | null = null
   readonly #system: ActorSystem
   readonly #pool: PostgresPool
   readonly #title: string
@@ -106,9 +110,11 @@ export class Queries {
   readonly #running = new Set<Running>()
   /** The time of each connection's latest answer, or of its first use. */
   readonly #heardMs = new WeakMap<PostgresClient, number>()
-  /** The labels of abandoned queries that the server may still run. */
-  #uncancelled: readonly string[] = []
-  #isCancelling = false
+  /** The uid whose advisory lock each connection has taken. */
+  readonly #lockedUids = new WeakMap<PostgresClient, string>()
+  /** The abandoned queries that the server may still run. */
+  #uncancelled: readonly { readonly label: string; readonly isLease: boolean }[] = []
+  #cancelling: Promise<void> | null = null
 
   /** @param title names the database in errors */
   constructor(system: ActorSystem, pool: PostgresPool, title: string, timeoutMs: number) {
@@ -137,14 +143,12 @@ export class Queries {
     isLease = false,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<unknown> {
-    // With one connection the next query cancels first, because the server may have no room for another one of each node.
-    const cancelsAside = this.maxOpen > 1
-    if (!cancelsAside && this.#uncancelled.length > 0) await this.#cancelAbandoned()
+    if (this.#cancelsFirst(isLease)) await this.#cancelAbandoned()
     for (let attempt = 1; ; attempt++) {
       const sentMs = this.#system.clock.now()
       try {
         const result = await this.#attempt(text, values, { isLease, timeoutMs: Math.min(timeoutMs, this.#timeoutMs) })
-        if (cancelsAside) void this.#cancelAbandoned()
+        void this.#cancelAbandoned()
         return result
       } catch (cause) {
         if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) continue
@@ -156,10 +160,19 @@ export class Queries {
         const error = cause instanceof EngineError ? cause : this.#explained(cause as Error)
         // After a failover the other connections would fail too, one at a time.
         if (FAILOVER.includes(error.reason)) this.dropSilent(sentMs, 'idle')
-        if (error.reason === 'timeout' && cancelsAside) void this.#cancelAbandoned()
+        if (error.reason === 'timeout' && this.maxOpen > 1) void this.#cancelAbandoned()
         throw error
       }
     }
+  }
+
+  /**
+   * With one connection the next query cancels first, because the server may have no room for another one of each node. A lease
+   * query does so only after another lease query, which may still lock the row of this node.
+   */
+  #cancelsFirst(isLease: boolean): boolean {
+    if (this.maxOpen > 1 || this.#uncancelled.length === 0) return false
+    return !isLease || (this.#cancelling === null && this.#uncancelled.some((query) => query.isLease))
   }
 
   /** Implements `Database.dropSilent`. */
@@ -183,30 +196,30 @@ export class Queries {
     return `/* troupe ${this.#system.uid.replace(/\W/g, '')} ${++labels} */`
   }
 
-  #abandonQuery(label: string): void {
-    this.#uncancelled = [...this.#uncancelled, label].slice(-MAX_UNCANCELLED)
+  #abandonQuery(label: string, isLease = false): void {
+    this.#uncancelled = [...this.#uncancelled, { label, isLease }].slice(-MAX_UNCANCELLED)
   }
 
   /** If the server is unreachable, the next successful query calls this again. */
   async #cancelAbandoned(): Promise<void> {
-    if (this.#uncancelled.length === 0 || this.#isCancelling) return
-    this.#isCancelling = true
-    try {
-      while (this.#uncancelled.length > 0) {
-        const labels = this.#uncancelled
-        await this.#attempt(CANCEL, [labels]).catch((error) => {
-          if (codeOf(error) !== '42501') throw error
-          warnLimited(
-            this.#system,
-            `${this.#title}: cannot cancel a query; grant the user EXECUTE on pg_cancel_backend`,
-          )
-        })
-        this.#uncancelled = this.#uncancelled.filter((label) => !labels.includes(label))
-      }
-    } catch (error) {
-      this.#system.log.debug('cannot cancel the queries that have timed out; retrying', error)
+    if (this.#uncancelled.length === 0) return
+    this.#cancelling ??= this.#sendCancellations()
+      .catch((error) => this.#system.log.debug('cannot cancel the queries that have timed out; retrying', error))
+      .finally(() => {
+        this.#cancelling = null
+      })
+    await this.#cancelling
+  }
+
+  async #sendCancellations(): Promise<void> {
+    while (this.#uncancelled.length > 0) {
+      const labels = this.#uncancelled.map(({ label }) => label)
+      await this.#attempt(CANCEL, [labels]).catch((error) => {
+        if (codeOf(error) !== NO_PRIVILEGE) throw error
+        warnLimited(this.#system, `${this.#title}: cannot cancel a query; grant the user EXECUTE on pg_cancel_backend`)
+      })
+      this.#uncancelled = this.#uncancelled.filter(({ label }) => !labels.includes(label))
     }
-    this.#isCancelling = false
   }
 
   /** Starts a read-only transaction, whose queries see one moment. It holds a connection until `end`, or until a query fails. */
@@ -291,6 +304,7 @@ export class Queries {
       if (!this.#heardMs.has(client)) this.#heardMs.set(client, clock.now())
       running = { client, isLease, fail: fail! }
       this.#running.add(running)
+      if (!isLease && this.#lacksLock(client)) await Promise.race([this.#takeLock(client), failed])
       const processId = client.processID ?? 0
       const query = {
         text: `${label} ${text}`,
@@ -305,7 +319,7 @@ export class Queries {
     } catch (error) {
       isUsable = CONCURRENT.includes(codeOf(error))
       // Only the server's own error shows that the query has ended. The deadline may also be the pool's `query_timeout`.
-      if (running !== null && !isFromServer(error)) this.#abandonQuery(label)
+      if (running !== null && !isFromServer(error)) this.#abandonQuery(label, isLease)
       throw error
     } finally {
       timer.cancel()
@@ -318,6 +332,19 @@ export class Queries {
       else client?.release(!staysInPool)
       client?.off('error', fail!)
     }
+  }
+
+  #lacksLock(client: PostgresClient): boolean {
+    return this.watchedUid !== null && this.#lockedUids.get(client) !== this.watchedUid
+  }
+
+  /** A heartbeat takes the lock itself. But behind a slow query, heartbeats use spare connections, which close afterwards. */
+  async #takeLock(client: PostgresClient): Promise<void> {
+    this.#lockedUids.set(client, this.watchedUid!)
+    await client.query({ text: TAKE_NODE_LOCK, values: [this.watchedUid, client.processID ?? 0] }).catch((error) => {
+      // The next heartbeat notices a revoked privilege too, and ends the watch.
+      if (codeOf(error) !== NO_PRIVILEGE) throw error
+    })
   }
 
   #abandon(connecting: Promise<PostgresClient>): void {

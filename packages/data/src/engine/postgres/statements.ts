@@ -48,6 +48,10 @@ const OFFERS_WITH_LOCK = `$4::bigint[] || CASE
     WHEN cardinality($4::bigint[]) = 0 OR pg_catalog.pg_backend_pid() <> $9::integer THEN '{}'::bigint[]
     WHEN pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) THEN '{${IS_WATCHED}}' ELSE '{}' END`
 
+/** A whole statement, which takes the lock of the node `$1` if the connection is direct: if its process id is `$2`. */
+export const TAKE_NODE_LOCK: string = `
+  SELECT pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) WHERE pg_catalog.pg_backend_pid() = $2::integer`
+
 /** A whole statement, with a row if no connection holds the lock of the node `$1`. */
 export const expireIfDisconnected = (schema: string): string => `
   UPDATE ${schema}.troupe_nodes SET until = least(until, clock_timestamp())
