@@ -13,7 +13,7 @@ const PATIENT = { timeoutMs: 120_000 }
 
 const queries = new Queries()
 let frames = 0
-const engine = queries.counted(postgres(new pg.Pool({ connectionString, max: 3 })))
+const engine = queries.counted(postgres(new pg.Pool({ connectionString })))
 const system = await createSystem({
   name,
   transport: counted(webSocketTransport({ port: 0 })),

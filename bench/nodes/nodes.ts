@@ -44,7 +44,7 @@ export const nodes: Bench = {
 }
 
 // biome-ignore format: one line
-const HEADS = ['', 'nodes', 'msgs/s', 'most/s', 'queries/s', 'rows/s', 'links', 'hosts', 'start s', 'failover s', 'join s']
+const HEADS = ['', 'nodes', 'msgs/s', 'most/s', 'queries/s', 'rows/s', 'links', 'hosts', 'start s', 'failover s', 'join s', 'conns', 'peak conns']
 
 function rowOf(kind: string): (figures: Figures) => readonly string[] {
   return (figures) => [
@@ -54,5 +54,7 @@ function rowOf(kind: string): (figures: Figures) => readonly string[] {
     String(figures.links),
     String(figures.hosts),
     ...[figures.startMs, figures.failoverMs, figures.joinMs].map((ms) => (ms / 1_000).toFixed(2)),
+    String(figures.connections?.idle ?? '-'),
+    String(figures.connections?.peak ?? '-'),
   ]
 }

@@ -2,9 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type ClusterProcess, type ProcessCluster, startProcesses } from '@troupe/server'
 import { commandRunner } from '@troupe/test-tools/commands'
 import { PostgresServer } from '@troupe/test-tools/postgres-server'
+import pg from 'pg'
 import { type Commands, type Figures, IDLE_MS, SETTLE_MS, sum } from './work.ts'
 
 const START_MS = 600_000
+const SAMPLE_MS = 100
 const run = commandRunner<Commands>()
 
 /**
@@ -16,6 +18,7 @@ const run = commandRunner<Commands>()
  */
 export async function runProcesses(program: string, size: number, quick: boolean): Promise<Figures> {
   const server = await PostgresServer.start()
+  const connections = await sampleConnections(server.url)
   let cluster: ProcessCluster | null = null
   const everyone = (): readonly ClusterProcess[] => cluster!.processes.filter(({ pid }) => pid !== null)
   let added = 0
@@ -33,6 +36,7 @@ export async function runProcesses(program: string, size: number, quick: boolean
     const seconds = quick ? 1 : IDLE_MS / 1_000
     await sleep(1_000 * seconds)
     const counts = await Promise.all(everyone().map((child) => run(child, 'counts')))
+    const idle = connections.samples.at(-1)!
     const rate = (field: keyof (typeof counts)[0]): number => sum(counts.map((one) => one[field])) / size / seconds
 
     const hosts = new Set(await run(everyone()[0]!, 'where'))
@@ -60,9 +64,32 @@ export async function runProcesses(program: string, size: number, quick: boolean
       startMs,
       failoverMs,
       joinMs,
+      connections: { idle, peak: Math.max(...connections.samples) },
     }
   } finally {
     await cluster?.stop()
-    await server.stop()
+    await connections.stop().finally(() => server.stop())
   }
+}
+
+/** Counts the other clients of a server regularly, until `stop`. */
+async function sampleConnections(url: string): Promise<{ readonly samples: readonly number[]; stop(): Promise<void> }> {
+  const client = new pg.Client(url)
+  await client.connect()
+  const others = "SELECT FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
+  const samples: number[] = []
+  let isStopped = false
+  const sample = async (): Promise<void> => {
+    while (!isStopped) {
+      samples.push((await client.query(others)).rows.length)
+      await sleep(SAMPLE_MS)
+    }
+    await client.end()
+  }
+  const sampled = sample()
+  const stop = (): Promise<void> => {
+    isStopped = true
+    return sampled
+  }
+  return { samples, stop }
 }

@@ -19,6 +19,8 @@ export interface Figures {
   readonly startMs: number
   readonly failoverMs: number
   readonly joinMs: number
+  /** The connections of all nodes to a real database: while they are idle, and the maximum of the whole run. */
+  readonly connections?: { readonly idle: number; readonly peak: number }
 }
 
 export interface Counter {
