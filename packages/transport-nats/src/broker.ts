@@ -275,6 +275,11 @@ const WAYS_OUT: readonly (readonly [failure: RegExp, wayOut: string])[] = [
     'set "tls.ca" to the issuer of the server certificate; if the server verifies clients, also set "tls.cert" and "tls.key"',
   ],
   [/maximum .*connections/i, 'raise the connection limit on the server'],
+  // With TLS 1.3, a server refuses a client after the handshake, and its reset can overtake the alert that says why.
+  [
+    /ECONNRESET|EPIPE/,
+    'check "servers", and see the log of the server; if it verifies clients, set "tls.cert" and "tls.key"',
+  ],
   [/./, 'check "servers", and make sure that a NATS server is running there'],
 ]
 

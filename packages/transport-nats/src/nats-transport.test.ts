@@ -426,6 +426,18 @@ tlsTest('TLS verifies the server by its issuer and address, and the server verif
   t.regex(await failureOf(t, { servers: `tls://127.0.0.1:${shared.port}` }), /enable TLS on the server/)
 })
 
+test('a reset without a TLS alert also points to the certificate of the node', async (t) => {
+  const listener = createServer((socket) => {
+    socket.write('INFO {"proto":1}\r\n')
+    socket.once('data', () => socket.resetAndDestroy())
+  }).listen(0, '127.0.0.1')
+  t.teardown(() => void listener.close())
+  await once(listener, 'listening')
+  const servers = `127.0.0.1:${(listener.address() as AddressInfo).port}`
+
+  t.regex(await failureOf(t, { servers }), /"tls\.cert" and "tls\.key"/)
+})
+
 ava('natsTransport rejects invalid options without showing a password', (t) => {
   const servers = 'nats://127.0.0.1'
   const invalid = [
