@@ -4,9 +4,16 @@ import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Waits until its parent has ended, and then until the other children have noticed that and write no more. */
+/**
+ * Waits until its parent has ended, and then until the other children have noticed that and write no more. The option `maxRetries` of
+ * Node 20 would not delete the files that they have written meanwhile.
+ */
 const CLEANER = `
-const remove = () => require('node:fs').rmSync(process.argv[1], { recursive: true, force: true, maxRetries: 10 })
+let tries = 120
+const remove = () =>
+  require('node:fs').rm(process.argv[1], { recursive: true, force: true }, (error) => {
+    if (error && --tries > 0) setTimeout(remove, 500)
+  })
 process.stdin.on('error', () => {}).resume().on('close', () => setTimeout(remove, 500))
 `
 
