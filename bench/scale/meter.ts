@@ -10,8 +10,7 @@ export interface Time extends Timeline {
 const WINDOW_MS = 10_000
 /** A cluster gets two minutes to adapt, and the two windows after them count. */
 const MAX_WINDOWS = 14
-/** A cluster that has this share of the ideal in two windows in a row has adapted. */
-const SETTLED = 0.92
+/** A cluster that has this share of the ideal in three windows in a row has adapted. */
 const TARGET = 0.8
 const OVERLOADS = [0.5, 1, 2, 5]
 
@@ -48,10 +47,12 @@ export class Meter {
    * @returns the rate of the last two windows, and the seconds from which all windows had 0.8 of the ideal, if the last one did
    */
   async settle(ideal: number, perSecond: number | null): Promise<Figures> {
-    const rates = [await this.window(perSecond), await this.window(perSecond)]
-    while (rates.length < MAX_WINDOWS && Math.min(...rates.slice(-2)) < SETTLED * ideal)
+    const rates: number[] = []
+    let slowWindows = 0
+    while (rates.length < Math.min(MAX_WINDOWS, slowWindows + 3)) {
       rates.push(await this.window(perSecond))
-    const slowWindows = rates.findLastIndex((rate) => rate < TARGET * ideal) + 1
+      if (rates.at(-1)! < TARGET * ideal) slowWindows = rates.length
+    }
     return {
       ideal,
       answers: (rates.at(-1)! + rates.at(-2)!) / 2,
