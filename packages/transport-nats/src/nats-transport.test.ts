@@ -428,7 +428,7 @@ tlsTest('TLS verifies the server by its issuer and address, and the server verif
 
 test('a reset without a TLS alert also points to the certificate of the node', async (t) => {
   const listener = createServer((socket) => {
-    socket.write('INFO {"proto":1}\r\n')
+    socket.write('INFO {"proto":1,"version":"2.10.0"}\r\n')
     socket.once('data', () => socket.resetAndDestroy())
   }).listen(0, '127.0.0.1')
   t.teardown(() => void listener.close())
