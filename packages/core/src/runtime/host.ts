@@ -1,3 +1,4 @@
+import { AcceptGate } from './accept-gate.ts'
 import { idOf, nanoidFrom } from './ids.ts'
 import { hostMemory } from './memory.ts'
 import { drawBelow, hash32, type Random, SeededRandom } from './random.ts'
@@ -12,6 +13,7 @@ interface HostProcess {
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly versions?: Readonly<Record<string, string | undefined>>
   nextTick(task: () => void): void
+  getBuiltinModule?(name: 'node:diagnostics_channel'): { subscribe(channel: string, listener: () => void): void }
   on?(event: 'exit', listener: () => void): void
   off?(event: 'exit', listener: () => void): void
 }
@@ -63,6 +65,7 @@ class HostScheduler implements Scheduler {
   readonly #turns = typeof setImmediate === 'function' ? null : new MessageTurns(new MessageChannel())
   /** A fake `setImmediate` of Vitest or Jest, installed before this module was loaded, has a `clock`. It would hold frames forever. */
   readonly afterCallbacks = this.#turns === null && !('clock' in setImmediate) ? atEndOfIteration : undefined
+  readonly #gate = gateOfProcess()
   #detached: (() => void)[] = []
   #startDetached = this.#prepareDetached()
 
@@ -92,7 +95,7 @@ class HostScheduler implements Scheduler {
   }
 
   yield(task: () => void): void {
-    if (this.#turns === null) setImmediate(task)
+    if (this.#turns === null) setImmediate(() => this.#gate.pass(task))
     else this.#turns.add(task)
   }
 
@@ -103,6 +106,18 @@ class HostScheduler implements Scheduler {
   afterRealTime(delayMs: number, task: () => void): void {
     if (setTimeout !== realSetTimeout) realSetTimeout(task, delayMs)
   }
+}
+
+let sharedGate: AcceptGate | null = null
+
+/** The channel reports the connections of all servers, including the program's own. */
+function gateOfProcess(): AcceptGate {
+  if (sharedGate !== null) return sharedGate
+  const gate = new AcceptGate({ now: () => performance.now(), immediate: (task) => setImmediate(task) })
+  const channels = nextTickOfNode && hostProcess()?.getBuiltinModule?.('node:diagnostics_channel')
+  channels?.subscribe('net.server.socket', () => gate.accepted())
+  sharedGate = gate
+  return gate
 }
 
 /** The tasks of all systems, which share one listener of the process. */
