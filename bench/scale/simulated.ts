@@ -7,7 +7,8 @@ import { type Figures, idealOf, type Member, openCounters, openProgram, type Req
 export type Experiment = 'nodes' | 'load' | 'doubling' | 'quiet' | 'placement' | 'cheap'
 
 const FRONT = 'front'
-const IN_FLIGHT_PER_NODE = 16
+/** All requests of a closed loop gather at its slowest node, so their handlers together must fit in the timeout of an ask. */
+const IN_FLIGHT_MS = 3_000
 const BATCH = 1_000
 const TYPES = 50
 const CHEAP_PER_SECOND = 2_000
@@ -27,7 +28,7 @@ export const experiments: Readonly<Record<Experiment, (setup: Setup) => Promise<
   async doubling(setup) {
     const half = { ...setup, nodes: Math.ceil(setup.nodes / 2) }
     const { cluster, meter } = await startProgram(half)
-    meter.keepInFlight(IN_FLIGHT_PER_NODE * setup.nodes)
+    meter.keepInFlight(Math.ceil(IN_FLIGHT_MS / setup.handlerMs))
     await meter.settle(idealOf(half), null)
     const failedBefore = meter.failed
     await cluster.growTo(setup.nodes)
