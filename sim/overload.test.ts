@@ -216,6 +216,30 @@ test.serial('a refused ask that an entity has forwarded is unknown (law 20)', as
   t.deepEqual([...outcomes], ['unknown'])
 })
 
+for (const kind of ['actor', 'entity'])
+  test.serial(`a refusal passes through each ${kind} of a chain of asks, and fails none (law 20)`, async (t) => {
+    const scene = await start()
+    const { world, a, b } = scene
+    const target = (await TARGETS['a remote actor'](scene, scene.handlerOf('awaits')))(0)
+    const setUp = (ctx) => ({
+      pass: ({ index, hops }) =>
+        hops === 0
+          ? ctx.ask(target, 'work', { index })
+          : ctx.ask(refOf(index, hops), 'pass', { index, hops: hops - 1 }),
+    })
+    const Link = protocol('link')
+    const [, links] = [a, b].map(({ system }) =>
+      entities(system, entity(Link, setUp), { runsEntities: system === b.system }),
+    )
+    const refOf = (index, hops) =>
+      kind === 'actor' ? b.system.spawn(actor(Link, setUp)) : links.get(`${index}.${hops}`)
+    const outcomes = new Set()
+    const note = ({ outcome, cause }) => cause?.causeCode === 'OVERLOADED' && outcomes.add(outcome)
+    const request = (index) => refOf(index, 3).ask('pass', { index, hops: 2 }).catch(note)
+    await world.offer({ perSecond: 60, forMs: 6_000, request })
+    t.deepEqual([[...outcomes], b.system.stats().failures], [['unknown'], 0])
+  })
+
 test.serial('callers that retry immediately do not occupy an overloaded node', async (t) => {
   const scene = await start()
   const { world } = scene
@@ -257,6 +281,7 @@ test.serial('a lasting overload has Retry-After, a metric, and a fault until it 
   await world.offer({ perSecond: 10, forMs: 15_000, request: (index) => request(100 + index) })
   t.like(await overloads(), [{ severity: 'warning', subject: 'work' }])
   t.like(refusals[0], { after: '1', outcome: 'not-sent', code: 'ASK_NOT_SENT' })
+  t.regex(refusals[0].detail, /overloaded/)
   t.regex(
     await metricsOf(a.system, new Map()).getSingleMetricAsString('troupe_refused_asks_total'),
     /\{kind="work"\} \d\d/,

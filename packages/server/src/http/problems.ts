@@ -106,10 +106,11 @@ function ofAsk(system: ActorSystem, error: AskError, subject: string): ProblemDe
   return hasDetail ? { ...problem, ...hidden(system, error, subject) } : problem
 }
 
-function unanswered({ outcome, reason, code }: AskError): ProblemDetails {
+function unanswered({ outcome, reason, code, cause }: AskError): ProblemDetails {
+  const why = isOverloaded(cause) ? 'overloaded' : reason
   if (reason === 'not-serializable') return details(500, 'INTERNAL', 'a value cannot be encoded', outcome)
-  if (outcome === 'not-sent') return details(503, code, `the request was not handled (${reason}); retry`, outcome)
-  const detail = `the request may have been handled (${reason}); retry it with the same Idempotency-Key`
+  if (outcome === 'not-sent') return details(503, code, `the request was not handled (${why}); retry`, outcome)
+  const detail = `the request may have been handled (${why}); retry it with the same Idempotency-Key`
   return details(504, code, detail, outcome)
 }
 

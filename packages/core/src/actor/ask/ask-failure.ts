@@ -64,6 +64,12 @@ export function handOn(origin: Origin, error: AskError, why?: Error): void {
   else origin.abandoned(reason === 'timeout' || !OF_ASKERS.has(reason) ? (reason as AbandonReason) : 'stopped', cause)
 }
 
+/** The cause for the caller of a handler that `error` has interrupted. An overload stays recognizable through any chain of asks. */
+export function causeOfInterruption(error: Error): Error {
+  const cause = read(error, 'cause')
+  return isOverloaded(cause) ? (cause as Error) : error
+}
+
 /** Reasons that lie with the asking side. */
 const OF_ASKERS: ReadonlySet<string> = /* @__PURE__ */ new Set(['timeout', 'aborted', 'self-ask'])
 

@@ -2,7 +2,7 @@
 import { HandlerOverdueError, toError } from '../../errors.ts'
 import { BY_A_REQUEST, IN_A_TURN } from '../../supervision/judge.ts'
 import { RUNNING } from '../../supervision/states.ts'
-import { failFor, interruptionOf } from '../ask/ask-failure.ts'
+import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
 import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
@@ -25,7 +25,7 @@ export function turnFailed(
   const interruption = interruptionOf(error, origin, cell.incarnation?.ownSignal ?? null)
   if (origin !== null) {
     if (interruption === null) failFor(origin, error)
-    else origin.abandoned(interruption, error)
+    else origin.abandoned(interruption, causeOfInterruption(error))
   }
   if (head !== null) cell.host.hooks?.handled(head, error)
   if (interruption !== null) return

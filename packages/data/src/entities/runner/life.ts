@@ -2,6 +2,7 @@ import { AskError, type Caller, type Context, InvalidOptionError, NoMessageError
 import {
   type ActorRef,
   Channel,
+  causeOfInterruption,
   interruptionOf,
   type Origin,
   promiseOf,
@@ -306,7 +307,9 @@ export class Life {
     // The runtime does not restart an actor whose handler was interrupted by the caller's deadline.
     const interruption = interruptionOf(error, origin, this.ctx.signal)
     const failure: Failure =
-      interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
+      interruption === null
+        ? thrown(error)
+        : { outcome: 'unknown', reason: interruption, cause: causeOfInterruption(toError(error)) }
     if (interruption === 'timeout' && this.#turn === null && !this.hasChanges()) {
       this.#endTurn()
       if (message !== null) turnFailed(message, failure, 'threw')
