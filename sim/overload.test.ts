@@ -293,6 +293,24 @@ test.serial('a lasting overload has Retry-After, a metric, and a fault until it 
   t.is(scene.ran.filter((index) => index === refusals[0].index).length, 1)
 })
 
+for (const ms of [0.2, 2])
+  test.serial(`handlers of ${ms} ms get a quarter of the thread beside a batch of 100 ms handlers`, async (t) => {
+    const scene = await start()
+    const { world, a } = scene
+    const busy = a.system.spawn(serviceOf(scene.handlerOf('blocks')))
+    const other = a.system.spawn(actor(protocol('other'), () => ({ work: () => a.compute(ms) })))
+    for (let index = 0; index < 100; index++) busy.tell('work', { index, ms: 100 })
+    const report = await world.offer({
+      perSecond: 250 / ms,
+      warmUpMs: 1_000,
+      forMs: 3_000,
+      request: () => other.ask('work'),
+    })
+    t.deepEqual(report.failures, {})
+    t.true(report.p99Ms < 250, `${report.p99Ms}`)
+    t.true(scene.ran.length >= 20)
+  })
+
 const BATCH = Array.from({ length: 200 }, (_, index) => ({ index, ms: 10 }))
 
 /** Each joins a node, and returns a function that starts the batch. */

@@ -63,8 +63,8 @@ interface DispatcherOptions {
  * Thousands of ready actors take many slices, which heartbeats must not wait for. So once a slice has ended with work left, the urgent
  * actors get up to half of the next one.
  *
- * A kind with costly handlers gets a lane, to which its entries move from the ring in their order. In each iteration of the event loop
- * one lane has a slice, and so has the ring. So commits, replies and quiet actors wait for one costly handler, and not for all.
+ * A kind with costly handlers gets a lane, to which its entries move from the ring in their order. After a slice of a lane, the
+ * ring may take as long. So commits, replies and quiet actors wait for one costly handler, and not for all.
  *
  * It looks at the clock as rarely as possible, and counts messages in between.
  */

@@ -30,6 +30,8 @@ export class Lane {
   expected = 0
   /** Whether the current entry has found only asks that were late. */
   isSkipping = false
+  /** After a turn, other work may have the thread for as long. One slice for each long handler would starve it. */
+  yieldsUntilMs = Number.NEGATIVE_INFINITY
   #lightTurns = 0
 
   constructor(kind: string) {
@@ -49,6 +51,7 @@ export class Lane {
   /** Records a turn. @returns whether the kind still needs its lane */
   served(nowMs: number, tookMs: number, messages: number): boolean {
     this.expected = 0
+    this.yieldsUntilMs = nowMs + tookMs
     const isLight = tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
     this.#lightTurns = isLight ? this.#lightTurns + 1 : 0
     if (this.#lightTurns < LIGHT_TURNS || this.throttle.isHolding(nowMs) || this.tasks.size > 0) return true
@@ -58,6 +61,8 @@ export class Lane {
 
   /** Records the time of the promise reactions after a turn. */
   reacted(tookMs: number): void {
+    // The turn has ended that much later, and has taken that much longer.
+    this.yieldsUntilMs += 2 * tookMs
     if (this.throttle.reacted(tookMs)) this.#lightTurns = 0
   }
 }
@@ -73,21 +78,23 @@ interface LaneHost {
 }
 
 /**
- * Finds the kinds of work that keep the thread busy, and gives one of them a turn in each iteration of the event loop. A kind is a
- * protocol, or the jobs of an entity type, a workflow or a queue.
+ * Finds the kinds of work that keep the thread busy, and gives at most one of them a turn in each iteration of the event loop. A kind
+ * is a protocol, or the jobs of an entity type, a workflow or a queue.
  */
 export class Lanes {
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #host: LaneHost
   readonly #continuations: Continuations
-  /** In the order of their next turns. */
+  /** In the order of their last turns. */
   readonly #open = new Map<string, Lane>()
   /** The time of costly work, by kind. */
   readonly #charges = new Map<string, number>()
   /** Whether a turn is running or scheduled. */
   #isTurning = false
   #serving: Lane | null = null
+  /** Whether the ring has had a slice in the last iteration. The next one may bring the rest of that work. */
+  #isRingActive = false
   #isInTask = false
   /** The asynchronous handlers and the tasks that have started in this slice, outside of lanes. */
   #awaited = 0
@@ -147,6 +154,7 @@ export class Lanes {
   // Signs of a busy kind
 
   beginSlice(): void {
+    this.#isRingActive = this.#serving === null
     this.#awaited = 0
     this.#tasks = 0
     this.timesContinuations = true
@@ -221,6 +229,9 @@ export class Lanes {
   readonly #turn = (): void => {
     const lane = this.#nextDue()
     if (lane === null) return void this.#turnAfterPause()
+    const isYielding = this.#isRingActive && this.#clock.now() < lane.yieldsUntilMs
+    this.#isRingActive = false
+    if (isYielding) return void this.#schedule()
     this.#open.delete(lane.kind)
     this.#open.set(lane.kind, lane)
     this.#serving = lane
@@ -247,7 +258,11 @@ export class Lanes {
   }
 
   #nextDue(): Lane | null {
-    for (const lane of this.#open.values()) if (!lane.throttle.isSpacing || lane.isDue(this.#clock.now())) return lane
-    return null
+    let next: Lane | null = null
+    for (const lane of this.#open.values()) {
+      const isEarlier = next === null || lane.yieldsUntilMs < next.yieldsUntilMs
+      if (isEarlier && (!lane.throttle.isSpacing || lane.isDue(this.#clock.now()))) next = lane
+    }
+    return next
   }
 }
