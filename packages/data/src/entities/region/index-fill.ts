@@ -74,6 +74,7 @@ export class IndexFill {
     let activated = 0
     const failed: string[] = []
     for await (const rows of this.#batches(stateRow(''))) {
+      if (this.#shard.isOver) return
       const saved = rows.map(([row, stored]) => new EntityRow(type, keyOf(row), stored))
       const stale = saved.filter((row) => this.#mayBeStale(row))
       while (stale.length > 0 && (type.shards.growthRefusal?.() ?? null) !== null) await this.#pause()

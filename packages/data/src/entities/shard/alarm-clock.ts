@@ -3,6 +3,7 @@ import { MAX_AHEAD_MS, wasSetAhead } from '../format/recurrence.ts'
 import { ALARMS, alarmRow, alarmTimeOf, keyOf } from '../format/row-keys.ts'
 import { AT_CLAIM } from '../row/entity-row.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
+import type { Row } from './listings.ts'
 
 /** The maximum time between two checks of the wall clock, because it may be adjusted meanwhile. */
 const MAX_WAIT_MS = 60_000
@@ -67,8 +68,10 @@ export class AlarmClock {
   /** Wakes the entities whose recurring alarms were set while the clock was ahead. */
   async #review(): Promise<void> {
     const start = alarmRow(Math.ceil(this.#wallMs + MAX_AHEAD_MS), '')
-    for await (const [row, { value }] of this.#shard.listings.rows(start, `${ALARMS}\uffff`))
+    await this.#shard.listings.forEach(start, `${ALARMS}\uffff`, ([row, { value }]) => {
       if (wasSetAhead(value, this.#wallMs)) this.#wake(keyOf(row), alarmTimeOf(row))
+      return true
+    })
   }
 
   get #wallMs(): number {
@@ -81,15 +84,20 @@ export class AlarmClock {
     const leadMs = nowMs - this.#shard.type.clock.now()
     const start = alarmRow(this.#readsFromClaim ? AT_CLAIM : AT_CLAIM + 1, '')
     this.#readsFromClaim = false
-    for await (const [row] of this.#shard.listings.rows(start, `${ALARMS}\uffff`, FIRST_ROWS)) {
+    const wakeIfDue = ([row]: Row): boolean => {
       const atMs = alarmTimeOf(row)
-      if (atMs > nowMs) return this.set(atMs)
-      if (!this.#wake(keyOf(row), atMs)) continue
+      if (atMs > nowMs) {
+        this.set(atMs)
+        return false
+      }
+      if (!this.#wake(keyOf(row), atMs)) return true
       if (atMs === AT_CLAIM) this.#readsFromClaim = true
       this.set(nowMs + RETRY_MS)
+      return true
     }
+    const areAllDue = await this.#shard.listings.forEach(start, `${ALARMS}\uffff`, wakeIfDue, FIRST_ROWS)
     // No alarm lies ahead, so an earlier claim has left none to review.
-    if (this.#leadMs === Number.POSITIVE_INFINITY) this.#leadMs = leadMs
+    if (areAllDue && this.#leadMs === Number.POSITIVE_INFINITY) this.#leadMs = leadMs
   }
 
   end(): void {

@@ -18,6 +18,7 @@ export class Listings {
 
   /**
    * The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out.
+   * The claim may also end while a row is on its way, so a caller that acts on the shard uses `forEach`, or checks `isOver`.
    *
    * @param firstRows the size of the first page, for a caller that often stops early. Each page is four times the one before
    */
@@ -39,6 +40,16 @@ export class Listings {
       next = page.next
       limit = Math.min(PAGE_ROWS, 4 * limit)
     }
+  }
+
+  /**
+   * Calls `visit` with each of those rows until it returns false, and never after the end of the claim.
+   *
+   * @returns whether it has visited all rows
+   */
+  async forEach(start: string, end: string, visit: (row: Row) => boolean, firstRows?: number): Promise<boolean> {
+    for await (const row of this.rows(start, end, firstRows)) if (this.#shard.isOver || !visit(row)) return false
+    return !this.#shard.isOver
   }
 
   /** Reads a page of one entity's rows, as this claim last wrote them. Retries until it succeeds; never settles once the claim is over. */
