@@ -1,5 +1,6 @@
 // [slow] Overload and fairness with default options, on virtual cores.
 import { actor, protocol } from '@troupe/core'
+import { internalsOf, neverRefused } from '@troupe/core/internal'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job, memoryEngine, store } from '@troupe/data'
 import { balancer, node as hostOf, LeastConnections, pool, RoundRobin } from '@troupe/strategies'
@@ -310,6 +311,56 @@ for (const ms of [0.2, 2])
     t.true(report.p99Ms < 250, `${report.p99Ms}`)
     t.true(scene.ran.length >= 20)
   })
+
+for (const [title, how, perSecond, keyOf, expected] of [
+  ['a hot key that waits for I/O', 'awaits', 16, (index) => (index % 4 === 0 ? index : 'hot'), ['hot']],
+  ['a hot key that takes turns with others', 'blocks', 14, (index) => (index % 4 === 0 ? index : 'hot'), ['hot']],
+  ['no key under an even load', 'blocks', 14, (index) => index % 10, []],
+])
+  test(`the status of an overloaded type names ${title} (P4)`, async (t) => {
+    const scene = await start({ hasEngine: true })
+    const { world, a } = scene
+    appearInConsole(a.system)
+    const targetOf = await keyed(scene, scene.handlerOf(how), keyOf)
+    await world.offer({ perSecond, forMs: 16_000, request: (index) => targetOf(index).ask('work', { index, ms: 200 }) })
+    const faults = await world.during(faultsOf(a.system))
+    t.true(faults.some(({ kind }) => kind === 'overloaded'))
+    t.deepEqual(
+      faults.filter(({ kind }) => kind === 'hot-key').map(({ cause }) => cause.split('"')[1]),
+      expected,
+    )
+  })
+
+for (const target of ['a local actor', 'a hot entity'])
+  test(`asks that expire in the queue of ${target} are an overload, but no refusals`, async (t) => {
+    const scene = await start()
+    const ref = (await TARGETS[target](scene, scene.handlerOf('awaits')))(0)
+    // The queue empties after each batch, and is too young to refuse the ask behind it.
+    for (let round = 0; round < 5; round++) {
+      for (let index = 0; index < 10; index++) ref.tell('work', { index, ms: 250 })
+      ref.ask('work', {}).catch(() => {})
+      await scene.world.advance(4_000)
+    }
+    t.like(internalsOf(scene.a.system).overload.refusals, [{ kind: 'work', total: 0, lasting: { count: 5 } }])
+  })
+
+test('the actors of the cluster and of the store refuse nothing', async (t) => {
+  const { world, a, handlerOf } = await start()
+  const work = handlerOf('awaits')
+  const refs = ['troupe.own', 'troupe/own', 'program'].map((id) => a.system.spawn(actor(id, () => ({ work }))))
+  const parent = actor('store', (ctx) => ({ work, child: () => ctx.spawn(serviceOf(work)) }))
+  const host = a.system.spawn(neverRefused(parent))
+  refs.push(host, await world.during(host.ask('child')))
+  await world.offer({
+    perSecond: 50,
+    forMs: 8_000,
+    request: (index) => refs[index % 5].ask('work', { index, ms: 200 }),
+  })
+  t.deepEqual(
+    internalsOf(a.system).overload.refusals.map(({ kind }) => kind),
+    ['program'],
+  )
+})
 
 const BATCH = Array.from({ length: 200 }, (_, index) => ({ index, ms: 10 }))
 

@@ -254,7 +254,7 @@ slowTest('status names a lost lease, and an outage once for all keyspaces', asyn
 
   const end = engine.inject('outage')
   let out = ''
-  while (!/a is (not ready|unreachable)/.test(out) || !/injected fault/.test(out))
+  while (!/a (is not ready|is unreachable|did not report)/.test(out) || !/injected fault/.test(out))
     out = (await called(['status', '--url', url])).out
   end()
   t.regex(out, /^a +no lease /m)

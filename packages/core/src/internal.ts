@@ -1,6 +1,6 @@
 // For the other packages of Troupe: these may change with any version.
 
-export { hosted, urgent } from './actor/actor.ts'
+export { hosted, neverRefused, urgent } from './actor/actor.ts'
 export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
 export { isOverloaded } from './actor/ask/ask.ts'

@@ -88,7 +88,7 @@ function rowOf({ uid, name, state, report }: SurveyedNode<NodeReport>, view: Clu
   )
   const shown = `${report?.isStopping ? 'stopping' : state}${isDrained ? ', drained' : ''}`
   if (report === undefined)
-    return [plain(name), shown, '-', '-', '-', '-', '-', state === 'unreachable' ? '-' : 'no console']
+    return [plain(name), shown, '-', '-', '-', '-', '-', ['unreachable', 'silent'].includes(state) ? '-' : 'no console']
   const { process, messagesPerSecond, stats, problems, address } = report
   return [
     plain(name),

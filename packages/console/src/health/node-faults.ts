@@ -16,13 +16,14 @@ export function nodeFaults(survey: Survey): readonly Fault[] {
 
 function unreachableNodes(survey: Survey): readonly Fault[] {
   return nodesOf(survey)
-    .filter(({ state }) => state === 'unreachable')
-    .map(({ name }) => ({
+    .filter(({ state }) => state === 'unreachable' || state === 'silent')
+    .map(({ name, state }) => ({
       severity: 'warning',
       kind: 'node-unreachable',
       subject: name,
-      cause: `${name} is unreachable`,
-      remedy: 'check its process and its network',
+      cause: state === 'silent' ? `${name} did not report in time, and may be overloaded` : `${name} is unreachable`,
+      remedy:
+        state === 'silent' ? 'check its load, then its process and its network' : 'check its process and its network',
     }))
 }
 
@@ -63,7 +64,7 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
   const reasonsOf = ({ state, report }: SurveyedNode<NodeHealth>): readonly string[] => {
     if (report?.isStopping) return ['the node is shutting down']
     if (state === NO_LEASE) return ['it cannot renew its lease in the database; check its connection to the database']
-    if (!['up', 'connected', 'unreachable'].includes(state)) return [`its state is "${state}"`]
+    if (!['up', 'connected', 'unreachable', 'silent'].includes(state)) return [`its state is "${state}"`]
     if (report === undefined) return []
     if (report.silentParts?.length) return [`no status from ${report.silentParts.join(', ')}`]
     const restores = report.parts.flatMap(({ kind, status }) => (kind === 'backups' ? (status.waiting ?? []) : []))
@@ -99,9 +100,8 @@ function overloads({ nodes }: Survey): readonly Fault[] {
       severity: 'warning',
       kind: 'overloaded',
       subject,
-      cause: `${subject} is overloaded on ${names.join(', ')}, and has refused ${counted(count, 'ask')} in ${seconds} s`,
-      remedy:
-        'add nodes if these are busy; otherwise spread the asks over more keys or actors, or shorten the handlers',
+      cause: `${subject} is overloaded on ${names.join(', ')}, with ${counted(count, 'ask')} refused or expired in ${seconds} s`,
+      remedy: 'if one key or actor gets most asks, spread them; otherwise add nodes, or shorten the handlers',
     }
   })
 }

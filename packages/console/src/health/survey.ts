@@ -14,7 +14,7 @@ export interface Survey<Report extends NodeHealth = NodeHealth> {
 export interface SurveyedNode<Report> {
   readonly uid: string
   readonly name: string
-  /** The state of a member, `unreachable`, `no lease`, or `connected` for a node that is no member. */
+  /** The state of a member, `unreachable`, `silent`, `no lease`, or `connected` for a node that is no member. */
   readonly state: string
   /** Undefined for a node that has no console, or does not respond. */
   readonly report: Report | undefined
@@ -25,14 +25,17 @@ export const NO_LEASE = 'no lease'
 /** The members as the asking node sees them, and connected nodes that are not members. */
 export function nodesOf<Report extends NodeHealth>(survey: Survey<Report>): readonly SurveyedNode<Report>[] {
   const { nodes, self, silent = [] } = survey
-  const members = nodes.find(({ uid }) => uid === self)?.members ?? []
+  const asker = nodes.find(({ uid }) => uid === self)
+  const members = asker?.members ?? []
   const alone = [...nodes, ...silent].filter(({ uid }) => !members.some((member) => member.uid === uid))
   const known = members.filter(({ state }) => state !== 'down' && state !== 'removed')
+  // An overloaded or frozen node keeps its connections, and the failure detector may not suspect it.
+  const silenceOf = (uid: string, state: string): string =>
+    state !== 'unreachable' && asker?.peers.includes(uid) ? 'silent' : 'unreachable'
   const nodeOf = ({ uid, name }: Pick<MemberView, 'uid' | 'name'>, state: string): SurveyedNode<Report> => ({
     uid,
     name,
-    // A frozen node stops responding before the failure detector notices it.
-    state: silent.some((node) => node.uid === uid) ? 'unreachable' : state,
+    state: silent.some((node) => node.uid === uid) ? silenceOf(uid, state) : state,
     report: nodes.find((node) => node.uid === uid),
   })
   return [

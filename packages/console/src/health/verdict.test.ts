@@ -1,6 +1,6 @@
 // [slow]
 import { protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal'
 import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import { workflow, workflows } from '@troupe/workflows'
@@ -274,4 +274,29 @@ test('a rolling update that drops types has no fault of the store, and the verdi
   }
   const verdict = (await faults('a')).map(({ severity, subject }) => `${severity} ${subject}`)
   t.deepEqual(verdict, ['warning merged', 'notice kept'])
+})
+
+test('a reachable member that misses its report is not called unreachable', async (t) => {
+  const { world, faults } = await start([...'ab'], () => {})
+  const { system } = world.nodes.get('b')
+  system.suspend(internalsOf(system).actorAt('/user/troupe-console'))
+  const found = await faults('a')
+  t.deepEqual(kindsOf(found), ['warning node-unreachable'])
+  t.is(found[0].cause, 'b did not report in time, and may be overloaded')
+})
+
+test('a timeout behind a long round trip names overload as a possible cause', async (t) => {
+  const { world, on } = await start([...'ab'], bells)
+  world.network.setModel({ minLatencyMs: 200 })
+  await world.advance(20_000)
+  const asks = [on.a, on.b].map((all) =>
+    all
+      .get('door')
+      .ask('wait')
+      .catch(({ message }) => message),
+  )
+  t.regex(
+    (await world.during(Promise.all(asks))).join(),
+    /round trip of \d+ ms; check whether one of them is overloaded/,
+  )
 })

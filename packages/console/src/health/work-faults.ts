@@ -62,16 +62,26 @@ function suspects({ parts }: NodeHealth): readonly Fault[] {
   )
 }
 
-function hotKeys({ name: node, parts }: NodeHealth): readonly Fault[] {
-  return parts.flatMap(({ kind, name: subject, status }) =>
-    (kind === 'entities' ? (status.hotKeys ?? []) : []).map(({ key, busy }) => ({
-      severity: 'notice',
-      kind: 'hot-key',
-      subject,
-      cause: `the key "${key}" of entities ${subject} takes ${Math.round(100 * busy)} % of the time of ${node}`,
-      remedy: 'divide its work among several keys, because one key cannot use more nodes',
-    })),
+function hotKeys({ name: node, parts, overloads = [] }: NodeHealth): readonly Fault[] {
+  const faultOf = (subject: string, key: string, what: string): Fault => ({
+    severity: 'notice',
+    kind: 'hot-key',
+    subject,
+    cause: `the key "${key}" of entities ${subject} ${what} of ${node}`,
+    remedy: 'divide its work among several keys, because one key cannot use more nodes',
+  })
+  const byTime = parts.flatMap(({ kind, name, status }) =>
+    (kind === 'entities' ? (status.hotKeys ?? []) : []).map((hot) => ({ name, ...hot })),
   )
+  return [
+    ...byTime.map(({ name, key, busy }) => faultOf(name, key, `takes ${Math.round(100 * busy)} % of the time`)),
+    // A key that waits for I/O, or takes turns with many others, gets little of its node's time.
+    ...overloads.flatMap(({ kind, hotKey }) =>
+      hotKey === null || byTime.some(({ name, key }) => name === kind && key === hotKey)
+        ? []
+        : faultOf(kind, hotKey, 'has most of the refused or expired asks'),
+    ),
+  ]
 }
 
 function failingBackups({ name: node, parts }: NodeHealth): readonly Fault[] {

@@ -135,3 +135,12 @@ export function hosted<A extends AnyActor>(service: A): A {
 export function urgent<A extends AnyActor>(definition: A): A {
   return { ...definition, isUrgent: true }
 }
+
+/**
+ * Exempts an actor of the store and its descendants from admission control. They finish work that was admitted elsewhere.
+ *
+ * @internal
+ */
+export function neverRefused<A extends AnyActor>(definition: A): A {
+  return { ...definition, isNeverRefused: true }
+}

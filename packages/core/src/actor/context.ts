@@ -46,6 +46,8 @@ export interface AnyActor {
   pathOf?(args: never): string
   /** Set by `urgent`. For the packages of Troupe. */
   readonly isUrgent?: boolean
+  /** Set by `neverRefused`. For the packages of Troupe. */
+  readonly isNeverRefused?: boolean
   /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */
   readonly isUnchecked?: boolean
   /** Set by `threaded` and `inFrontOf`. For the packages of Troupe. */

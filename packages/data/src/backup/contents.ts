@@ -1,4 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
+import { neverRefused } from '@troupe/core/internal'
 import { untilKept } from '../dropped/node.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
 import type { Holdings } from '../rows/operations.ts'
@@ -29,7 +30,7 @@ async function holdingsOf(system: ActorSystem, { options, map }: JoinedKeyspace)
   const known = map()
   if (known === null || known.shards.length === 0) return [null]
   const ask = async ({ number }: { readonly number: number }): Promise<Holdings | null> => {
-    const client = system.spawn(options.replicate.client(groupName(options.name, known, number)))
+    const client = system.spawn(neverRefused(options.replicate.client(groupName(options.name, known, number))))
     // The caller asks again.
     const holdings = await client.ask('read', { kind: 'holdings' }, { timeoutMs: ANSWER_MS }).catch(() => null)
     void system.stop(client)

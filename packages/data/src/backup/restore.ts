@@ -10,7 +10,7 @@
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { neverRefused, retry } from '@troupe/core/internal'
 import { isGettingShards } from '../embedded/control/first-shards.ts'
 import type { Growth } from '../embedded/host/growth.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
@@ -174,7 +174,7 @@ class Restoration {
   }
 
   #spawn(replicate: Replication, group: string): Ref<RowsClient> {
-    const client = this.#system.spawn(replicate.client(group))
+    const client = this.#system.spawn(neverRefused(replicate.client(group)))
     this.#clients.push(client)
     return client
   }

@@ -7,7 +7,7 @@ import {
   is,
   SystemStoppedError,
 } from '@troupe/core'
-import { defined, internalsOf, joinOnce, statusParts } from '@troupe/core/internal'
+import { defined, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
 import { isRowsOption } from '../embedded/replicas/row-stores.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
@@ -170,7 +170,7 @@ function build<P>(
   const feeds = new Feeds(name, types.codec, polls, rosters)
   const fronts = new Fronts(types, router)
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
-  system.spawn(gateway(types, router, feeds, fronts), { name: `entities-${name}-gate` })
+  system.spawn(neverRefused(gateway(types, router, feeds, fronts)), { name: `entities-${name}-gate` })
   const phases = internalsOf(system).stopPhases
   phases.addOwn('jobs', `jobs of ${name}`, () => residents.stopJobs(), stopTimeoutMs + 2 * SAVE_MS)
   phases.addOwn('tells', `tells to ${name}`, () => router.tells.drain(system))

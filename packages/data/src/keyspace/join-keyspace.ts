@@ -1,5 +1,5 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
-import { internalsOf, privateData, statusParts } from '@troupe/core/internal'
+import { internalsOf, neverRefused, privateData, statusParts } from '@troupe/core/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
@@ -130,7 +130,7 @@ export function joinKeyspace<V>(
   const isHeld = (): boolean => holds.size > 0
   const linkTrouble = (): string | null => internalsOf(system).linkTrouble()
   const parts = { pause, requests, growth, isHeld, linkTrouble, refusal: () => refusal }
-  const client = system.spawn(keyspaceClient({ ...common, ...parts }), { name: `${prefix}-${name}` })
+  const client = system.spawn(neverRefused(keyspaceClient({ ...common, ...parts })), { name: `${prefix}-${name}` })
   const settings = {
     ...common,
     disk,
@@ -177,7 +177,9 @@ export function joinKeyspace<V>(
   const release = system.extension(clusterRelease)
   release.report(name, { stored: null, waitingFor: [], isLoading: true })
   const admit = (): void => watches.open()
-  const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `${prefix}-host-${name}` })
+  const ref = system.spawn(neverRefused(host(system, settings, { follow, admit, refuse })), {
+    name: `${prefix}-host-${name}`,
+  })
   const internals = internalsOf(system)
   internals.declareStore(settings.holdsCopies)
   stopWithCluster(system)
@@ -252,7 +254,7 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
     isHeld: () => holds.size > 0,
     whyUnavailable: () => space.problem ?? `${engine.lease.engine.name} did not answer in time; check its load`,
   })
-  const client = system.spawn(definition, { name: `keyspace-${name}` })
+  const client = system.spawn(neverRefused(definition), { name: `keyspace-${name}` })
   const watches = new Watches(system, name, new Revisions(system.clock), (ctx) => rows.sourcesOf(ctx))
   watches.open()
   const follow = (map: ShardMap): void => {
@@ -284,7 +286,7 @@ function assembled<V>(
   const front =
     partition.front === undefined
       ? client
-      : system.spawn(partition.front(client, clusterClockOf(system)), { name: `keyspace-rows-${name}` })
+      : system.spawn(neverRefused(partition.front(client, clusterClockOf(system))), { name: `keyspace-rows-${name}` })
   const watch = (request: WatchRequest<V>): Watch => {
     if (partition.front !== undefined)
       throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)

@@ -15,14 +15,18 @@ const GAP_MS = 5_000
 const LASTING_MS = 10_000
 /** Programs may generate the ids of their protocols. Further ones are counted together. */
 const MAX_KINDS = 1_000
+/** A key is hot if it leads all others together by this many asks. A lead counts up to twice as many, so an old one soon ends. */
+const HOT_LEAD = 32
 
 /** The refused asks to the actors of one protocol, or to one entity type, on this node. */
 export interface Refusals {
   readonly kind: string
   /** Since the start of the node. */
   readonly total: number
-  /** Null unless refusals have lasted for 10 s, and continue. */
+  /** Null unless asks have been refused or have expired for 10 s, and still do. `count` includes both. */
   readonly lasting: { readonly forMs: number; readonly count: number } | null
+  /** The entity with most of the latest of those asks, if there is one. */
+  readonly hotKey: string | null
 }
 
 /** The mailbox of an actor or an entity. */
@@ -37,6 +41,9 @@ interface Series {
   count: number
   sinceMs: number
   lastMs: number
+  /** The candidate of a Boyer-Moore majority vote, and its lead. */
+  key: string | null
+  lead: number
 }
 
 /**
@@ -96,6 +103,15 @@ export class Overload {
     lane.admission.timedOut(this.#nowMs)
   }
 
+  /**
+   * Counts an ask that has expired in its queue, unless there is no backlog to blame, as behind one hanging handler.
+   *
+   * @param name of an entity type, which may differ from the kind of its lane
+   */
+  expired(kind: string, { admission }: AskQueue, key: string | null = null, name: string = kind): void {
+    if (admission?.isSlow || this.#dispatcher.lanes.of(kind)?.admission.isSlow) this.#count(name, key)
+  }
+
   /** The cause of each refusal. They share it, because an error costs microseconds. */
   get cause(): ReplyError {
     const text = 'it is overloaded and cannot answer within the timeout; retry later, or add capacity'
@@ -108,8 +124,8 @@ export class Overload {
   }
 
   /** Counts a refusal, and calls `send` soon. */
-  answer(kind: string, remainingMs: number, send: () => void): void {
-    this.#count(this.#series.size < MAX_KINDS || this.#series.has(kind) ? kind : 'other')
+  answer(kind: string, remainingMs: number, send: () => void, key: string | null = null): void {
+    this.#count(kind, key).total++
     if (remainingMs < MIN_PAUSED_MS) send()
     else if (this.#paused.push(send) === 1) this.#timers.after(PAUSE_MS, () => this.flush())
   }
@@ -120,9 +136,10 @@ export class Overload {
   }
 
   get refusals(): readonly Refusals[] {
-    return [...this.#series].map(([kind, { total, count, sinceMs, lastMs }]) => {
+    return [...this.#series].map(([kind, { total, count, sinceMs, lastMs, key, lead }]) => {
       const isLasting = lastMs - sinceMs >= LASTING_MS && this.#timers.nowMs() - lastMs <= GAP_MS
-      return { kind, total, lasting: isLasting ? { forMs: lastMs - sinceMs, count } : null }
+      const hotKey = isLasting && lead >= HOT_LEAD ? key : null
+      return { kind, total, lasting: isLasting ? { forMs: lastMs - sinceMs, count } : null, hotKey }
     })
   }
 
@@ -132,19 +149,25 @@ export class Overload {
     return running !== null || hasLanes ? lastLookMs : this.#timers.nowMs()
   }
 
-  #count(kind: string): void {
+  #count(id: string, key: string | null): Series {
+    const kind = this.#series.size < MAX_KINDS || this.#series.has(id) ? id : 'other'
     const nowMs = this.#nowMs
-    const series = this.#series.get(kind) ?? { total: 0, count: 0, sinceMs: nowMs, lastMs: nowMs }
+    const series: Series = this.#series.get(kind) ?? { total: 0, count: 0, sinceMs: nowMs, lastMs: nowMs, key, lead: 0 }
     this.#series.set(kind, series)
     if (nowMs - series.lastMs > GAP_MS) {
       series.count = 0
+      series.lead = 0
       series.sinceMs = nowMs
     }
-    series.total++
+    if (series.lead === 0) series.key = key
+    series.lead = Math.min(2 * HOT_LEAD, series.lead + (series.key === key ? 1 : -1))
     series.count++
     const lastingAtMs = series.sinceMs + LASTING_MS
     if (series.lastMs < lastingAtMs && nowMs >= lastingAtMs)
-      this.#warn(`"${kind}" is overloaded, and has refused ${series.count} asks; add capacity, or send fewer asks`)
+      this.#warn(
+        `"${kind}" is overloaded, with ${series.count} asks refused or expired; add capacity, or send fewer asks`,
+      )
     series.lastMs = nowMs
+    return series
   }
 }

@@ -49,15 +49,24 @@ export function refusesTurn(cell: Cell, origin: Origin): boolean {
   if (remainingMs === null) return false
   if (remainingMs > 0 && overload.admitsTurn(cell.actor.id, cell, remainingMs)) return false
   cell.admission?.skipped()
-  if (remainingMs === 0) overload.missed(cell.actor.id)
-  else overload.refuse(cell.actor.id, origin)
+  if (remainingMs === 0) {
+    overload.missed(cell.actor.id)
+    overload.expired(cell.actor.id, cell)
+  } else overload.refuse(cell.actor.id, origin)
   return remainingMs > 0
 }
 
-/** The time that an ask has left. Null for any other message, and for the messages of Troupe itself, which begin with `$`. */
+/** The time that an ask has left. Null for any other message, for Troupe's own actors, and for names that begin with `$`. */
 export function refusableMs(cell: Cell, origin: Origin): number | null {
   let ask = origin
   while (ask.inner != null) ask = ask.inner
   const isRefusable = ask.isRefusable === true && cell.kind !== null && !origin.message.startsWith('$')
-  return isRefusable ? ask.remainingMs() : null
+  return isRefusable && !isInfrastructure(cell) ? ask.remainingMs() : null
+}
+
+/** A protocol in Troupe's namespace exempts no children, because those of a singleton's manager are the program's. */
+function isInfrastructure(cell: Cell): boolean {
+  for (let above: Cell | null = cell; above !== null; above = above.parent)
+    if (above.actor.isNeverRefused === true) return true
+  return cell.actor.id.startsWith('troupe.') || cell.actor.id.startsWith('troupe/')
 }

@@ -5,6 +5,8 @@ const SILENT_MS = 2_500
 /** So does a link that has carried large messages within this time, or whose round trip is this long, in ms. */
 const BUSY_MS = 1_000
 const DISTANT_MS = 250
+/** A node that reads its sockets late looks like a slow link. */
+const CHECK_LOAD = 'check whether one of them is overloaded'
 
 /**
  * Explains a timeout by the worst of the links to these peers.
@@ -31,9 +33,9 @@ export function linkTrouble(
   if (lost !== undefined) return `${between(lost)} is broken, unless "${lost}" has just stopped; check the network`
   for (const [name, { link }] of peers)
     if (link?.meter != null && nowMs - link.meter.carriedMs < BUSY_MS)
-      return `${between(name)} is busy with large messages; raise timeoutMs, or send less at a time`
+      return `${between(name)} is busy with large messages or batches; ${CHECK_LOAD}, send less at a time, or raise timeoutMs`
   for (const [name, { link }] of peers)
     if (link?.meter != null && link.meter.roundTripMs >= DISTANT_MS)
-      return `${between(name)} has a round trip of ${Math.round(link.meter.roundTripMs)} ms; raise timeoutMs`
+      return `${between(name)} has a round trip of ${Math.round(link.meter.roundTripMs)} ms; ${CHECK_LOAD}, or else raise timeoutMs`
   return null
 }

@@ -1,4 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
+import { neverRefused } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Digest } from '../../rows/operations.ts'
 import { groupName, isMoving, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
@@ -119,7 +120,7 @@ export class Checksums {
       if (digest !== null) digests.set(replica, digest)
     }
     await Promise.all(replicas.map(ask))
-    const client = system.spawn(replicate.client(groupName(name, map, number)))
+    const client = system.spawn(neverRefused(replicate.client(groupName(name, map, number))))
     try {
       // A write without changes marks the place in the log.
       await client.ask('write', { kind: 'write', batches: [], nowMs: 0, digest: { round, start } })

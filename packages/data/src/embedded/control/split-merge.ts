@@ -1,4 +1,5 @@
 import type { ActorSystem, Ref } from '@troupe/core'
+import { neverRefused } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { RowsClient } from '../../shards/group-client.ts'
@@ -151,7 +152,9 @@ export class SplitMerge {
     work: (clients: readonly ShardClient[]) => Promise<T>,
   ): Promise<T> {
     const { name, replicate } = this.#options
-    const refs = shards.map((shard): ShardRef => this.#system.spawn(replicate.client(groupName(name, map, shard))))
+    const refs = shards.map(
+      (shard): ShardRef => this.#system.spawn(neverRefused(replicate.client(groupName(name, map, shard)))),
+    )
     try {
       return await work(
         refs.map((ref) => ({

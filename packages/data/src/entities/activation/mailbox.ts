@@ -201,8 +201,13 @@ export class Mailbox {
   }
 
   dropExpired(): void {
+    // A stashed ask has had its turn.
+    const stashed = this.#stash && new Set(this.#stash)
     this.removeAll((message) => {
-      if (!message.hasOutcome && message.remainingMs() === 0) answerWhenSaved(message, null)
+      if (!message.hasOutcome && message.remainingMs() === 0) {
+        if (!stashed?.has(message)) countExpired(message)
+        answerWhenSaved(message, null)
+      }
       return message.hasOutcome
     })
   }
@@ -220,7 +225,12 @@ function admissionOf(message: Inbound): Admission {
   if (message.remainingMs() !== 0) return message.admit()
   const { overload, definition } = message.activation.type
   overload.missed(definition.id)
+  countExpired(message)
   return skip(message, null)
+}
+
+function countExpired({ activation: { type, mailbox, key } }: Inbound): void {
+  type.overload.expired(type.definition.id, mailbox, key, type.name)
 }
 
 /** Answers a message that needs no turn. */

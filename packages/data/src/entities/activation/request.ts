@@ -186,7 +186,8 @@ export class Request extends Inbound implements RequestReceipt {
 
   override answer(outcome: Outcome | null): void {
     const { codec, name, overload } = this.activation.type
-    if (this.#isRefused) overload.answer(name, this.remainingMs() ?? 0, () => this.#address.answer(outcome, codec))
+    if (this.#isRefused)
+      overload.answer(name, this.remainingMs() ?? 0, () => this.#address.answer(outcome, codec), this.activation.key)
     else if (this.#reportsRead && outcome instanceof Uint8Array)
       this.#address.settle(packRead(this.sent, codec.decode(outcome)))
     else this.#address.answer(this.#shown(outcome), codec)

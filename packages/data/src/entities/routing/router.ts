@@ -83,7 +83,7 @@ export class Router {
   /** Set if the storage publishes the claims. */
   lookUpClaims: (() => void) | undefined
   /** The likely reason why requests find no node. */
-  stallReason = 'its shard may have no quorum'
+  stallReason = 'its shard may have no quorum, or its nodes may be overloaded'
   /** The known problem of this node's storage, which explains any time-out. */
   problem = (): string | null => null
   /** How long a shard that this node runs has waited for its storage; null if the node does not run it. */

@@ -1,4 +1,5 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
+import { neverRefused } from '@troupe/core/internal'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
 import { type Draining, drainingProtocol } from '../../embedded/control/drains.ts'
 import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
@@ -105,7 +106,7 @@ export class ReplicatedShards implements Shards {
         $nodesWithJobs: (nodes) => void (nodes.length > 0 && this.expectJobs()),
       }
     })
-    system.spawn(parent, { name: `entities-${name}:shards`, supervise: alwaysResume })
+    system.spawn(neverRefused(parent), { name: `entities-${name}:shards`, supervise: alwaysResume })
   }
 
   start(listener: ShardListener): void {
