@@ -33,6 +33,9 @@ export class ClusterRelease {
   readonly #system: ActorSystem
   /** By keyspace. */
   readonly #reports = new Map<string, ReleaseReport>()
+  /** The keyspaces that wait for a node, and those that load. Each host asks on each tick, so the answer must not visit all reports. */
+  readonly #waiting = new Set<string>()
+  readonly #loading = new Set<string>()
   #required: number | null = null
 
   constructor(system: ActorSystem) {
@@ -65,8 +68,12 @@ export class ClusterRelease {
     return [...new Set([...this.#reports.values()].flatMap(({ waitingFor }) => waitingFor))].sort()
   }
 
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
   get isLoading(): boolean {
-    return [...this.#reports.values()].some(({ isLoading }) => isLoading)
+    return this.#loading.size > 0
   }
 
   get status(): ReleaseStatus | null {
@@ -77,12 +84,18 @@ export class ClusterRelease {
   /** Call it when the host of a keyspace has stopped. */
   forget(keyspace: string): void {
     this.#reports.delete(keyspace)
+    this.#waiting.delete(keyspace)
+    this.#loading.delete(keyspace)
   }
 
   /** Call it when this node joins a keyspace, and whenever the report may have changed. */
   report(keyspace: string, report: ReleaseReport): void {
     const isSame = this.#reports.get(keyspace)?.stored?.required === report.stored?.required
     this.#reports.set(keyspace, report)
+    if (report.waitingFor.length > 0) this.#waiting.add(keyspace)
+    else this.#waiting.delete(keyspace)
+    if (report.isLoading === true) this.#loading.add(keyspace)
+    else this.#loading.delete(keyspace)
     if (isSame) return
     const before = this.#required
     const all = [...this.#reports.values()].flatMap(({ stored }) => stored?.required ?? [])

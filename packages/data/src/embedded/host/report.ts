@@ -162,7 +162,7 @@ export class HostReport {
   get #awaitsRelease(): boolean {
     const release = this.#release
     if (release.required === CURRENT) return false
-    return release.waitingFor.length > 0 || (release.isLoading && this.#parts.identity.section?.wasUnused !== true)
+    return release.isWaiting || (release.isLoading && this.#parts.identity.section?.wasUnused !== true)
   }
 
   get #isAdmitted(): boolean {
