@@ -39,6 +39,8 @@ export async function bundle(entry: string, before?: string): Promise<Bundle> {
     target: 'node20',
     conditions: ['@troupe/source'],
     external: ['nact', 'comedy', 'xstate', 'effect', 'ws', 'cbor-x', '@grpc/*', '@nats-io/*', 'redis', 'lmdb', 'pg'],
+    // The metrics of `startNode` come from a CommonJS package, which requires Node's modules.
+    banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
     logLevel: 'error',
   }
   try {
