@@ -8,12 +8,14 @@ import {
 import { backoffMs, type MemberChanges, type Renewal } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
-import { Scheduler } from './scheduler.ts'
+import { isLease, Scheduler } from './scheduler.ts'
 
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 /** A failure counts as resolved if no caller has retried the operation for this long. */
 const FORGOTTEN_MS = 5_000
+/** The failures that a congested database causes. */
+const DELAYS: readonly EngineError['reason'][] = ['timeout', 'unreachable', 'pool']
 
 /** The engines that a node uses, for its membership or its store. */
 export const connections: Extension<Map<Engine, Breakers>> = /* @__PURE__ */ extension('engines', () => new Map())
@@ -76,14 +78,28 @@ export class Breakers {
 
   /** The failure that is being retried; null when everything works. */
   get failure(): Error | null {
-    if (this.#refusal !== null) return this.#refusal
-    const nowMs = this.#system.clock.now()
-    for (const { error, retryMs } of this.#failures.values()) if (nowMs < retryMs + FORGOTTEN_MS) return error
-    return null
+    return this.#findFailure(() => true)
   }
 
   get problem(): string | null {
     return this.failure?.message ?? null
+  }
+
+  /**
+   * The problem that a heartbeat stores for other nodes. Changes of the nodes' rows take turns on one lock, so a lease query that has
+   * timed out behind that lock must not cause further changes.
+   */
+  get publishedProblem(): string | null {
+    const isDelay = (error: Error): boolean => error instanceof EngineError && DELAYS.includes(error.reason)
+    return this.#findFailure((circuit, error) => !(isLease(circuit) && isDelay(error)))?.message ?? null
+  }
+
+  #findFailure(counts: (circuit: Circuit, error: Error) => boolean): Error | null {
+    if (this.#refusal !== null) return this.#refusal
+    const nowMs = this.#system.clock.now()
+    for (const [circuit, { error, retryMs }] of this.#failures)
+      if (nowMs < retryMs + FORGOTTEN_MS && counts(circuit, error)) return error
+    return null
   }
 
   /** The time until an operation may be tried again. */

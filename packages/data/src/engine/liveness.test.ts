@@ -3,7 +3,8 @@ import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, keyspace, memoryEngine, query, store } from '../index.ts'
-import { membershipOf } from './breakers.ts'
+import { EngineError } from '../rows/errors.ts'
+import { Breakers, membershipOf } from './breakers.ts'
 import { Queries } from './postgres/queries.ts'
 import { Queue } from './queue.ts'
 import { Scheduler } from './scheduler.ts'
@@ -233,6 +234,14 @@ test('slow counts of the outbox hold up no commit on a single connection, and sh
 
   await world.during(statuses)
   t.deepEqual([Math.max(...node.kept), node.kept.at(-1)], [2, 1])
+})
+
+test('a node publishes the timeout of a request, but not that of a lease query', async (t) => {
+  const { system } = await oneNode()
+  const breakers = new Breakers(system, { leaseMs: 5_000, connect: () => ({}) })
+  for (const operation of ['members', 'heartbeat', 'read'])
+    await t.throwsAsync(breakers.call(operation, () => Promise.reject(new EngineError('timeout', operation))))
+  t.deepEqual([breakers.problem, breakers.publishedProblem], ['members', 'read'])
 })
 
 test('nodes divide half of the connections of the server, and each has 1 to 4', async (t) => {

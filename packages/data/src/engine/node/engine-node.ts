@@ -250,7 +250,7 @@ export class EngineNode {
       name,
       leaseMs: engine.leaseMs,
       offers,
-      problem: breakers.problem,
+      problem: breakers.publishedProblem,
       release: this.lease.release.accepted,
     }
   }
