@@ -14,9 +14,9 @@ const RATES = ['messages', 'mostMessages', 'queries', 'rows'] as const
 /** Measures the idle cost and the recovery of clusters with an engine's membership, by their size. */
 export const nodes: Bench = {
   name: 'nodes',
-  about: 'idle cost and failover by number of nodes on an engine; [--simulated=10,200,1000] [--processes=20]',
+  about: 'idle cost and failover by number of nodes on an engine; [--simulated=10,200,1000] [--processes=20] [--wave=N]',
   rounds: 1,
-  extra: { simulated: /^\d+(,\d+)*$/, processes: /^\d+$/ },
+  extra: { simulated: /^\d+(,\d+)*$/, processes: /^\d+$/, wave: /^[1-9]\d*$/ },
   async run({ quick, extra }: RunOptions): Promise<Report> {
     const [simulation, node] = await Promise.all([bundle('nodes/simulated-main.ts'), bundle('nodes/node-main.ts')])
     try {
@@ -26,8 +26,9 @@ export const nodes: Bench = {
         simulated.push(JSON.parse((await promisify(execFile)(process.execPath, program)).stdout))
       }
       const size = Number(extra.processes ?? (quick ? 0 : 20))
+      const wave = Math.min(size, Number(extra.wave ?? size))
       const isSkipped = size < 2 || noPostgres !== null
-      const real = isSkipped ? [] : [await runProcesses(join(node.dir, 'node-main.js'), size, quick)]
+      const real = isSkipped ? [] : [await runProcesses(join(node.dir, 'node-main.js'), size, wave, quick)]
       const lines = [HEADS, ...simulated.map(rowOf('simulated')), ...real.map(rowOf('processes'))]
       const text = lines.map((row) => row.map((cell) => cell.padStart(11)).join('')).join('\n')
       const report = {

@@ -13,10 +13,11 @@ const run = commandRunner<Commands>()
  * Runs the steps of `simulate` with real processes, WebSockets and PostgreSQL, and without a singleton.
  *
  * @param program the bundled `node-main.js`
+ * @param wave the number of processes that start, or send their requests, at the same time
  * @param quick skips the wait for idle links to close
  * @throws {Error} if a change is lost or doubled, or a process ends
  */
-export async function runProcesses(program: string, size: number, quick: boolean): Promise<Figures> {
+export async function runProcesses(program: string, size: number, wave: number, quick: boolean): Promise<Figures> {
   const server = await PostgresServer.start()
   const connections = await sampleConnections(server.url)
   let cluster: ProcessCluster | null = null
@@ -24,12 +25,14 @@ export async function runProcesses(program: string, size: number, quick: boolean
   let added = 0
   const timedAdd = async (): Promise<number> => {
     const startMs = performance.now()
-    const counts = await Promise.all(everyone().map((child) => run(child, 'add')))
+    const counts = await inWaves(everyone(), wave, (child) => run(child, 'add'))
     added += sum(counts)
     return performance.now() - startMs
   }
   try {
-    cluster = await startProcesses(program, size, { args: [server.url], execArgv: [], timeoutMs: START_MS })
+    cluster = await startProcesses(program, wave, { args: [server.url], execArgv: [], timeoutMs: START_MS })
+    const later = Array.from({ length: size - wave }, (_, i) => `added-${i}`)
+    await inWaves(later, wave, (name) => cluster!.add(name))
     const startMs = await timedAdd()
     await sleep(quick ? 1_000 : SETTLE_MS)
     await Promise.all(everyone().map((child) => run(child, 'counts')))
@@ -70,6 +73,12 @@ export async function runProcesses(program: string, size: number, quick: boolean
     await cluster?.stop()
     await connections.stop().finally(() => server.stop())
   }
+}
+
+async function inWaves<T, R>(items: readonly T[], wave: number, task: (item: T) => Promise<R>): Promise<readonly R[]> {
+  const results: R[] = []
+  for (let i = 0; i < items.length; i += wave) results.push(...(await Promise.all(items.slice(i, i + wave).map(task))))
+  return results
 }
 
 /** Counts the other clients of a server regularly, until `stop`. */
