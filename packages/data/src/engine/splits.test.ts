@@ -91,6 +91,16 @@ slowTest('a raised `shards` waits for the release, and keeps all states, alarms 
   t.is((await world.during(nodes[1].counters.page({ where: { n: 2 }, limit: 100 }))).items.length, KEYS.length)
 })
 
+slowTest('a lowered `shards` keeps the shards, and logs a warning (P5)', async (t) => {
+  const { settings, growTo, restart, askAll, status, log } = clusterOf({ options: { shards: 12 } })
+  await growTo(1)
+  await askAll('add')
+  settings.options = { shards: 2 }
+  await restart()
+  t.is((await status()).shards, 12)
+  t.regex(log.join(), /keeps at least 12 shards/)
+})
+
 slowTest('entities continue from the stored states after a rewind to before a split', async (t) => {
   const { world, nodes, growTo, askAll, offer, status } = clusterOf({ options: { shards: 1 } })
   await growTo(2)

@@ -123,7 +123,11 @@ export abstract class EngineSpace {
     this.#state = { phase: 'comparing', id }
     this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
     this.layout = this.ranges
-    if (kind === 'keyspace' && this.minShards !== undefined && shards > space.shards)
+    if (kind === 'entities' && this.minShards !== undefined && shards < space.shards)
+      lease.system.log.warn(
+        `${titleOf(this)} keeps at least ${space.shards} shards, because shards in a database never merge; for ${shards}, restore a backup into a new schema`,
+      )
+    if (kind === 'keyspace' && this.minShards !== undefined && shards !== space.shards)
       lease.system.log.warn(
         `${titleOf(this)} keeps its ${space.shards} shards, which all nodes use; for ${shards}, restore a backup into a new schema`,
       )
