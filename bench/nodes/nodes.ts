@@ -14,7 +14,8 @@ const RATES = ['messages', 'mostMessages', 'queries', 'rows'] as const
 /** Measures the idle cost and the recovery of clusters with an engine's membership, by their size. */
 export const nodes: Bench = {
   name: 'nodes',
-  about: 'idle cost and failover by number of nodes on an engine; [--simulated=10,200,1000] [--processes=20] [--wave=N]',
+  about:
+    'idle cost and failover by number of nodes on an engine; [--simulated=10,200,1000] [--processes=20] [--wave=N]',
   rounds: 1,
   extra: { simulated: /^\d+(,\d+)*$/, processes: /^\d+$/, wave: /^[1-9]\d*$/ },
   async run({ quick, extra }: RunOptions): Promise<Report> {

@@ -565,9 +565,9 @@ slowTest('a user who may take no advisory lock renews a lease, which only its ti
   )
   await database.open('cart', 1, 'hash')
 
-  const { nodes } = await database.heartbeat({ uid: 'a', name: 'a', leaseMs: 600_000, offers: [1], problem: null }, [])
+  const leases = await database.heartbeat({ uid: 'a', name: 'a', leaseMs: 600_000, offers: [1], problem: null }, [])
 
-  t.like(nodes, [{ uid: 'a', state: 'live' }])
+  t.like(leases, { nodes: [{ uid: 'a', state: 'live' }], maxConnections: 97 })
   t.false(await (await databaseOf(t, 'troupe', owner)).expireIfDisconnected('a'))
 })
 
@@ -896,7 +896,7 @@ slowTest('an interrupted restore is never served, and a backup ends with its con
   await Promise.all([old.data.backup().next(), old.data.backup().next()])
   await t.throwsAsync(old.data.backup({ timeoutMs: 100 }).next(), { message: /would exhaust the pool \(max 3\)/ })
   await old.system.stop()
-  t.is(pool.idleCount, pool.totalCount)
+  await until('a backup keeps its connection', () => pool.idleCount === pool.totalCount)
 
   const schema = newSchema()
   const first = await nodeOf(t, poolOf(), { schema })

@@ -226,10 +226,7 @@ export class Queries {
   async snapshot(): Promise<Runner & { readonly end: () => void }> {
     const max = this.#pool.options?.max ?? Number.POSITIVE_INFINITY
     if (this.#snapshots.size + 1 >= max)
-      throw this.#error(
-        'pool',
-        `each backup holds a connection, and another backup would exhaust the pool (max ${max})`,
-      )
+      throw this.#error('pool', `each backup holds a connection, and this one would exhaust the pool (max ${max})`)
     let client: PostgresClient | undefined
     let failure: EngineError | null = null
     const fail = (error: Error): EngineError => {

@@ -58,6 +58,10 @@ export const expireIfDisconnected = (schema: string): string => `
   WHERE uid = $1::text AND state = 'live' AND ${IS_WATCHED} = ANY (offers) AND pg_catalog.pg_try_advisory_xact_lock(${NODE_LOCK})
   RETURNING uid AS result`
 
+/** PostgreSQL has `reserved_connections` from version 16. */
+const UNRESERVED_CONNECTIONS = `current_setting('max_connections')::integer - current_setting('superuser_reserved_connections')::integer
+  - coalesce(current_setting('reserved_connections', true)::integer, 0)`
+
 /** The heartbeat without shards, and the spaces `$7` whose digests differ from `$8`. `OFFSET 0` builds the shards of a space once. */
 export const heartbeatWithChanges = (schema: string, locks: boolean): string => `json_build_array(
   ${schema}.troupe_heartbeat($1, $2, $3, ${locks ? OFFERS_WITH_LOCK : '$4'}, $5, '{}', $6),
@@ -71,7 +75,7 @@ export const heartbeatWithChanges = (schema: string, locks: boolean): string => 
       FROM unnest($7::bigint[], $8::text[]) k(id, known) OFFSET 0) spaces,
     left(encode(sha256(convert_to(shards::text, 'UTF8')), 'base64'), 12) digest
     WHERE digest <> known),
-  current_setting('max_connections')::integer)`
+  ${UNRESERVED_CONNECTIONS})`
 
 /** A whole statement. Its result is the lower CONNECTION LIMIT of the user and the database; null for none. */
 export const CONNECTION_LIMIT = `SELECT least(
