@@ -220,9 +220,13 @@ slowTest(
 
 // Readiness and status
 
-for (const hasDisk of [true, false])
+for (const [hasDisk, awayMs] of [
+  [true, 0],
+  [false, 0],
+  [true, 20_000],
+] as const)
   slowTest(
-    `a restarted node ${hasDisk ? 'with' : 'without'} a disk is ready only when no replica is missing`,
+    `a node ${hasDisk ? 'with' : 'without'} a disk that restarts after ${awayMs} ms is ready only when no replica is missing`,
     async (t) => {
       const cluster = await simulated<Uint8Array>(ABC, () => ({ shards: 2 }), hasDisk)
       const { world, on, during } = cluster
@@ -230,7 +234,10 @@ for (const hasDisk of [true, false])
       await world.advance(5_000)
       await during(world.nodes.get('c')!.system.stop())
       world.crash('c')
-      for (let i = 0; i < 5; i++) await during(on('a').put(`k${i}`, new Uint8Array(100_000), ASK))
+      for (let i = 0; i < 5; i++) {
+        await during(on('a').put(`k${i}`, new Uint8Array(100_000), ASK))
+        await world.advance(awayMs / 5)
+      }
       for (const name of ['a', 'b']) t.true((await viewOf(cluster, name)).isReady)
       world.setDisk('c', { bytesPerMs: 400 })
       await during(world.boot('c'))

@@ -51,7 +51,13 @@ export class Readiness {
       hosts.filter(({ isConnected }) => isConnected),
     )
     const isEarlierSelf = (node: string): boolean => successors.get(node) === hosts[0]!.node
-    const lacking = groupsOf(map).filter((group) => this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf))
+    // A leader's report follows the replica by up to a poll, and the status counts that replica as missing until then.
+    const reported = new Set(hosts.flatMap(({ node, lagging }) => (isPresent(node) ? lagging.map(([, id]) => id) : [])))
+    const isReported = ({ copies }: Group): boolean =>
+      copies.some(({ node, id, isLeaving }) => node === hosts[0]!.node && isLeaving !== true && reported.has(id))
+    const lacking = groupsOf(map).filter(
+      (group) => isReported(group) || this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf),
+    )
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     this.#hasCaughtUp = lacking.length === 0 && knowsAll
     const lacksQuorum = (group: Group): boolean =>
