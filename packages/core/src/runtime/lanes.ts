@@ -31,7 +31,7 @@ export class Lane {
   /** Whether the current entry has found only asks that were late. */
   isSkipping = false
   /** After a turn, other work may have the thread for as long. One slice for each long handler would starve it. */
-  yieldsUntilMs = Number.NEGATIVE_INFINITY
+  yieldsUntilMs: number = Number.NEGATIVE_INFINITY
   #lightTurns = 0
 
   constructor(kind: string) {
