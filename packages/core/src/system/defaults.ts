@@ -14,6 +14,14 @@ export interface Defaults {
   readonly supervise: Supervision | undefined
   readonly clientErrors: 'replied' | undefined
   readonly blockOnErrors: boolean
+  /** `resume`: a blocked run frees its slot, and repeats its failing step by itself. */
+  readonly blockedRuns: 'wait' | 'resume'
+  /** Whether the wait of a run for a slot counts against its deadline. */
+  readonly deadlineIncludesLine: boolean
+  /** Whether a cancel, and the ids of signals, also apply to the run that replaces their run. */
+  readonly guardsReplacements: boolean
+  /** For an option of `ctx.child` that has no effect. */
+  readonly unusedChildOptions: 'logged' | 'refused'
   readonly minMembers: 'one' | 'majority-of-seeds'
   /** For a type that has no disk, no engine and no `inMemory`. */
   readonly memoryInProduction: 'allowed' | 'refused'
@@ -24,6 +32,10 @@ const ORIGINAL: Defaults = {
   supervise: undefined,
   clientErrors: undefined,
   blockOnErrors: false,
+  blockedRuns: 'wait',
+  deadlineIncludesLine: true,
+  guardsReplacements: false,
+  unusedChildOptions: 'logged',
   minMembers: 'one',
   memoryInProduction: 'allowed',
 }
@@ -34,6 +46,10 @@ const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = {
     supervise: alwaysRestart,
     clientErrors: 'replied',
     blockOnErrors: true,
+    blockedRuns: 'resume',
+    deadlineIncludesLine: false,
+    guardsReplacements: true,
+    unusedChildOptions: 'refused',
     minMembers: 'majority-of-seeds',
     memoryInProduction: 'refused',
   },

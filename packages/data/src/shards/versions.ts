@@ -23,6 +23,8 @@ export const FORMATS = {
   'backup-2': 3,
   /** In an engine: split shards, and shards that are placed by load, which 0.2.0 would move back. */
   'engine-splits': 3,
+  /** Open runs without their slot or the alarm of their deadline, and the messages `$withdraw`, `$holders` and `$times`. */
+  'run-slots': 3,
 } as const
 
 export type Format = keyof typeof FORMATS
