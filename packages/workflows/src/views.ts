@@ -77,6 +77,8 @@ export interface QueueView {
   readonly attempts: { readonly completed: number; readonly failed: number; readonly sumMs: number }
   /** Those of the partitions on this node. */
   readonly suspects?: readonly SuspectView[]
+  /** Whether a worker waits for the rate limit. */
+  readonly isRateLimited?: boolean
 }
 
 /** The jobs of a queue in the whole cluster: the answer of its part to `inspect`. */
@@ -98,4 +100,20 @@ export interface QueueTotals {
     /** Whether the job became a dead letter. */
     readonly isDead: boolean
   }[]
+}
+
+/** The totals of a queue, with the facts that explain why its jobs wait. */
+export interface QueueOverview extends QueueTotals {
+  readonly pausedSinceMs?: number | undefined
+  /** The time since a worker has last ended or returned a job. */
+  readonly idleMs?: number | undefined
+  readonly rateLimit?: { readonly max: number; readonly perMs: number } | undefined
+  readonly latestDead?: { readonly id: string; readonly error: string; readonly ageMs: number } | undefined
+}
+
+/** The wait of a job for its group or for its time. */
+export interface JobWait {
+  readonly heldSinceMs?: number | undefined
+  /** The first job of its group. */
+  readonly heldBy?: { readonly id: string; readonly status: string } | undefined
 }
