@@ -275,7 +275,9 @@ class ClientEntityRef<P> implements FollowedRef<P> {
         if (system.peers.length > 0) outage.end()
         const inbox = system.spawn<ClientInbox, void>({ id: 'follower', setup })
         const request = packFollow({ key: this.key, name, payload, inbox, number, isStream }, seen)
-        return gate.ask('follow', request, { timeoutMs: OPEN_MS, signal }).finally(() => system.stop(inbox))
+        return gate
+          .ask('follow', request, { timeoutMs: OPEN_MS, signal })
+          .finally(() => system.stop(inbox, { drain: true }))
       }
       while (!signal.aborted) {
         try {
@@ -286,7 +288,11 @@ class ClientEntityRef<P> implements FollowedRef<P> {
             continue
           }
         } catch (error) {
-          if (isFinal(error) || outage.isFinal(error)) throw error
+          if (isFinal(error) || outage.isFinal(error)) {
+            // The error must not overtake the rows that have arrived.
+            await consumed
+            throw error
+          }
         }
         await sleep(system, RETRY_MS)
       }

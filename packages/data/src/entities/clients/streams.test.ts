@@ -191,6 +191,18 @@ test('ctx.forget ends a stream with STREAM_RESET, also if the keys have passed i
   t.deepEqual(streams.map(codeOf), Array(2).fill('STREAM_RESET'))
 })
 
+test('the error of a stream follows the rows that have arrived before it (E13)', async (t) => {
+  const { cluster, visit, advance, ask } = await setUp()
+  const slowly = () => new Promise((resolve) => cluster.system.after(100, resolve))
+  const rooms = [(await visit('ada')).room, cluster.ref('tea')]
+  const streams = rooms.map((room) => collect(room.stream('lines'), slowly))
+  await ask('fill', [9, 'old'])
+  await ask('forget')
+  await advance(2_000)
+  t.deepEqual(streams.map(keysOf), Array(2).fill(upTo(9)))
+  t.deepEqual(streams.map(codeOf), Array(2).fill('STREAM_RESET'))
+})
+
 test('a reply that is not ascending rows, or a wrong cursor, ends a stream with a clear error', async (t) => {
   const { cluster, visit, advance, ask } = await setUp({ hears: false })
   const rooms = [(await visit('ada')).room, cluster.ref('tea')]
