@@ -1,7 +1,8 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ActorSystem, checkOptions, InvalidOptionError } from '@troupe/core'
 import { checkSystem, internalsOf } from '@troupe/core/internal'
 import { type FetchClient, FetchExchange, type HonoRequest } from './fetch-exchange.ts'
-import { NodeExchange, type NodeListener, urlOf } from './node-exchange.ts'
+import { type FastifyReply, type FastifyRequest, NodeExchange, urlOf } from './node-exchange.ts'
 import { originOf } from './origins.ts'
 import { isOwnPath } from './routes.ts'
 import { HttpService } from './service.ts'
@@ -17,10 +18,25 @@ export interface HttpHandlerOptions {
 /** Both functions serve the same routes, and work without `this`. */
 export interface HttpHandler {
   /** For Hono, Next.js and other servers of the Fetch API. It never rejects. @param request Hono's `c.req` also works behind middleware that reads the body */
-  readonly fetch: (request: Request | HonoRequest, client?: FetchClient) => Promise<Response>
+  readonly fetch: <Given extends object = Request>(
+    request: PlainOr<Request, HonoRequest, Given>,
+    client?: FetchClient,
+  ) => Promise<Response>
   /** For `node:http`, Express, NestJS and Fastify, also behind their body parsers. It calls `next` for all other paths, and otherwise answers them with 404. */
-  readonly node: NodeListener
+  readonly node: <Given extends object = IncomingMessage, Reply extends object = ServerResponse>(
+    request: PlainOr<IncomingMessage, FastifyRequest, Given>,
+    response: PlainOr<ServerResponse, FastifyReply, Reply>,
+    next?: () => void,
+  ) => void
 }
+
+/**
+ * A caller may pass a `Plain` or a `Wrapped` value. A function that is declared with the handler's type sees a `Plain` one, as in 0.1.0,
+ * and may test for a `Wrapped` one, as in 0.2.0. A union would force that test on it.
+ */
+type PlainOr<Plain, Wrapped, Given> = Given extends unknown
+  ? Plain | (Plain & Wrapped) | ([Given] extends [Wrapped] ? Given : never)
+  : never
 
 export const DEFAULT_PATH = '/troupe'
 

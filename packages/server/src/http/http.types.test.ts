@@ -4,6 +4,9 @@ import { queueOf, type RunInfo, workflowsOf } from '@troupe/workflows'
 import { workflows } from '@troupe/workflows/client'
 import { z } from 'zod'
 import { type HttpRunInfo, httpClient } from '../http-client/client.ts'
+import type { HonoRequest } from './fetch-exchange.ts'
+import type { HttpHandler } from './handler.ts'
+import type { FastifyReply, FastifyRequest } from './node-exchange.ts'
 
 declare const page: ClientSystem
 const Refund = protocol<{
@@ -54,3 +57,18 @@ export async function calls(info: RunInfo): Promise<void> {
   // @ts-expect-error: no such signal
   await workflows(page, Refund).get('a').signal('reject')
 }
+
+// Wrappers that were written for 0.1.0 and for 0.2.0.
+declare const handler: HttpHandler
+export const wrappers: readonly HttpHandler[] = [
+  {
+    fetch: (request, client) => handler.fetch(request.headers.has('a') ? request : new Request(request), client),
+    node: (request, response, next) => handler.node(request, response.setHeader('a', request.url ?? ''), next),
+  },
+  { fetch: (request: Request) => handler.fetch(request), node: (...all) => handler.node(...all) },
+  { ...handler, fetch: (request) => handler.fetch('raw' in request ? request.raw : request) },
+]
+handler.fetch satisfies (request: Request | HonoRequest) => unknown
+handler.node satisfies (request: FastifyRequest, reply: FastifyReply) => void
+// @ts-expect-error: no request
+void handler.fetch({})

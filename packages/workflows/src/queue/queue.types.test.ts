@@ -27,3 +27,10 @@ mails.work((_, { starts, postpone, publish }) => {
   // @ts-expect-error: a delay is a number
   postpone('soon')
 })
+
+mails.work((_, context: WorkContext) => {
+  // @ts-expect-error: a delay is a number
+  context.postpone('soon')
+  // @ts-expect-error: `starts` is a number
+  context.starts satisfies string
+})

@@ -1,3 +1,4 @@
+import type { Omissible } from '../omissible.ts'
 import type { JobName } from './messages.ts'
 
 /** The second argument of a worker's handler. Its `id` is the same in each attempt, so it can make calls to other systems idempotent. */
@@ -21,12 +22,8 @@ export interface FullWorkContext extends JobName {
 
 /**
  * A {@link FullWorkContext} that a unit test can make by hand: it needs only `id`, `group`, `attempt` and `signal`. A handler uses the
- * other fields without `?.`, but their uses are not checked.
+ * other fields without `?.`.
  */
-export type WorkContext = Pick<FullWorkContext, FirstFields> &
-  Partial<FullWorkContext> & {
-    // biome-ignore lint/suspicious/noExplicitAny: no other type lets a field be optional for writers, and defined for readers
-    [K in Exclude<keyof FullWorkContext, FirstFields>]?: any
-  }
+export type WorkContext = Omissible<FullWorkContext, Exclude<keyof FullWorkContext, FirstFields>>
 
 type FirstFields = 'id' | 'group' | 'attempt' | 'signal'

@@ -7,6 +7,7 @@ import {
   type Reply,
   requireOptions,
 } from '@troupe/core'
+import type { Omissible } from '../omissible.ts'
 import type { Backoff } from '../options.ts'
 
 /** The protocol of a workflow: `run` has the types of its input and result, and every other member is a signal. */
@@ -87,11 +88,7 @@ interface StepFields {
 }
 
 /** The argument of a step. A unit test that makes one by hand may leave out `publish`, and a step still calls it without `?.`. */
-export type StepContext = Omit<StepFields, 'publish'> &
-  Partial<StepFields> & {
-    // biome-ignore lint/suspicious/noExplicitAny: no other type lets a field be optional for writers, and defined for readers
-    readonly publish?: any
-  }
+export type StepContext = Omissible<StepFields, 'publish'>
 
 export interface StepOptions<T> extends CallOptions {
   /** The step blocks its run, or fails without `blockOnErrors`, after this many failed attempts. It may be `Infinity`. Default 5. */

@@ -71,3 +71,6 @@ workflow(Reported, (ctx) => ctx.step('report', report), untyped)
 workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1)), {
   attributes: { by: (order) => order.customer },
 })
+workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1).catch((error) => void error)))
+// @ts-expect-error: `publish` returns a promise
+handMade.publish(1) satisfies string
