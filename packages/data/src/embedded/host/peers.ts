@@ -47,6 +47,8 @@ export class Peers {
   /** The ids of the refs whose nodes are connected to this node. */
   #connected: ReadonlySet<string> = new Set()
   readonly #asked = new Set<string>()
+  /** A busy host reads all views several times a second, and few of them change. */
+  readonly #views = new WeakMap<HostFacts, HostView>()
   #next = 0
 
   constructor(ctx: Context<{ $met: (host: Met) => void }>) {
@@ -59,11 +61,18 @@ export class Peers {
 
   /** All hosts, `own` first. @param members the members of the cluster; none if this node is standalone */
   views(own: HostFacts, members: readonly Member[]): readonly HostView[] {
+    const byUid = new Map(members.map((member) => [member.uid, member]))
     const viewOf = (host: HostFacts, isConnected: boolean): HostView => {
-      const member = members.find(({ uid }) => uid === host.uid)
+      const member = byUid.get(host.uid)
       const isStaying = host === own || member?.state === 'joining' || member?.state === 'up'
       const isAvailable = host.holdsCopies && host.isStopping !== true && isStaying
-      return { isConnected, isReachable: host === own || member?.reachable === true, isAvailable, ...host }
+      const isReachable = host === own || member?.reachable === true
+      const last = this.#views.get(host)
+      if (last?.isConnected === isConnected && last.isReachable === isReachable && last.isAvailable === isAvailable)
+        return last
+      const view = { isConnected, isReachable, isAvailable, ...host }
+      if (host !== own) this.#views.set(host, view)
+      return view
     }
     return [viewOf(own, true), ...this.known.map((host) => viewOf(host, this.#connected.has(host.ref.id)))]
   }
