@@ -24,6 +24,8 @@ export interface EachOptions {
 /** An action on `size` items. */
 export interface BulkAction {
   readonly size: number
+  /** Whether it starts only when all earlier actions have ended. */
+  readonly awaitsEarlier?: boolean
   /** @returns the number of items that it has changed */
   run(): Promise<number>
 }
@@ -40,17 +42,29 @@ const MAX_RUNNING = 256
 /** After a stall, the rate is exceeded for at most this much time. */
 const CATCH_UP_MS = 50
 
-/** Calls an action for each item, at a limited rate. A failed action does not stop the others. */
+/**
+ * Calls an action for each item, at a limited rate. A failed action does not stop the others.
+ *
+ * @param isLast selects items that wait until the actions on all others have ended
+ */
 export async function each<T>(
   system: ActorSystem,
   items: AsyncIterable<T>,
   action: (item: T) => unknown,
   options: EachOptions = {},
+  isLast: (item: T) => boolean = () => false,
 ): Promise<Progress> {
   requireOptions('each', { action }, { action: is.function })
   checkOptions('each', options, EACH_OPTIONS)
+  const actionOn = (item: T): BulkAction => ({ size: 1, run: async () => Number((await action(item)) !== false) })
   async function* actions(): AsyncGenerator<BulkAction> {
-    for await (const item of items) yield { size: 1, run: async () => Number((await action(item)) !== false) }
+    const last: T[] = []
+    for await (const item of items) {
+      options.signal?.throwIfAborted()
+      if (isLast(item)) last.push(item)
+      else yield actionOn(item)
+    }
+    for (const [i, item] of last.entries()) yield { ...actionOn(item), awaitsEarlier: i === 0 }
   }
   return runActions(system, actions(), options)
 }
@@ -82,6 +96,7 @@ export async function runActions(
   let dueMs = system.clock.now()
   try {
     for await (const action of actions) {
+      if (action.awaitsEarlier === true) await Promise.all(running.splice(0))
       if (running.length * action.size >= MAX_RUNNING) await running.shift()
       const waitMs = dueMs - system.clock.now()
       if (waitMs >= 1) await pause(system, waitMs)

@@ -27,6 +27,8 @@ export interface RunRow {
   readonly progress?: unknown
   readonly isFailing?: boolean
   readonly waitsFor?: string
+  readonly wait?: { readonly sinceMs: number; readonly untilMs?: number; readonly limit?: string }
+  readonly hasReplacement?: boolean
   readonly parent?: { readonly workflow: string; readonly id: string }
   readonly group?: string
   readonly attributes?: Readonly<Record<string, string>>
@@ -49,8 +51,26 @@ export type RunTrouble = Readonly<
   >
 >
 
+/** The times of an open run, in ms since 1970. */
+export interface RunTimes {
+  readonly blockedSinceMs: number | null
+  readonly deadlineAtMs: number | null
+  /** The earliest ends of sleeps, timeouts of waits, and next attempts. */
+  readonly due: readonly { readonly kind: string; readonly name: string; readonly atMs: number }[]
+}
+
+/** The runs that hold the slots of a limit. */
+export interface SlotHolders {
+  readonly held: number
+  readonly waiting: number
+  /** The ids of some of the holders. */
+  readonly ids: readonly string[]
+}
+
 /** A run with the last entries of its history. */
 export interface RunView extends RunRow {
+  readonly times?: RunTimes
+  readonly holders?: SlotHolders
   readonly result?: unknown
   readonly entries: readonly {
     readonly kind: string

@@ -2,8 +2,8 @@ import { nanoidFrom } from './ids.ts'
 import { SeededRandom } from './random.ts'
 import type { Cancellable, Runtime } from './runtime.ts'
 
-/** Taken once, because tests may replace the global by a fake timer. */
-const { setImmediate } = globalThis
+/** Taken once, because tests may replace the globals by fake timers. */
+const { setImmediate, setInterval, clearInterval } = globalThis
 
 /** A runtime with virtual time, which a test advances. */
 export interface ManualRuntime extends Runtime {
@@ -31,6 +31,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
       defer: (task) => void Promise.resolve().then(task),
       yield: (task) => void agenda.add(0, task),
       after: (delayMs, task) => agenda.add(delayMs, task),
+      afterStandstill: (realMs, task) => agenda.afterStandstill(realMs, task),
     },
     random,
     ids: nanoidFrom(random),
@@ -46,6 +47,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
 
 /** 2020-01-01T00:00:00Z, which nobody takes for today. */
 const WALL_START_MS = 1_577_836_800_000
+const STILL_CHECKS = 10
 
 interface Entry extends Cancellable {
   readonly atMs: number
@@ -54,6 +56,8 @@ interface Entry extends Cancellable {
 
 class Agenda {
   nowMs = 0
+  /** Grows whenever the test lets time pass, or runs a task. */
+  #steps = 0
   /** The next one last. Most are due soon, and so are added near the end: some tests have tens of thousands at once. */
   readonly #entries: Entry[] = []
 
@@ -92,7 +96,22 @@ class Agenda {
     this.nowMs = until
   }
 
+  /** It counts several checks, so that one pause of the process is no standstill. */
+  afterStandstill(realMs: number, task: () => void): Cancellable {
+    let steps = this.#steps
+    let stillChecks = 0
+    const timer = setInterval(() => {
+      stillChecks = steps === this.#steps ? stillChecks + 1 : 0
+      steps = this.#steps
+      if (stillChecks < STILL_CHECKS) return
+      clearInterval(timer)
+      task()
+    }, realMs / STILL_CHECKS)
+    return { cancel: () => clearInterval(timer) }
+  }
+
   #takeDue(until: number): Entry | null {
+    this.#steps++
     const next = this.#entries.at(-1)
     if (next === undefined || next.atMs > until) return null
     this.#entries.pop()

@@ -83,6 +83,8 @@ export interface Scheduler {
    * timer that no test would think of advancing. Optional.
    */
   afterRealTime?(delayMs: number, task: () => void): void
+  /** Runs `task` once a test has not advanced its virtual time for `realMs`. It ends the wait of a stop for jobs. Optional. */
+  afterStandstill?(realMs: number, task: () => void): Cancellable
 }
 
 /** Starts work that does not belong to the caller's request. It runs immediately if the scheduler cannot detach it. */

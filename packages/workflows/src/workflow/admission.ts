@@ -1,19 +1,22 @@
 import type { EntityContext } from '@troupe/data'
+import type { Deadline } from './deadline.ts'
 import type { RunHost } from './host.ts'
 import type { RunMessages, RunState, SlotRequest } from './messages.ts'
 import type { Run } from './run.ts'
 import { semaphoreOf } from './semaphore.ts'
 
 /**
- * Holds a new or retried run back: first for its delay, then for a slot in its group, and then for one among all runs. The deadline
- * starts after the delay. A run keeps its slots until it ends, also while it is blocked.
+ * Holds a new or retried run back: first for its delay, then for a slot in its group, and then for one among all runs. A run keeps
+ * the slot of its group until it ends. It may yield the other one while it is blocked.
  */
 export class Admission {
   readonly #ctx: EntityContext<RunMessages>
   readonly #host: RunHost
   readonly #state: RunState
+  readonly #deadline: Deadline
 
-  constructor({ ctx, host, state }: Run) {
+  constructor({ ctx, host, state, deadline }: Run) {
+    this.#deadline = deadline
     this.#ctx = ctx
     this.#host = host
     this.#state = state
@@ -23,58 +26,92 @@ export class Admission {
   enter(dueMs: number | null): void {
     const state = this.#state
     if (dueMs !== null && dueMs > this.#ctx.clock.wall()) {
-      state.waitsFor = 'delay'
+      Object.assign(state, { waitsFor: 'delay', waitingSinceMs: this.#ctx.clock.wall(), dueMs })
       return void this.#ctx.alarm('$delayEnded', { at: dueMs })
     }
-    if (state.waitsFor === 'delay') this.#ctx.cancel('$delayEnded')
-    if (this.deadlineMs !== Number.POSITIVE_INFINITY) this.#ctx.alarm('$deadline', { afterMs: this.deadlineMs })
+    if (state.dueMs !== undefined) delete state.dueMs
+    this.#endWait()
     this.#requestSlot()
-  }
-
-  get deadlineMs(): number {
-    return this.#state.deadlineMs ?? this.#host.settings.deadlineMs
+    this.#deadline.start()
   }
 
   /** The request that the run waits for. */
   get request(): SlotRequest | null {
     const { waitsFor, slots } = this.#state
-    return waitsFor === 'slot' ? { semaphore: slots!.keys.at(-1)!, run: this.#ctx.key, ticket: slots!.ticket } : null
+    if (waitsFor !== 'slot') return null
+    const semaphore = slots!.keys.at(-1)!
+    return { semaphore, run: this.#ctx.key, ticket: this.#ticketFor(semaphore) }
   }
 
   /** A semaphore repeats this message, to find slots that nobody holds. @returns whether the run was waiting for it */
   granted({ semaphore, ticket }: SlotRequest): boolean {
-    const { slots, endedMs } = this.#state
-    if (endedMs !== null || slots?.ticket !== ticket) {
+    const { slots, endedMs, waitingSinceMs } = this.#state
+    if (endedMs !== null || slots === undefined || this.#ticketFor(semaphore) !== ticket) {
       this.#ctx.tell(this.#host.runs.get(semaphore), '$release', ticket)
       return false
     }
     if (this.request?.semaphore !== semaphore) return false
     this.#requestSlot()
+    if (this.#state.waitsFor === undefined) this.#deadline.resume(waitingSinceMs)
     return true
   }
 
-  /** Called when the run ends. */
+  /** Frees the slot among all runs, so that blocked runs cannot stop the others. */
+  yieldSlot(): void {
+    const { slots, waitsFor } = this.#state
+    const { defaults, runs, isClusterUpdated } = this.#host
+    const key = semaphoreOf(null)
+    if (defaults.blockedRuns === 'wait' || !isClusterUpdated || waitsFor !== undefined || slots?.keys.at(-1) !== key)
+      return
+    this.#ctx.tell(runs.get(key), '$release', this.#ticketFor(key))
+    slots.keys.pop()
+    slots.yields = (slots.yields ?? 0) + 1
+    this.#state.hasYielded = true
+  }
+
+  /** Joins the line again after `yieldSlot`. */
+  reclaimSlot(): void {
+    if (this.#state.waitsFor === undefined) this.#requestSlot()
+  }
+
+  /** Called when the run ends. It keeps `dueMs` for a retry. */
   leave(): void {
     const state = this.#state
-    const { slots, waitsFor } = state
-    for (const key of slots?.keys ?? []) this.#ctx.tell(this.#host.runs.get(key), '$release', slots!.ticket)
-    if (waitsFor === 'delay') this.#ctx.cancel('$delayEnded')
-    if (this.deadlineMs !== Number.POSITIVE_INFINITY) this.#ctx.cancel('$deadline')
+    const { slots, waitsFor, status } = state
+    const isWithdrawn = status === 'cancelled' && !this.#deadline.isOver && this.#host.isClusterUpdated
+    for (const key of slots?.keys ?? [])
+      this.#ctx.tell(this.#host.runs.get(key), isWithdrawn ? '$withdraw' : '$release', this.#ticketFor(key))
+    // A run of 0.2.0 has only the alarm.
+    const delay = waitsFor === 'delay' ? this.#ctx.alarms().find(({ name }) => name === '$delayEnded') : undefined
+    if (delay !== undefined) state.dueMs = delay.atMs
     if (slots !== undefined) delete state.slots
-    if (waitsFor !== undefined) delete state.waitsFor
+    this.#deadline.clear()
+    this.#endWait()
+  }
+
+  #endWait(): void {
+    const state = this.#state
+    if (state.waitsFor === 'delay') this.#ctx.cancel('$delayEnded')
+    if (state.waitsFor !== undefined) delete state.waitsFor
+    if (state.waitingSinceMs !== undefined) delete state.waitingSinceMs
+    if (state.hasYielded) delete state.hasYielded
   }
 
   #requestSlot(): void {
     const state = this.#state
     const key = this.#semaphores().find((one) => state.slots?.keys.includes(one) !== true)
-    if (key === undefined) {
-      if (state.waitsFor !== undefined) delete state.waitsFor
-      return
-    }
+    if (key === undefined) return void this.#endWait()
     state.slots ??= { ticket: `${state.uid}.${state.round}`, keys: [] }
     state.slots.keys.push(key)
+    if (state.waitsFor === undefined) state.waitingSinceMs = this.#ctx.clock.wall()
     state.waitsFor = 'slot'
     this.#ctx.tell(this.#host.runs.get(key), '$acquire', this.request!)
+  }
+
+  /** A repeated grant of a yielded slot must not pass for the next grant. */
+  #ticketFor(semaphore: string): string {
+    const { ticket, yields } = this.#state.slots!
+    return yields !== undefined && semaphore === semaphoreOf(null) ? `${ticket}.${yields}` : ticket
   }
 
   #semaphores(): readonly string[] {

@@ -16,6 +16,7 @@ interface Resumable {
 }
 
 export const ATTEMPTS = 5
+const THREW = 'failed in attempt'
 const TIMEOUT_MS = 10 * 60_000
 
 /** The end of an attempt. */
@@ -69,7 +70,7 @@ export async function runStep(
     result = await (internalsOf(system).tracing?.span(spanOf(host, entry), perform) ?? perform())
   } catch (thrown) {
     const subject = subjectOf(kind, name)
-    const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
+    const error = thrownError(thrown, `${subject} ${THREW} ${failures + 1}: `, name)
     if (attempt.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
     return failureOf(host, entry, options, thrown, error)
@@ -153,6 +154,11 @@ export async function poisoned(
   const error = thrownError(poison, `step "${name}" is given up: `, name)
   system.log.warn(`${run}: ${error.message}`)
   return { error, retryMs: null, isPoison: true }
+}
+
+/** False after a crash, or a result that cannot be saved. In the entries of 0.2.0, only the message tells these apart. */
+export function hasThrown({ kind, name, error }: Entry): boolean {
+  return error?.message.startsWith(`${subjectOf(kind, name)} ${THREW}`) === true
 }
 
 function subjectOf(kind: Entry['kind'], name: string): string {

@@ -1,6 +1,7 @@
-import { hash32, protocol } from '@troupe/core'
-import type { Attempt } from '@troupe/core/internal'
+import { hash32, InvalidOptionError, protocol } from '@troupe/core'
+import { type Attempt, warnLimited } from '@troupe/core/internal'
 import type { EntityContext, EntityRef } from '@troupe/data'
+import { hasThrown } from './attempt.ts'
 import { thrownError, WorkflowError } from './errors.ts'
 import { awaits, type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
@@ -74,6 +75,22 @@ export class Calls {
   /** Whether a step has used up its attempts, and waits for a fix or an operator. */
   isExhausted({ phase, error }: Entry): boolean {
     return phase === 'parked' && error?.reason === 'blocked' && this.blockOnErrors
+  }
+
+  /** Whether such a step is attempted again by itself, because an outage may be the cause. */
+  mayRecover(entry: Entry): boolean {
+    return this.isExhausted(entry) && this.#host.defaults.blockedRuns === 'resume' && hasThrown(entry)
+  }
+
+  /** Whether a step or a child is running, or is about to. */
+  get hasWork(): boolean {
+    return [...this.history.open].some((entry) => !isTimer(entry) && !this.isExhausted(entry))
+  }
+
+  /** Whether the run must get its slot back before it starts anything. An undo needs none. */
+  get lacksSlot(): boolean {
+    const { hasYielded, error, rewinding } = this.#state
+    return hasYielded === true && error === null && rewinding === undefined
   }
 
   /** The call of an open entry; undefined if the code has not made it, or the entry is stopping. */
@@ -163,12 +180,13 @@ export class Calls {
     return open.size <= MAX_OWN_TIMERS ? room : Math.min(room, MAX_ALARMS - this.#ctx.alarms().length)
   }
 
-  /** @throws {WorkflowError} before any effect, if the history is full */
+  /** @throws {WorkflowError | InvalidOptionError} before any effect, if the history is full or an option is refused */
   #startCall(call: Call, isLate: boolean): Entry {
     const { kind, name, target, after, options, input, choices = null } = call
     const ctx = this.#ctx
     const refusal = this.history.refusalOfEntry(kind)
     if (refusal !== null) throw refusal
+    if (kind === 'child') this.#checkChildOptions(call)
     const hasUndo = options.undo !== undefined
     const id = isTimer(call) ? null : this.#idOf(call)
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
@@ -181,6 +199,20 @@ export class Calls {
     } else if (kind === 'step') this.schedule(entry)
     if (child !== null) ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!) })
     return entry
+  }
+
+  /** A child takes the options of a step only for its undo. A replay does not check that, so started children continue. */
+  #checkChildOptions({ options }: Call): void {
+    const unused =
+      options.undo === undefined ? (['timeoutMs', 'attempts', 'backoff', 'retryIf'] as const) : (['retryIf'] as const)
+    const name = unused.find((one) => options[one] !== undefined)
+    if (name === undefined) return
+    const { system, settings, defaults } = this.#host
+    const expected =
+      'left out, because it does not affect the child (give it to its steps, or "deadlineMs" to its workflow)'
+    const error = new InvalidOptionError('ctx.child', name, expected, options[name])
+    if (defaults.unusedChildOptions === 'refused') throw error
+    warnLimited(system, `workflow ${settings.id}: ${error.message}`, undefined, `child options ${settings.id}`)
   }
 
   #asParentOf(id: string): RunState['parent'] {
@@ -209,6 +241,11 @@ export class Calls {
   }
 
   schedule(entry: Entry): void {
+    if (this.lacksSlot) {
+      // The step stays parked, and `endTurn` schedules it once the run has a slot.
+      if (this.isExhausted(entry)) this.history.update(entry, { error: { ...entry.error!, reason: 'failed' } })
+      return
+    }
     if (entry.phase === 'parked') this.history.update(entry, { phase: null })
     this.#ctx.job('$attempt', entry.number, { id: String(entry.number) })
   }

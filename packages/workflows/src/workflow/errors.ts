@@ -1,7 +1,10 @@
 import { TroupeError } from '@troupe/core'
+import { read } from '@troupe/core/internal'
 import { causeOf, cut, errorOf, explanationOf, FinalError, rebuilt, type SavedError, savedError } from '../thrown.ts'
 
 const MAX_WRAPPERS = 4
+/** Getters can produce causes without an end. */
+const MAX_SEARCHED = 100_000
 
 /** A run or a step has no result. */
 export class WorkflowError extends TroupeError {
@@ -53,6 +56,19 @@ export function failedCallOf({ step, cause }: RunError): string | null {
   for (let one = cause ?? undefined; step === null && one !== undefined; one = one.cause)
     if (one.step !== undefined) return one.step
   return step
+}
+
+/** The names of all calls whose failures a thrown value contains: in causes, in lists and in an `AggregateError`. */
+export function failedCallsIn(thrown: unknown): ReadonlySet<string> {
+  const names = new Set<string>()
+  const found = new Set([thrown])
+  for (const one of found) {
+    if (one instanceof WorkflowError && one.step !== null) names.add(one.step)
+    else if (Array.isArray(one)) for (const inner of one) found.add(inner)
+    // `reason` is the error in a result of `Promise.allSettled`.
+    else if (found.size < MAX_SEARCHED) for (const field of ['cause', 'errors', 'reason']) found.add(read(one, field))
+  }
+  return names
 }
 
 /** Whether the function has ended on purpose: with a `FinalError`, or with the failure of a call, which may be wrapped as a `cause`. */

@@ -1,7 +1,7 @@
 import { type ActorSystem, extension } from '@troupe/core'
 import { internalsOf, onAbort } from '@troupe/core/internal'
 import type { Entities } from '@troupe/data'
-import type { Permit } from '@troupe/data/internal'
+import { clusterRelease, type Permit } from '@troupe/data/internal'
 import { each } from '../bulk.ts'
 import type { WorkflowsView } from '../views.ts'
 import type { RunMessages } from './messages.ts'
@@ -61,6 +61,15 @@ export class RunHost {
     this.codeId = system.uid
     this.#freeSlots = settings.concurrency
     system.extension(local).ids.add(settings.id)
+  }
+
+  get defaults(): ReturnType<typeof internalsOf>['defaults'] {
+    return internalsOf(this.system).defaults
+  }
+
+  /** Whether no node of 0.2.0 can get a run or a semaphore of this workflow. */
+  get isClusterUpdated(): boolean {
+    return this.system.extension(clusterRelease).allows('run-slots', this.runs.name)
   }
 
   reload(changes: Partial<HostSettings>): void {

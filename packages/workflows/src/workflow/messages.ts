@@ -1,5 +1,6 @@
 import type { EntityRef } from '@troupe/data'
 import type { StoredSchedule } from '../schedule.ts'
+import type { RunTimes, SlotHolders } from '../views.ts'
 import type { RunError } from './errors.ts'
 import { decode, type Rewind } from './history.ts'
 import type { Timeline } from './timeline.ts'
@@ -31,8 +32,14 @@ export interface RunInfo {
   readonly progress?: unknown
   /** Present while a step or an undo is retried after 3 or more failed attempts. */
   readonly isFailing?: true
-  /** Present while the function has not started, because of a delay or a limit on concurrent runs. */
+  /** Present while a delay or a limit on concurrent runs holds the run back. */
   readonly waitsFor?: 'delay' | 'slot'
+  /** The details of `waitsFor`: the start of the wait, and the end of the delay or the option whose slots are taken. */
+  readonly wait?: {
+    readonly sinceMs: number
+    readonly untilMs?: number
+    readonly limit?: 'groupConcurrency' | 'runConcurrency'
+  }
   /** Present if a start with `replace` waits for the end of this run. */
   readonly hasReplacement?: true
   /** The run that has started this one with `ctx.child`. */
@@ -55,7 +62,7 @@ export interface Block {
 export interface RunState
   extends Omit<
     { -readonly [K in keyof RunInfo]: RunInfo[K] },
-    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent' | 'hasReplacement'
+    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent' | 'hasReplacement' | 'wait'
   > {
   /** Null until the run starts. */
   status: RunStatus | null
@@ -79,8 +86,17 @@ export interface RunState
   failing?: RunError
   /** The option of its start. */
   deadlineMs?: number
+  /** `lengthMs` is the option at the time when the deadline began. A wait for a slot may move `fromMs`. */
+  deadline?: { fromMs: number; readonly lengthMs: number }
+  /** The end of its delay. */
+  dueMs?: number
+  waitingSinceMs?: number
+  /** The time of the next attempt of the steps that block the run. */
+  recoveryMs?: number
+  /** Whether the run has freed its slot among all runs while it was blocked, and has not got another one. */
+  hasYielded?: true
   /** The semaphores that the run has asked for a slot. While it waits for a slot, it holds all but the last. */
-  slots?: { readonly ticket: string; readonly keys: string[] }
+  slots?: { readonly ticket: string; readonly keys: string[]; yields?: number }
   /** A start with `replace` that follows this run. Its input is a row. */
   next?: Pick<PlannedStart, 'plan'> & { readonly sinceMs: number }
   /** A `retry({ from })` of an open run is undoing these entries, and then discards them. */
@@ -173,6 +189,7 @@ export interface RunMessages {
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null
+  $times: () => RunTimes
   $history: (start: number | undefined) => Timeline
   /** For a schedule. @returns null, or what its pattern must be */
   $schedule: (schedule: StoredSchedule<Uint8Array>) => string | null
@@ -183,6 +200,9 @@ export interface RunMessages {
   /** For a semaphore. */
   $acquire: (request: SlotRequest) => void
   $release: (ticket: string) => void
+  /** Like `$release`, after a cancel. */
+  $withdraw: (ticket: string) => void
+  $holders: () => SlotHolders
   $checkSlots: () => void
   /** For the retention. */
   $checkRetention: () => void
@@ -224,12 +244,18 @@ export function infoOf(id: string, state: RunState): RunInfo | null {
     version,
     ...(progress !== undefined && { progress: decode(progress) }),
     ...(phase === 'failing' && { isFailing: true }),
-    ...(phase === 'waiting' && { waitsFor: state.waitsFor! }),
+    ...(phase === 'waiting' && { waitsFor: state.waitsFor!, wait: waitOf(state) }),
     ...(state.next !== undefined && { hasReplacement: true }),
     ...(parent !== null && { parent: { workflow: parent.ref.type, id: parent.ref.key } }),
     ...(group !== undefined && { group }),
     ...(attributes !== undefined && { attributes }),
   }
+}
+
+function waitOf({ waitsFor, waitingSinceMs, startedMs, dueMs, group, slots }: RunState): NonNullable<RunInfo['wait']> {
+  const sinceMs = waitingSinceMs ?? startedMs
+  if (waitsFor === 'delay') return { sinceMs, ...(dueMs !== undefined && { untilMs: dueMs }) }
+  return { sinceMs, limit: group !== undefined && slots?.keys.length === 1 ? 'groupConcurrency' : 'runConcurrency' }
 }
 
 /** Null for a key that is no run. */

@@ -6,6 +6,7 @@ import type { HistoryEntry } from './history.ts'
 import type { RunHost } from './host.ts'
 import { countRuns, type RunFilter } from './listing.ts'
 import { PHASES, type RunInfo, type RunPhase } from './messages.ts'
+import { waitsOf } from './waits.ts'
 import type { WorkflowRun, Workflows } from './workflows.ts'
 
 const SHOWN_ENTRIES = 500
@@ -34,7 +35,15 @@ export function workflowsPart(host: RunHost, runs: Workflows<AnyWorkflow>): Oper
       .map((entry) => ({ ...entry, status: statusOf(entry), value: plain(entry.value) }))
     const result = info.status === 'completed' ? plain(await run.result({ timeoutMs })) : undefined
     const omitted = history.length - entries.length
-    return { ...shown(info), ...(result !== undefined && { result }), entries, omitted, nowMs: system.clock.wall() }
+    const waits = await waitsOf(host, info, timeoutMs)
+    return {
+      ...shown(info),
+      ...waits,
+      ...(result !== undefined && { result }),
+      entries,
+      omitted,
+      nowMs: system.clock.wall(),
+    }
   }
 
   async function summaryOf(timeoutMs: number): Promise<RunSummary> {

@@ -1,5 +1,7 @@
 import { toError, warnLimited } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
+import { retryDelayMs } from '../options.ts'
+import { ATTEMPTS } from './attempt.ts'
 import { disagreement, hasCrashed, versionError } from './blocks.ts'
 import type { Calls } from './calls.ts'
 import { type RunError, runError } from './errors.ts'
@@ -12,8 +14,10 @@ import { archive } from './timeline.ts'
 
 /** The number of retried entries that one turn moves. Each has less than 2 KiB of key, and 9 KiB of value. */
 const SWEPT_ROWS = 100
+/** The delays between the attempts of a step that blocks its run, unless its own backoff is longer. */
+const RECOVERY_BACKOFF = { minMs: 10_000, maxMs: 3_600_000 } as const
 
-/** Continues a run that has failed, is blocked or keeps failing, when an operator, a parent or new code asks for it. */
+/** Continues a run that has failed, is blocked or keeps failing, after a time, or for an operator, a parent or new code. */
 export class Retries {
   readonly #ctx: EntityContext<RunMessages>
   readonly #run: Run
@@ -101,6 +105,32 @@ export class Retries {
   /** Gives each step that blocks the run another attempt, because the code may be fixed. One that crashes would never stop. */
   tryNewCode({ open }: History): void {
     for (const entry of open) if (this.#calls.isExhausted(entry) && !hasCrashed(entry)) this.#calls.schedule(entry)
+  }
+
+  // Outages
+
+  /** Gives the steps that block the run another attempt, if the time for that has come. */
+  recoverIfDue({ open }: History): void {
+    const { recoveryMs } = this.#state
+    if (recoveryMs === undefined || recoveryMs > this.#ctx.clock.wall()) return
+    delete this.#state.recoveryMs
+    for (const entry of open) if (this.#calls.mayRecover(entry)) this.#calls.schedule(entry)
+  }
+
+  /** Sets or clears that time at the end of a turn. */
+  planRecovery(open: readonly Entry[]): void {
+    const ctx = this.#ctx
+    const state = this.#state
+    const step = open.find((entry) => this.#calls.mayRecover(entry) && this.#calls.callOf(entry.number) !== undefined)
+    if (step === undefined && state.recoveryMs !== undefined) {
+      delete state.recoveryMs
+      ctx.cancel('$advance', 'recovery')
+    }
+    if (step === undefined || state.recoveryMs !== undefined) return
+    const { attempts = ATTEMPTS, backoff } = this.#calls.callOf(step.number)!.options
+    const delayMs = retryDelayMs(RECOVERY_BACKOFF, Math.max(0, step.failures - attempts), ctx.random)
+    state.recoveryMs = ctx.clock.wall() + Math.max(delayMs, retryDelayMs(backoff, step.failures - 1, ctx.random))
+    ctx.alarm('$advance', { at: state.recoveryMs, id: 'recovery' })
   }
 
   // Children
@@ -218,7 +248,7 @@ export class Retries {
     await this.#discard(repeated, from?.name ?? null)
     Object.assign(state, { status: 'running', endedMs: null, error: null, passed: -1 })
     this.#ctx.cancel('$expire')
-    this.#run.admission.enter(null)
+    this.#run.admission.enter(state.dueMs ?? null)
     return this.#run.turn()
   }
 

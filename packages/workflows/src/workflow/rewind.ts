@@ -1,4 +1,4 @@
-import { failedCallOf, type RunError } from './errors.ts'
+import { failedCallOf, failedCallsIn, type RunError } from './errors.ts'
 import type { Entry, History, Rewind } from './history.ts'
 import { decisiveOrders, overtakenTimers } from './races.ts'
 import { type Program, Replay } from './replay.ts'
@@ -77,12 +77,15 @@ function callsAfter(history: History, entries: ReadonlySet<Entry>): readonly Ent
   return [...history.calls.values()].filter((entry) => entry.after >= firstOrder && !entries.has(entry))
 }
 
-/** The calls that have failed the run: the one that its error names, and the failures after which the function did nothing more. */
+/** The calls that have failed the run: those that its error names, and the failures after which the function did nothing more. */
 async function culpritsOf(run: EndedRun): Promise<readonly Entry[]> {
   const calls = [...run.history.calls.values()]
   const failures = calls.filter(({ status }) => status === 'failed' || status === 'timed-out')
   const name = failedCallOf(run.error)
-  const named = failures.filter((entry) => entry.name === name)
+  // The saved error names one call at most, so a replay throws the whole error again.
+  const mayNameMore = run.error.reason !== 'cancelled' && failures.some((entry) => entry.name !== name)
+  const others = failedCallsIn(mayNameMore ? (await replayWithout(run, new Set()))?.thrown : undefined)
+  const named = failures.filter((entry) => entry.name === name || others.has(entry.name))
   const lastAfter = Math.max(...calls.map(({ after }) => after))
   const culprits = [...named, ...failures.filter(({ order }) => order > lastAfter)]
   // The calls that started after the other failures may all belong to parallel branches.

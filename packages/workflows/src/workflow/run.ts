@@ -5,6 +5,7 @@ import { Admission } from './admission.ts'
 import { ATTEMPTS } from './attempt.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
+import { Deadline } from './deadline.ts'
 import { failedCallOf, type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
@@ -18,6 +19,7 @@ import { Starts } from './starts.ts'
 import { Steps } from './steps.ts'
 import { type Timeline, timelineOf } from './timeline.ts'
 import { Undo } from './undo.ts'
+import { timesOf } from './waits.ts'
 
 const MAX_PENDING = 10
 /** The status shows the error of a step after this many failed attempts. Fewer ones are common, and pass by themselves. */
@@ -30,13 +32,14 @@ const FAILING_ATTEMPTS = 3
  * Invariants:
  * - An attempt starts only after its entry is saved, so the undo knows every step that may have had an effect.
  * - A run that is undoing starts only those calls that newer code has added in front of an undo.
- * - A run with `waitsFor` starts no call.
+ * - A run with `waitsFor` or `hasYielded` starts no call, unless it is undoing.
  */
 export class Run {
   readonly ctx: EntityContext<RunMessages>
   readonly host: RunHost
   readonly state: RunState
   readonly calls: Calls
+  readonly deadline: Deadline
   readonly admission: Admission
   readonly signals: Signals
   readonly retries: Retries
@@ -49,35 +52,44 @@ export class Run {
     this.host = host
     this.state = ctx.state(newRunState())
     this.calls = new Calls(ctx, host, this.state)
+    this.deadline = new Deadline(this)
     this.admission = new Admission(this)
     this.signals = new Signals(this)
     this.retries = new Retries(this)
   }
 
   handlers(): Partial<Handlers<RunMessages>> {
-    const { ctx, state, calls, admission, retries } = this
+    const { ctx, state, calls, admission, deadline, retries } = this
     const starts = new Starts(this)
     const steps = new Steps(ctx, this.host, this, calls)
     return {
       $start: (start) => starts.start(start),
       $startPlanned: (start) => starts.startPlanned(start),
-      $startNext: () => starts.startNext(),
+      $startNext: () => (state.next === undefined ? this.#expire() : starts.startNext()),
       $delayEnded: finishing(async () => {
         if (state.waitsFor !== 'delay' || !this.isActive) return
+        await calls.load()
         admission.enter(null)
         await this.#admitted()
       }),
       $granted: finishing(async (request) => {
+        // A later load would take the results that a retry has kept for places that the code has passed.
+        if (state.waitsFor === 'slot') await calls.load()
         if (admission.granted(request)) await this.#admitted()
       }),
       $deadline: finishing(async () => {
-        // The option may have been removed since the start.
-        if (admission.deadlineMs !== Number.POSITIVE_INFINITY)
-          await this.#cancel(`the run has not ended within its deadline of ${admission.deadlineMs} ms`)
+        if (deadline.isOver) await this.#cancel(`the run has not ended within its deadline of ${deadline.lengthMs} ms`)
+        else deadline.arm()
       }),
       $signal: ({ name, payload, id }) => this.signals.save(name, payload, id),
-      $cancel: finishing((reason) => this.#cancel(reason)),
-      $terminate: finishing((reason) => this.#terminate(reason)),
+      $cancel: finishing(async (reason) => {
+        const hadNext = this.host.defaults.guardsReplacements && starts.dropNext()
+        return (await this.#cancel(reason)) || hadNext
+      }),
+      $terminate: finishing(async (reason) => {
+        const hadNext = starts.dropNext()
+        return (await this.#terminate(reason)) || hadNext
+      }),
       $remove: finishing(() => this.#remove()),
       $retry: () => retries.retry(),
       $retryFrom: (name) => retries.retryFrom(name),
@@ -96,6 +108,7 @@ export class Run {
       $sweep: () => retries.sweep(),
       $outcome: () => this.#poll(),
       $info: query(() => infoOf(ctx.key, state)),
+      $times: query(() => timesOf(this)),
       $history: query((start) => this.#timeline(start ?? 0)),
       $output: query((after) => outputAfter(ctx.rows('output'), after, !this.isActive)),
     }
@@ -184,7 +197,7 @@ export class Run {
     await this.calls.load()
     this.calls.terminate()
     this.calls.endRetriedChildren('$terminate')
-    if (this.state.next !== undefined) delete this.state.next
+    this.retries.planRecovery([])
     Object.assign(this.state, { error: runError('cancelled', reason), isTerminated: true, pending: [] })
     this.#finish('cancelled')
     this.#answerPolls()
@@ -227,6 +240,7 @@ export class Run {
     const history = await this.calls.load()
     change?.(history)
     if (isNewCode) this.retries.tryNewCode(history)
+    this.retries.recoverIfDue(history)
     this.calls.beginTurn()
     const error = await this.#advance()
     this.calls.endTurn()
@@ -235,6 +249,7 @@ export class Run {
     state.steps = calls.size - entries.filter(({ kind }) => kind !== 'undo').length
     state.pending = entries.slice(0, MAX_PENDING).map(({ name }) => name)
     this.#showFailing(entries)
+    this.retries.planRecovery(entries)
     if (error !== null) this.#block(error)
     else if (this.isActive) Object.assign(state, { block: null, status: state.error === null ? 'running' : 'undoing' })
     if (error === null && isNewCode) this.host.recheckBlocked()
@@ -263,6 +278,7 @@ export class Run {
     state.block = { error, sinceMs, by: this.host.codeId, isStray }
     state.status = 'blocked'
     counts.blocked++
+    if (!this.calls.hasWork) this.admission.yieldSlot()
     const isSet = ctx.alarms().some(({ name, id, atMs }) => name === '$advance' && id === null && atMs > this.#nowMs)
     if (!isSet) ctx.alarm('$advance', { afterMs: this.host.recheckDelayMs(this.#nowMs - sinceMs) })
   }
@@ -274,7 +290,7 @@ export class Run {
     const { history } = calls
     const { undo, program } = this
     if (!history.canReplay) return lostHistoryError()
-    if (undo === null && state.waitsFor !== undefined) return null
+    if (undo === null && state.waitsFor !== undefined && !state.hasYielded) return null
     if (undo !== null)
       for (const entry of history.open) if (!entry.isLate && undo.covers(entry)) calls.stop(entry, true)
     if (undo?.isWhole) calls.endRetriedChildren('$cancel')
@@ -301,8 +317,18 @@ export class Run {
       if (outcome === null) state.passed = history.lastOrder
       else if ('error' in outcome) return this.#fail(outcome.error, replay)
       else return 'next' in outcome ? this.#continueAsNew(outcome.next, replay) : this.#complete(outcome.result, replay)
-    } while (calls.start(replay))
+    } while (this.#ensureSlot(replay) && calls.start(replay))
     return this.#obstacle(replay)
+  }
+
+  /** Asks for a yielded slot if the run can continue. @returns whether it may start calls */
+  #ensureSlot(replay: Replay): boolean {
+    const { calls } = this
+    if (!calls.lacksSlot) return true
+    const [next] = replay.fresh
+    const canStart = next !== undefined && !calls.lacksWorkflow(next)
+    if (canStart || calls.hasWork || this.#obstacle(replay) === null) this.admission.reclaimSlot()
+    return !calls.lacksSlot
   }
 
   /** A run of a newer version can end only if it was cancelled, and has nothing to undo. */

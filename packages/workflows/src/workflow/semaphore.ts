@@ -1,7 +1,7 @@
 // The entity that limits the concurrent runs of one group, or of a whole workflow.
 
 import type { Handlers } from '@troupe/core'
-import { type EntityContext, finishing } from '@troupe/data'
+import { type EntityContext, finishing, query } from '@troupe/data'
 import type { RunHost } from './host.ts'
 import type { RunMessages, SlotRequest } from './messages.ts'
 
@@ -10,6 +10,20 @@ const MAX_GRANTS_PER_TURN = 100
 /** While runs wait, the semaphore applies a changed limit at this interval, and checks some of its holders. */
 const CHECK_MS = 60_000
 const CHECKED_HOLDERS = 20
+const SHOWN_HOLDERS = 10
+/**
+ * Cancels come in bursts, as from a loop or from a parent. The slots that they free rest until no cancel has arrived for this long, or
+ * each would begin a run that is about to be cancelled.
+ */
+const REST_MS = 250
+const MAX_REST_MS = 60_000
+
+interface SemaphoreState {
+  held: number
+  waiting: number
+  nextChecked: string
+  resting?: { slots: number; untilMs: number; readonly sinceMs: number }
+}
 
 /** @param group null for all runs */
 export function semaphoreOf(group: string | null): string {
@@ -18,13 +32,15 @@ export function semaphoreOf(group: string | null): string {
 
 /** Grants slots in the order of the requests. Each request is a row, so a write does not grow with the line. */
 export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost): Partial<Handlers<RunMessages>> {
-  const state = ctx.state({ held: 0, waiting: 0, nextChecked: '' })
+  const state = ctx.state<SemaphoreState>({ held: 0, waiting: 0, nextChecked: '' })
   const line = ctx.rows<SlotRequest, number>('line')
   /** Both are by ticket. */
   const places = ctx.rows<number, string>('places')
   const holders = ctx.rows<SlotRequest, string>('holders')
   const free = (): number =>
-    host.settings[ctx.key === SEMAPHORE_PREFIX ? 'runConcurrency' : 'groupConcurrency'] - state.held
+    host.settings[ctx.key === SEMAPHORE_PREFIX ? 'runConcurrency' : 'groupConcurrency'] -
+    state.held -
+    (state.resting?.slots ?? 0)
   const notify = (request: SlotRequest): void => ctx.tell(host.runs.get(request.run), '$granted', request)
 
   function grant(request: SlotRequest): void {
@@ -39,7 +55,19 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
     state.waiting--
   }
 
+  /** @returns whether the ticket had a slot */
+  async function remove(ticket: string): Promise<boolean> {
+    const place = await places.get(ticket)
+    if (place !== undefined) leaveLine(ticket, place)
+    if (place !== undefined || (await holders.get(ticket)) === undefined) return false
+    holders.delete(ticket)
+    state.held--
+    return true
+  }
+
   async function serve(): Promise<void> {
+    if (state.resting !== undefined && (state.waiting === 0 || state.resting.untilMs <= ctx.clock.wall()))
+      delete state.resting
     const limit = Math.min(free(), state.waiting, MAX_GRANTS_PER_TURN)
     for (const { key, value } of limit > 0 ? await line.list({ limit }) : []) {
       leaveLine(value.ticket, key)
@@ -47,6 +75,7 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
     }
     if (state.held + state.waiting === 0) return void ctx.forget()
     if (state.waiting === 0) return void ctx.cancel('$checkSlots')
+    if (state.resting !== undefined && free() <= 0) return void ctx.alarm('$checkSlots', { at: state.resting.untilMs })
     const isSet = ctx.alarms().some(({ atMs }) => atMs > ctx.clock.wall())
     if (free() > 0 || !isSet) ctx.alarm('$checkSlots', { afterMs: free() > 0 ? 0 : CHECK_MS })
   }
@@ -61,19 +90,29 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
       await serve()
     },
     $release: finishing(async (ticket) => {
-      const place = await places.get(ticket)
-      if (place !== undefined) leaveLine(ticket, place)
-      else if ((await holders.get(ticket)) !== undefined) {
-        holders.delete(ticket)
-        state.held--
-      }
+      await remove(ticket)
       await serve()
+    }),
+    $withdraw: finishing(async (ticket) => {
+      const nowMs = ctx.clock.wall()
+      if (await remove(ticket)) {
+        state.resting ??= { slots: 0, sinceMs: nowMs, untilMs: nowMs }
+        state.resting.slots++
+      }
+      if (state.resting !== undefined)
+        state.resting.untilMs = Math.min(nowMs + REST_MS, state.resting.sinceMs + MAX_REST_MS)
+      await serve()
+    }),
+    $holders: query(async () => {
+      const shown = await holders.list({ limit: SHOWN_HOLDERS })
+      return { held: state.held, waiting: state.waiting, ids: shown.map(({ value }) => value.run) }
     }),
     // A run does not release its slot if a restore replaces it.
     $checkSlots: finishing(async () => {
       const checked = await holders.list({ start: state.nextChecked, limit: CHECKED_HOLDERS + 1 })
       state.nextChecked = checked[CHECKED_HOLDERS]?.key ?? ''
-      if (free() <= 0) for (const { value } of checked.slice(0, CHECKED_HOLDERS)) notify(value)
+      if (free() <= 0 && state.resting === undefined)
+        for (const { value } of checked.slice(0, CHECKED_HOLDERS)) notify(value)
       await serve()
     }),
   }

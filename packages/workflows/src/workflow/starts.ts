@@ -49,6 +49,14 @@ export class Starts {
     await this.#renew({ input, plan: next.plan }, next.sinceMs)
   }
 
+  /** Discards the start that waits for the end of the run. @returns whether there was one */
+  dropNext(): boolean {
+    if (this.#state.next === undefined) return false
+    delete this.#state.next
+    this.#ctx.rows('next').delete('input')
+    return true
+  }
+
   async #create(start: PlannedStart): Promise<boolean> {
     const nowMs = this.#ctx.clock.wall()
     const history = await this.#run.calls.reload()
@@ -63,7 +71,9 @@ export class Starts {
     const history = await this.#run.calls.load()
     history.restart(start.input, ctx.clock.wall(), new Set())
     await clearOutput(ctx.rows('output'))
-    ctx.rows('signals').delete('taken')
+    if (this.#run.host.defaults.guardsReplacements)
+      await this.#run.signals.keepIds([...history.entries.values()].filter(({ kind }) => kind === 'signal'))
+    else ctx.rows('signals').delete('taken')
     ctx.rows('next').delete('input')
     ctx.cancel('$expire')
     const { lastNumber } = history
@@ -88,10 +98,12 @@ export class Starts {
   async #replace(start: PlannedStart): Promise<boolean> {
     const { input, plan } = start
     const state = this.#state
-    const { waitsFor, round, error, next, endedMs } = state
+    const { next, endedMs } = state
     const nowMs = this.#ctx.clock.wall()
     if (endedMs !== null && next === undefined) return this.#renew(start, nowMs)
-    if (waitsFor !== undefined && round === 0 && error === null) {
+    if (!(await this.#hasBegun())) {
+      this.dropNext()
+      await this.#dropSignals(input)
       await this.#run.turn((history) => this.#replaceWaiting(start, history))
       return false
     }
@@ -100,6 +112,28 @@ export class Starts {
     state.next = { sinceMs, plan: { group, deadlineMs, at: this.#dueMsOf(plan, sinceMs) ?? undefined } }
     this.#ctx.rows('next').put('input', input)
     return next === undefined
+  }
+
+  /** A run that waits after a retry or a block may have made calls before. */
+  async #hasBegun(): Promise<boolean> {
+    const { waitsFor, error, hasYielded } = this.#state
+    if (waitsFor === undefined || error !== null || hasYielded) return true
+    return (await this.#run.calls.load()).lastOrder > 0
+  }
+
+  /** An approval of one input must not approve another, even if it is repeated with its id. */
+  async #dropSignals(input: Uint8Array): Promise<void> {
+    const { calls, signals, host, label } = this.#run
+    const { history } = calls
+    if (history.signals.size === 0) return
+    const former = history.entries.get(1)!.value!
+    if (former.length === input.length && former.every((byte, i) => byte === input[i])) return
+    const text = `${label} is replaced with another input, which does not get its ${history.signals.size} signals`
+    warnLimited(host.system, text, undefined, `replaced signals ${host.settings.id}`)
+    await signals.keepIds([...history.signals])
+    history.restart(input, this.#ctx.clock.wall(), new Set())
+    this.#state.rewind = { lastNumber: history.lastNumber, obsolete: this.#state.rewind?.obsolete ?? [] }
+    await calls.reload()
   }
 
   /** A run that waits for a slot keeps its place, unless the new options need another one. */

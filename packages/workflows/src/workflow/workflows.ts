@@ -90,7 +90,7 @@ export interface StartOptions extends AskOptions {
   readonly debounceMs?: number | undefined
   /** With `debounceMs`: the run begins at the latest this long after the first of the starts that it replaces. Default: no limit. */
   readonly maxWaitMs?: number | undefined
-  /** The run is cancelled if it has not ended this long after its delay. Default: that of the workflow. */
+  /** The run is cancelled if it has not ended this long after its delay. With `defaults`, waits for a slot do not count. Default: that of the workflow. */
   readonly deadlineMs?: number | undefined
 }
 
@@ -246,7 +246,7 @@ export class Workflows<P extends WorkflowShape> {
   }
 
   /**
-   * Calls an action for each run that matches, at a limited rate.
+   * Calls an action for each run that matches, at a limited rate. Runs that hold a slot come last, so a cancel begins no waiting run.
    *
    * ```ts
    * await checkouts.each({ status: 'failed', error: 'timeout' }, (run) => run.retry())
@@ -254,7 +254,10 @@ export class Workflows<P extends WorkflowShape> {
    */
   each(filter: RunFilter, action: (run: WorkflowRun<P>) => unknown, options?: EachOptions): Promise<Progress> {
     requireOptions('each', { action }, { action: is.function })
-    return each(this.#system, this.list(filter), ({ id }) => action(this.get(id)), options)
+    const isLimited = this.#host.settings.runConcurrency !== Number.POSITIVE_INFINITY
+    const holdsSlot = ({ endedMs, waitsFor, group }: RunInfo): boolean =>
+      endedMs === null && waitsFor === undefined && (isLimited || group !== undefined)
+    return each(this.#system, this.list(filter), ({ id }) => action(this.get(id)), options, holdsSlot)
   }
 
   /** Starts a run at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */

@@ -30,7 +30,7 @@ export interface EntityCounts {
 /** A node that stops waits this long for the last writes of its jobs. */
 export const SAVE_MS = 2_000
 const POLL_MS = 20
-/** A stop gives up its wait after this real time, if a test has fake timers and does not advance them. */
+/** A stop gives up its wait after this real time, if a test does not advance its fake timers or its manual runtime. */
 const MAX_STILL_MS = 1_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
@@ -144,9 +144,18 @@ export class Residents {
 
   async #until(timeoutMs: number, isDone: () => boolean): Promise<void> {
     const { system } = this.#type
+    if (isDone()) return
     const untilMs = system.clock.now() + timeoutMs
-    for (let stillMs = 0; !isDone() && system.clock.now() < untilMs && stillMs < MAX_STILL_MS; )
-      stillMs = (await pause(system, POLL_MS)) ? 0 : stillMs + POLL_MS
+    const poll = async (): Promise<void> => {
+      for (let stillMs = 0; !isDone() && system.clock.now() < untilMs && stillMs < MAX_STILL_MS; )
+        stillMs = (await pause(system, POLL_MS)) ? 0 : stillMs + POLL_MS
+    }
+    await new Promise<void>((resolve, reject) => {
+      const standstill = internalsOf(system).runtime.scheduler.afterStandstill?.(MAX_STILL_MS, resolve)
+      void poll()
+        .then(resolve, reject)
+        .finally(() => standstill?.cancel())
+    })
   }
 
   // Reports
