@@ -1,9 +1,9 @@
 // The requests of consoles that workflows and queues have in common.
 
-import { InvalidOptionError } from '@troupe/core'
+import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import type { StatusPart } from '@troupe/core/internal'
 import type { Progress } from './bulk.ts'
-import type { Schedule } from './schedule.ts'
+import { nextTimeOf, type Schedule } from './schedule.ts'
 
 export type Operations = Required<Pick<StatusPart, 'inspect' | 'act'>>
 
@@ -54,10 +54,13 @@ interface Schedules {
 }
 
 /** Adds the query and the actions for schedules to those for runs or jobs. */
-export function withSchedules(owner: Schedules, { inspect, act }: Operations): Operations {
+export function withSchedules({ clock }: ActorSystem, owner: Schedules, { inspect, act }: Operations): Operations {
   return {
-    inspect: (query, timeoutMs) =>
-      query.show === 'schedules' ? firstOf(owner.schedules(), query.limit) : inspect(query, timeoutMs),
+    async inspect(query, timeoutMs) {
+      if (query.show !== 'schedules') return inspect(query, timeoutMs)
+      const schedules = await firstOf(owner.schedules(), query.limit)
+      return schedules.map((schedule) => ({ ...schedule, nextMs: nextTimeOf(schedule, clock.wall()) }))
+    },
     async act(request, watching) {
       if (request.action === 'pause-schedule') return progressOf(await owner.pauseSchedule(request.id as string))
       if (request.action === 'resume-schedule') return progressOf(await owner.resumeSchedule(request.id as string))

@@ -2,7 +2,7 @@
 
 import { checkOptions, InvalidOptionError, is, type OptionCheck } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
-import type { Interval } from '@troupe/data/internal'
+import { type Interval, nextTime } from '@troupe/data/internal'
 import { isText, MAX_DELAY_MS } from './options.ts'
 
 /** The times of a schedule. */
@@ -112,6 +112,16 @@ export function scheduleOf(id: string, { schedule, skipped, isPaused }: Schedule
   }
 }
 
+/** Null if the schedule is paused, or has no further time. */
+export function nextTimeOf({ cron, timeZone, everyMs, isPaused }: Schedule, nowMs: number): number | null {
+  if (isPaused) return null
+  return everyMs === undefined ? nextTime({ pattern: cron, timeZone }, nowMs) : nextMultiple(everyMs, nowMs)
+}
+
+function nextMultiple(everyMs: number, nowMs: number): number {
+  return (Math.floor(nowMs / everyMs) + 1) * everyMs
+}
+
 /** @param alarms the names of their messages. An interval has an alarm of its own */
 export function scheduleHandlers<T, Name extends string>(
   ctx: ScheduleContext<Name>,
@@ -124,8 +134,7 @@ export function scheduleHandlers<T, Name extends string>(
   /** It also checks the pattern of a paused schedule. */
   const arm = ({ cron, timeZone, everyMs }: StoredSchedule<T>): void => {
     if (everyMs === undefined) ctx.alarm(alarms.cron, { cron, timeZone })
-    else
-      ctx.alarm(alarms.interval, { at: (Math.floor(ctx.clock.wall() / everyMs) + 1) * everyMs }, { $everyMs: everyMs })
+    else ctx.alarm(alarms.interval, { at: nextMultiple(everyMs, ctx.clock.wall()) }, { $everyMs: everyMs })
     if (state.isPaused || everyMs !== undefined) ctx.cancel(alarms.cron)
     if (state.isPaused || everyMs === undefined) ctx.cancel(alarms.interval)
   }

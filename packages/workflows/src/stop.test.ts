@@ -149,3 +149,41 @@ test('within does not count the time for which a stop waits for a step', async (
     [null, true],
   ])
 })
+
+test('a stop on a manual runtime that nobody advances aborts a waiting step [real time]', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const signals = []
+  const code = (ctx) => ctx.step('wait', ({ signal }) => new Promise(() => signals.push(signal)))
+  await within(runtime, workflows(system, workflow(protocol('waiting'), code)).start('r'))
+  await runtime.advance(100)
+  await system.stop()
+  t.true(signals[0].aborted)
+})
+
+for (const [hasEngine, names] of [
+  [false, ['a']],
+  [true, THREE],
+])
+  test(`a stop of ${names.length} nodes finishes a step that awaits the results of jobs`, async (t) => {
+    const site = await Site.start({ names, hasEngine, queue: () => ({ keepMs: 60_000 }) })
+    const [runs] = [...site.nodes.values()].map(({ system, tasks }) => {
+      const work = async () => {
+        for (const id of 'xyz') {
+          await tasks.add({ name: id, ms: 1_000 }, { id })
+          await tasks.result({ id })
+        }
+        site.finished.push('step')
+      }
+      return workflows(
+        system,
+        workflow(protocol('awaiting'), (ctx) => ctx.step('await', work)),
+        { shards: 1 },
+      )
+    })
+    await site.world.advance(3_000)
+    await site.during(runs.start('r'))
+    await site.world.advance(500)
+    await stopAll(site, names)
+    t.deepEqual([site.finished, site.starts.length, site.log], [['x', 'y', 'z', 'step'], 3, []])
+  })

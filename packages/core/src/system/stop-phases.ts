@@ -22,7 +22,7 @@ export interface StopTaskFailed {
 }
 
 /** The library's own parts of `before-stop`, from the outside in. The application's tasks run after `requests`. */
-export type OwnPhase = 'requests' | 'workers' | 'jobs' | 'tells' | 'shards'
+export type OwnPhase = 'requests' | 'workers' | 'jobs' | 'last-workers' | 'tells' | 'shards'
 
 type Task = () => void | Promise<void>
 
@@ -38,7 +38,7 @@ export class StopPhases {
   readonly #tasks = new Map<
     StopPhase | OwnPhase,
     Set<{ readonly name: string; readonly task: Task; readonly limitMs: number }>
-  >([...BEFORE_ACTORS, ...STOP_PHASES].map((phase) => [phase, new Set()]))
+  >([...BEFORE_ACTORS, 'last-workers' as const, ...STOP_PHASES].map((phase) => [phase, new Set()]))
   readonly #over = new Set<StopPhase | OwnPhase>()
   /** The number of completed phases before the actors stop; null until the stop begins. */
   passed: number | null = null
@@ -94,6 +94,8 @@ export class StopPhases {
         await this.attempt('before-stop', 'other nodes', () => barrier(passed), Number.POSITIVE_INFINITY)
       if (isEmpty) this.#over.add(phase)
       else await this.run(phase)
+      // It counts as a part of `jobs`, because nodes of 0.2.0 compare the numbers of the phases.
+      if (phase === 'jobs' && this.#tasks.get('last-workers')!.size > 0) await this.run('last-workers')
     }
     this.passed = BEFORE_ACTORS.length
   }

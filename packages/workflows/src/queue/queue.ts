@@ -37,6 +37,7 @@ import {
 import type { QueueTotals, QueueView } from '../views.ts'
 import { JobError, JobQueueFullError } from './errors.ts'
 import { Lane } from './lane.ts'
+import { LastWorkers } from './last-workers.ts'
 import {
   type Added,
   BATCH_JOBS,
@@ -230,7 +231,7 @@ export class Queue<T> {
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
     this.#isUnreachable = system.extension(privateData).has(entities.name)
-    this.#local = { system, name, options, entities, workers, attempts }
+    this.#local = { system, name, options, entities, workers, attempts, lastWorkers: new LastWorkers(system) }
     options.onChange = () => {
       for (const worker of workers) worker.shareOptions()
     }
@@ -250,7 +251,7 @@ export class Queue<T> {
     })
     system
       .extension(statusParts)
-      .add({ kind: 'queue', name, read, ...withSchedules(this, queuePart(this, this.#local)) })
+      .add({ kind: 'queue', name, read, ...withSchedules(system, this, queuePart(this, this.#local)) })
   }
 
   /**
@@ -445,7 +446,7 @@ export class Queue<T> {
     for (let leftMs = Math.max(1, timeoutMs); leftMs > 0; leftMs = untilMs - clock.now()) {
       const poll = { ...options, timeoutMs: Math.min(leftMs, 2 * POLL_MS) }
       const asked = this.#laneOf(name).afterAdds((partition) => partition.ask('result', request, poll))
-      const ending = await asked.catch((error) => {
+      const ending = await this.#local.lastWorkers.during(asked).catch((error) => {
         signal?.throwIfAborted()
         // A move or an outage loses the poll, but not the job.
         const isLost = error instanceof AskError && (error.outcome === 'unknown' || error.reason === 'timeout')

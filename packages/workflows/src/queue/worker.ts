@@ -6,6 +6,7 @@ import { codec, encodeData } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
 import { errorOf, explanationOf, FinalError, messageOf, savedError } from '../thrown.ts'
 import { nextOf } from './format.ts'
+import type { LastWorkers } from './last-workers.ts'
 import { type Ended, Link, type LinkHost, type Run, type Sent } from './link.ts'
 import {
   BATCH_JOBS,
@@ -50,6 +51,7 @@ export interface LocalQueue {
   readonly entities: Entities<QueueMessages>
   /** The workers of this node that have not stopped. */
   readonly workers: Set<Worker>
+  readonly lastWorkers: LastWorkers
   /** The attempts that have ended on this node, and their total duration. */
   readonly attempts: { completed: number; failed: number; sumMs: number }
 }
@@ -113,7 +115,13 @@ export class Worker {
   readonly #hooks = new Set<Promise<void>>()
 
   /** @internal */
-  constructor(queue: LocalQueue, id: string, handler: Handler, options: WorkOptions) {
+  constructor(
+    queue: LocalQueue,
+    id: string,
+    handler: Handler,
+    options: WorkOptions,
+    phase: 'workers' | 'last-workers' = 'workers',
+  ) {
     if (typeof handler !== 'function') throw new InvalidOptionError('work', 'handler', 'a function', handler)
     checkOptions('work', options, {
       concurrency: is.integer(1),
@@ -129,9 +137,9 @@ export class Worker {
     const task = `worker of queue "${queue.name}"`
     const limitMs = stopTimeoutMs + SAVE_MS + RETRY_MS
     this.#removeStopTask = internalsOf(queue.system).stopPhases.addOwn(
-      'workers',
+      phase,
       task,
-      () => this.#shutDown(stopTimeoutMs),
+      () => (phase === 'workers' ? this.#standBy(stopTimeoutMs) : this.#shutDown(stopTimeoutMs)),
       limitMs,
     )
     this.#queue = queue
@@ -172,6 +180,18 @@ export class Worker {
     for (const run of this.#unstarted) this.#putBack(run)
     this.#dispatchSoon()
     return this.#stopping
+  }
+
+  /** Shuts down, and leaves the rest of its time to the workers that return for the last steps. */
+  async #standBy(timeoutMs: number): Promise<void> {
+    const { system, lastWorkers } = this.#queue
+    const untilMs = system.clock.now() + timeoutMs
+    const options = { ...this.#options, stopTimeoutMs: 0 }
+    let returns = 0
+    if (this.#stopping === null)
+      lastWorkers.add(() => new Worker(this.#queue, `${this.#id}.${++returns}`, this.#handler, options, 'last-workers'))
+    await this.#shutDown(timeoutMs)
+    options.stopTimeoutMs = Math.max(0, untilMs - system.clock.now())
   }
 
   async #shutDown(timeoutMs: number): Promise<void> {

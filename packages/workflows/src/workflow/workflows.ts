@@ -171,7 +171,7 @@ function join<P extends WorkflowShape>(
     kind: 'workflows',
     name: runs.name,
     read: (): WorkflowsView => ({ ...host.counts }),
-    ...withSchedules(all, workflowsPart(host, all as never)),
+    ...withSchedules(system, all, workflowsPart(host, all as never)),
   })
   return { host, all }
 }
