@@ -178,6 +178,29 @@ test.serial('the queues page lists, searches and shows jobs, and cancels an acti
   t.true(signal?.aborted)
 })
 
+test.serial('the workflows page says why a run waits, and leads to the holder of its slot', async (t) => {
+  const system = await createSystem({ name: 'a', defaults: '0.3', log: false })
+  t.teardown(() => system.stop())
+  const code = workflow(protocol<{ run: () => void }>('import'), (ctx) => ctx.sleep('processing', 7_200_000))
+  const imports = workflows(system, code, { runConcurrency: 1, deadlineMs: 86_400_000 })
+  const group = { group: '<b>ada</b>' }
+  for (const [id, plan] of Object.entries({ first: group, second: group, later: { delayMs: 10_800_000 } }))
+    await imports.start(id, undefined, { ...plan, ...PATIENCE_OF_ASKS })
+  await imports.schedule('leap', undefined, { cron: '0 12 29 2 *' })
+  const page = await open(t, `${(await serveConsole(system)).url}/#workflows`, 1_280)
+
+  for (const name of [
+    /^later .* its delay, which ends in 3 h/,
+    /^second .* of the group "<b>ada<\/b>"/,
+    /^leap .* active .*20\d\d/,
+  ])
+    await page.getByRole('row', { name }).waitFor(PATIENCE)
+  await page.getByRole('link', { name: 'second' }).click(PATIENCE)
+  await page.locator('.detail').getByRole('link', { name: 'first' }).click(PATIENCE)
+  await page.getByText('The sleep "processing" ends in 2 h').waitFor(PATIENCE)
+  t.is(await page.getByText('Its deadline cancels it in 24 h').count(), 1)
+})
+
 test.serial('a blocked run is announced, and its timeline fits on a phone with the longest texts', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

@@ -3,6 +3,7 @@ import { count, duration } from './format.js'
 import { html, svg } from './html.js'
 import { fetched, typeTabs } from './parts.js'
 import { showSoon } from './request.js'
+import { waitOf, waitsOf } from './run-waits.js'
 import { schedulesOf } from './schedules.js'
 import { table } from './signals.js'
 
@@ -136,7 +137,7 @@ function detail(target, run, draw) {
     return canRepeat ? actionButton('Retry from here', { ...target, action: 'retry', from }, ask, draw) : null
   }
   const status = run.isFailing && run.status === 'running' ? 'failing' : run.status
-  return html`${buttons(target, status, subject, draw)}${timeline(run, retryFrom)}`
+  return html`${buttons(target, status, subject, draw)}${timeline(target.name, run, retryFrom)}`
 }
 
 /**
@@ -185,32 +186,24 @@ function link(search) {
 /** @param {readonly RunRow[]} runs @param {Record<string, string>} filter @param {string | null} chosen */
 function runTable(runs, filter, chosen) {
   if (runs.length === 0) return html`<p class="dim">No such run is saved.</p>`
-  const rows = runs.map(
-    ({
-      id,
-      status,
-      startedMs,
-      steps,
-      pending,
-      error,
-      isFailing,
-      waitsFor,
-    }) => html`<tr class=${id === chosen ? 'chosen' : ''}>
+  const rows = runs.map((run) => {
+    const { id, status, startedMs, steps, pending, error, isFailing, waitsFor } = run
+    return html`<tr class=${id === chosen ? 'chosen' : ''}>
       <th title=${id}><a href=${link({ ...filter, id })}>${id === '' ? '(empty id)' : id}</a></th>
       <td>${isFailing ? 'failing' : waitsFor === undefined ? status : 'waiting'}</td>
       <td title=${new Date(startedMs).toLocaleString()}>${duration(Math.max(0, Date.now() - startedMs))} ago</td>
       <td class="more">${count(steps)}</td>
-      <td class="value"><div class="brief">${error?.message ?? (waitsFor === undefined ? pending.join(', ') : `waits for a ${waitsFor}`)}</div></td>
-    </tr>`,
-  )
+      <td class="value"><div class="brief">${error?.message ?? waitOf(run, Date.now()) ?? pending.join(', ')}</div></td>
+    </tr>`
+  })
   return html`<div class="scroll low" tabindex="0"><table class="runs">
       <thead><tr><th>Id</th><th>Status</th><th>Started</th><th class="more">Steps</th><th class="value">In progress, or error</th></tr></thead>
       <tbody>${rows}</tbody>
     </table></div>`
 }
 
-/** @param {RunView} run @param {(call: string) => unknown} retryFrom */
-function timeline(run, retryFrom) {
+/** @param {string} workflow @param {RunView} run @param {(call: string) => unknown} retryFrom */
+function timeline(workflow, run, retryFrom) {
   const { status, startedMs, endedMs, nowMs, error, progress, result, parent, attributes, entries, omitted } = run
   const fromMs = entries[0]?.startedMs ?? startedMs
   const spanMs = Math.max(1, (endedMs ?? nowMs) - fromMs)
@@ -233,7 +226,8 @@ function timeline(run, retryFrom) {
     </tr>`
   })
   return html`
-    <p><b>${status}</b> <span class="dim">Started ${new Date(startedMs).toLocaleString()}.</span></p>
+    <p><b>${run.waitsFor === undefined ? status : 'waiting'}</b> <span class="dim">Started ${new Date(startedMs).toLocaleString()}.</span></p>
+    ${waitsOf(run, (id) => link({ name: workflow, id }))}
     ${parent === undefined ? null : html`<p class="brief">Parent: <a href=${link({ name: parent.workflow, id: parent.id })}>${parent.id}</a> of ${parent.workflow}</p>`}
     ${attributes === undefined ? null : html`<p class="brief">Attributes: ${JSON.stringify(attributes)}</p>`}
     ${result === undefined ? null : html`<p>Result:</p><pre class="stack" tabindex="0">${JSON.stringify(result, null, 2)}</pre>`}
