@@ -67,6 +67,8 @@ export class Ledger {
   violation: string | null = null
   readonly #undone = new Set<string>()
   #tokens = 0
+  /** The keys of the runs that have met code with `defaults` that blocks them. They free their slot of `runConcurrency`. */
+  readonly blocked: Set<string> = new Set()
   /** The times during which the functions of the audited runs were open. */
   readonly #spans: { readonly run: RunRecord; readonly fromMs: number; readonly untilMs: number }[] = []
 
@@ -121,7 +123,8 @@ export class Ledger {
   overlaps(runConcurrency: number): void {
     for (const { run, fromMs } of this.#spans) {
       const open = this.#spans.filter((other) => other.fromMs <= fromMs && fromMs + CLOCK_ERROR_MS < other.untilMs)
-      this.#check(open.length <= runConcurrency, 'W9', run, `began as one of ${open.length} open runs`)
+      const holders = open.filter((other) => other.run === run || !this.blocked.has(other.run.plan.key))
+      this.#check(holders.length <= runConcurrency, 'W9', run, `began as one of ${holders.length} open runs`)
       const { group } = run.plan.start
       const rival = open.find(
         (other) => other.run !== run && group !== undefined && other.run.plan.start.group === group,

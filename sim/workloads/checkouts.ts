@@ -127,7 +127,10 @@ function program(node: SimulatedNode) {
     const known = { ...seen }
     const work = (attempt: StepContext): Promise<Receipt> => {
       ledger.saw(run, known)
-      if (version === 6 && blockOnErrors && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) JSON.parse('a bug')
+      if (version === 6 && blockOnErrors && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) {
+        if (name === 'ship') ledger.blocked.add(plan.key)
+        JSON.parse('a bug')
+      }
       return call(run, name, attempt, () => ledger.apply(run, name, attempt.id))
     }
     return ctx.step(name === 'charge' && version === 3 ? 'pay' : name, work, {
@@ -145,6 +148,7 @@ function program(node: SimulatedNode) {
         await ctx.sleep('lap', plan.sleepMs / 4)
         return ctx.continueAsNew({ ...plan, laps: plan.laps - 1 })
       }
+      if ((version === 4 && plan.sleepMs % 3 < 2) || (version === 8 && !marksAudit(plan))) ledger.blocked.add(plan.key)
       const seen: Record<string, Receipt> = {}
       if (version !== 1 && version !== 8) seen.audit = await step(ctx, plan, 'audit', seen)
       seen.reserve = await step(ctx, plan, 'reserve', seen)

@@ -43,15 +43,16 @@ export class Stage {
 
   static async start(
     code: Code,
-    options: WorkflowsOptions & Omit<WorkflowOptions, 'version'> = {},
+    options: WorkflowsOptions & Omit<WorkflowOptions, 'version'> & { readonly defaults?: '0.3' } = {},
     child?: Code,
   ): Promise<Stage> {
     const stage = new Stage()
-    const { blockOnBugs = false, blockOnErrors = false, attributes, ...others } = options
+    const { blockOnBugs = false, blockOnErrors = false, attributes, defaults, ...others } = options
     stage.options = others
     stage.#code = code
     stage.world.add('a', async (node: SimulatedNode) => {
       const system = await node.createSystem({
+        ...(defaults !== undefined && { defaults }),
         membership: { minMembers: 1, foundAfterMs: 10 },
         log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
       })
