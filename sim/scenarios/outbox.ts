@@ -30,8 +30,22 @@ const DRAIN_MS = 120_000
 
 const database = (clock: Clock): MemoryEngine => memoryEngine(clock, { outbox: true })
 
-/** The committed orders of each client, the orders whose jobs have run, and the program of each node. */
-const ledgerOf = (): { orders: Map<string, number[]>; mailed: Set<number>; shops: Map<string, Shop> } => ({
+interface Ledger {
+  /** The committed orders of each client. */
+  readonly orders: Map<string, number[]>
+  /** The orders whose jobs have run. */
+  readonly mailed: Set<number>
+  /** The program of each node. */
+  readonly shops: Map<string, Shop>
+  /** The committed orders that no node has looked up yet. */
+  readonly fresh: { readonly id: number; readonly job: { id: string; group: string | undefined } }[]
+  /** The committed runs and jobs that a node has not found. */
+  readonly missed: string[]
+}
+
+const ledgerOf = (): Ledger => ({
+  fresh: [],
+  missed: [],
   orders: new Map(),
   mailed: new Set(),
   shops: new Map(),
@@ -56,28 +70,46 @@ async function start(node: SimulatedNode): Promise<void> {
   const customers = entities(system, customer, storage)
   const shipping = workflow(Shipping, async (_, order) => order)
   const shippings = workflows(system, shipping, storage)
-  const mails = queue<number>(system, 'mails', { ...storage, maxStalls: 100, maxPartitionJobs: 4 })
+  const mails = queue<number>(system, 'mails', { ...storage, maxStalls: 100, maxPartitionJobs: 4, keepMs: 3_600_000 })
   mails.work((order) => void ledger.mailed.add(order), { leaseMs: 1_500 })
   ledger.shops.set(node.name, { data, customers, shippings, mails })
+  const expectFound = (what: string, read: Promise<unknown>): void =>
+    void read.then(
+      (found) => found === null && ledger.missed.push(what),
+      // A fault may fail the request, but must not falsify its answer.
+      () => {},
+    )
+  const lookUp = (): void => {
+    for (const { id, job } of ledger.fresh.splice(0)) {
+      expectFound(`run ${id}`, shippings.get(String(id)).status())
+      expectFound(`job ${id}`, mails.get(job))
+    }
+    system.after(1 + node.random.below(100), lookUp)
+  }
+  lookUp()
 }
 
 /** Runs one transaction. Those of different clients overlap, and commit in any order. */
 async function order(client: SimulatedClient): Promise<void> {
   const { random, system, name } = client
-  const { orders } = client.outside(ledgerOf)
+  const { orders, fresh } = client.outside(ledgerOf)
   const id = client.unique()
   const rollback = new Error('rollback')
   const transaction = client.outside(database).transaction(async (outbox) => {
-    await outbox.add('mails', id, { group: random.below(2) === 0 ? name : undefined })
+    const group = random.below(2) === 0 ? name : undefined
+    const job = { id: await outbox.add('mails', id, { group }), group }
     await outbox.start(Shipping, String(id), id)
     await outbox.tell(Customer, name, 'ordered', id)
     await new Promise<void>((resolve) => system.after(random.below(200), resolve))
     if (random.below(3) === 0) throw rollback
     orders.set(name, [...(orders.get(name) ?? []), id])
+    return job
   })
-  await transaction.catch((error) => {
+  const job = await transaction.catch((error) => {
     if (error !== rollback) throw error
   })
+  // A look-up delivers its calls, so the other orders are left to the relay.
+  if (job !== undefined && random.below(2) === 0) fresh.push({ id, job })
 }
 
 /** @returns null while calls or jobs are on their way */
@@ -101,7 +133,7 @@ function sorted(orders: Iterable<number>): readonly number[] {
 async function audit(cluster: SimulatedCluster): Promise<void> {
   const { world } = cluster
   const [node] = cluster.nodes.values()
-  const { orders, mailed, shops } = node!.outside(ledgerOf)
+  const { orders, mailed, shops, missed } = node!.outside(ledgerOf)
   let last = 'calls or jobs are still waiting'
   await cluster.sleep(1_000)
   for (const endMs = cluster.nowMs + DRAIN_MS; cluster.nowMs < endMs; await cluster.sleep(500)) {
@@ -117,6 +149,8 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
     const message = `expected ${JSON.stringify(expected)}, got ${JSON.stringify(actual)}`
     if (!isDeepStrictEqual(actual, expected))
       world.violations.push({ kind: 'safety', name: 'once if committed', message, atMs: world.nowMs })
+    if (missed.length > 0)
+      world.violations.push({ kind: 'safety', name: 'found if committed', message: missed.join(), atMs: world.nowMs })
     return
   }
   world.violations.push({ kind: 'liveness', name: 'the outbox drains', message: last, atMs: world.nowMs })
@@ -124,7 +158,7 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
 
 /**
  * Transactions add jobs, start runs and send messages through the outbox of the engine in memory, while nodes and the database fail.
- * Each committed call takes effect once and in order, and no other call does.
+ * Each committed call takes effect once and in order, and no other call does. Every node finds a committed run or job.
  */
 export const outbox = storeScenario({
   name: 'outbox',

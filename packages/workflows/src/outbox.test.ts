@@ -42,7 +42,7 @@ async function shopOf(names = ['a'], options: Omit<ShopOptions, 'engine'> = {}) 
   const node = (): ShopNode => nodes.get([...world.nodes.keys()][0]!)!
   const during = <T>(work: Promise<T>): Promise<T> => world.during(work, 120_000)
   return {
-    ...{ world, engine, log, polls, node, during },
+    ...{ world, engine, log, polls, nodes, node, during },
     commit: <T>(work: (outbox: Outbox) => Promise<T>) => during(engine.transaction(work)),
     items: (key = 'ada') => during(node().carts.get(key).ask('items', undefined, { timeoutMs: 60_000 })),
     backlog: async () => (await during(node().data.status())).outbox,
@@ -272,4 +272,46 @@ test('the outbox rejects invalid calls before it inserts them', async (t) => {
     await t.throwsAsync(outbox.add('mails', new Uint8Array(16 * 1024 * 1024)), { code: 'KEYSPACE_LIMIT' })
   })
   t.deepEqual(await shop.backlog(), [])
+})
+
+test('each node finds a run and a job immediately after their commit', async (t) => {
+  const { nodes, engine, during, work, world } = await shopOf(['a', 'b'], { queue: { keepMs: DAY_MS } })
+  const done = work()
+  let count = 0
+  for (const { checkouts, mails } of nodes.values()) {
+    const ofRun = (input, use, id = `run ${++count}`) =>
+      during(engine.transaction((outbox) => outbox.start(Checkout, id, input)).then(() => use(checkouts.get(id), id)))
+    const ofJob = (options, use) => during(engine.transaction((outbox) => outbox.add('mails', 1, options)).then(use))
+    t.deepEqual(await ofRun('now', (run) => run.result()), { paid: 'now' })
+    t.deepEqual(await ofRun('wait', (run) => run.signal('pay').then(() => run.result())), { paid: 'wait' })
+    t.like(await ofRun('wait', (run) => run.status()), { status: 'running' })
+    t.like(await ofRun('wait', (run) => run.follow()[Symbol.asyncIterator]().next()), { value: { status: 'running' } })
+    t.true(await ofRun('wait', (run) => run.cancel()))
+    t.true(await ofRun('wait', (run) => run.terminate()))
+    t.false(await ofRun('wait', (_, id) => checkouts.start(id, 'second')))
+    t.is(await ofJob({}, (id) => mails.result({ id })), undefined)
+    t.like(await ofJob({ group: 'g', delayMs: DAY_MS }, (id) => mails.get(id)), { group: 'g' })
+    t.true(await ofJob({ delayMs: 500 }, (id) => mails.cancel({ id })))
+    t.true(await ofJob({ delayMs: 500 }, (id) => mails.remove({ id })))
+    await during(mails.add(0, { id: 'old', delayMs: DAY_MS, replace: true }))
+    t.like(await ofJob({ id: 'old', delayMs: DAY_MS, replace: true }, (id) => mails.get({ id })), { payload: 1 })
+    const inOrder = [mails.remove({ id: 'old' }), mails.add(2, { id: 'old', delayMs: DAY_MS })]
+    t.like(await during(Promise.all(inOrder)), [true, { isNew: true }])
+  }
+  await world.advance(1_000)
+  t.is(done.length, 2)
+})
+
+test('a request for a job that a full queue refuses says so, holds up no other one, and ends at a stop', async (t) => {
+  const { node, commit, during } = await shopOf(['a'], { queue: { maxPartitionJobs: 1 } })
+  const { mails, system } = node()
+  const [first, second, third] = ['1', '2', '3'].map((id) => ({ id, group: 'g' }))
+  for (const job of [first, second, third]) await commit((outbox) => outbox.add('mails', 1, job))
+  const error = await t.throwsAsync(during(mails.cancel(second)), {
+    message: /"2" is committed, but still in the outbox/,
+  })
+  t.is(error.outcome, 'not-sent')
+  const stopped = t.throwsAsync(mails.get(third), { message: /stop/ })
+  t.true(await during(mails.remove(first)))
+  await during(Promise.all([system.stop(), stopped]))
 })

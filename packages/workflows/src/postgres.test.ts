@@ -125,6 +125,51 @@ unless(noPgBouncer ?? notSlow)('the outbox works behind PgBouncer in transaction
   commitsAndRollsBack(t, await server.pgBouncer()),
 )
 
+slowTest('committed work is found without a poll and ahead of a backlog, also in a schema of 0.2.0', async (t) => {
+  const schema = newSchema()
+  const options = { schema, outbox: true, outboxPollMs: 10_000 }
+  const { mails, checkouts } = await nodeOf(t, options)
+  const commit = (work) => transaction(admin, 'COMMIT', (client) => work(outbox(client, { schema })))
+  await rows(`SELECT ${schema}.troupe_add_job('mails', job_group => 'backlog') FROM generate_series(1, 3000)`)
+  for (const id of ['"é😀\\{,}', 'NULL']) {
+    await commit((calls) => calls.add('mails', 1, { id, group: id }))
+    t.deepEqual(await Promise.all([mails.cancel({ id, group: id }), mails.get({ id: '\0' })]), [true, null])
+    await commit((calls) => calls.start(Checkout, id, 'wait'))
+    await checkouts.get(id).signal('pay')
+    t.deepEqual(await checkouts.get(id).result(), { paid: 'wait' })
+    await rows(`DROP INDEX IF EXISTS ${schema}.troupe_outbox_key, ${schema}.troupe_outbox_lane`)
+  }
+  t.not((await rows(`DELETE FROM ${schema}.troupe_outbox RETURNING id`)).length, 0)
+  await rows(schemaSql({ schema, outbox: true }))
+  await t.notThrowsAsync(rows(`SELECT '${schema}.troupe_outbox_key'::regclass`))
+})
+
+slowTest('a shard that moves to a new node first lets its running steps end', async (t) => {
+  const [schema, network] = [newSchema(), memoryNetwork()]
+  const starts = []
+  let isOver = false
+  const join = async (name) => {
+    const { system } = await nodeOf(t, { schema }, { network })
+    const definition = workflow(protocol('import'), async (ctx) => {
+      const work = async ({ id }) => {
+        starts.push({ id, name })
+        await sleep(1_500)
+        return isOver
+      }
+      for (let i = 0; ; i++) if (await ctx.step(`part ${i}`, work)) return
+    })
+    return workflows(system, definition, { shards: 4 })
+  }
+  const imports = await join('a')
+  const results = Promise.all([...'abcdefghijkl'].map((id) => imports.run(id)))
+  await until(() => starts.length >= 12)
+  await join('b')
+  await until(() => starts.some(({ name }) => name === 'b'))
+  isOver = true
+  await results
+  t.is(new Set(starts.map(({ id }) => id)).size, starts.length)
+})
+
 slowTest('an open transaction holds up no later one, and is not missed when it commits', async (t) => {
   const schema = newSchema()
   const node = await nodeOf(t, { schema, outbox: true })

@@ -11,7 +11,7 @@ import type {
   StoredRow,
 } from '../rows/operations.ts'
 import type { OutboxBacklog } from '../shards/views.ts'
-import type { Call, CallKind } from './outbox.ts'
+import type { Call, CallKind, WaitingCalls } from './outbox.ts'
 
 /** A database that stores the entities and keyspaces of a cluster, such as `postgres(pool)`. Pass it to `store`. */
 export interface Engine {
@@ -126,6 +126,10 @@ export interface Database {
    * those with a call that is not due again yet.
    */
   calls(types: readonly string[], busy: readonly string[]): Promise<readonly Call[]>
+  /** Like `calls`, for some lanes of one type. */
+  laneCalls(type: string, lanes: readonly string[]): Promise<readonly Call[]>
+  /** Finds the keys that have waiting calls, due or not. */
+  waitingCalls(type: string, keys: readonly string[]): Promise<readonly WaitingCalls[]>
   /** Deletes handled calls, and gives failed ones their error and a new token. It ignores unknown tokens. */
   settle(settlements: readonly Settlement[]): Promise<void>
   /** Counts the calls by type, in the order of the names. */

@@ -76,6 +76,16 @@ export interface CallJob {
   readonly replaces: boolean
 }
 
+/** The waiting calls with one key. */
+export interface WaitingCalls {
+  readonly key: string
+  /** Jobs of different groups may share an id. */
+  readonly lanes: readonly string[]
+  /** The lowest and the highest number. Calls are numbered in the order in which they were made. */
+  readonly first: number
+  readonly last: number
+}
+
 /** The default time between two reads of an idle outbox. */
 export const POLL_MS = 40
 /** The limits of one read, for each type. */

@@ -177,6 +177,7 @@ function build<P>(
   system.onStop('actors-stopped', `asks to ${name}`, () => {
     polls.stop()
     router.stop()
+    router.barrier?.stop()
   })
   types.joined.set(name, { protocol: definition.id, router, polls, feeds, region, fronts })
   if (space !== null) relayOf(space.lease)?.add(type, space)

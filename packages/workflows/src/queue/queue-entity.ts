@@ -32,8 +32,11 @@ export function queueEntity(settings: Settings, host: PartitionHost): Entity<Que
   return { ...definition, wrapsValues: true, defaultShards: PARTITIONS, calls: CALLS }
 }
 
+const ABOUT_ONE_JOB: ReadonlySet<string> = new Set<keyof QueueMessages>(['get', 'result', 'cancel', 'remove', 'retry'])
+
 const CALLS: NonNullable<Entity<QueueMessages>['calls']> = {
   kind: 'job',
+  idOf: (_key, name, job) => (ABOUT_ONE_JOB.has(name) ? (job as JobName).id : null),
   messageOf({ key: id, job }, value, wallMs) {
     const { isNamed, group, priority, atMs, attempts, replaces } = job!
     // The database has counted code points.

@@ -34,6 +34,7 @@ export function runEntity(host: RunHost): Entity<RunMessages> {
 
 const CALLS: NonNullable<Entity<RunMessages>['calls']> = {
   kind: 'run',
+  idOf: (key, name) => (key.startsWith('$troupe/') || name === '$stepEnded' || name === '$advance' ? null : key),
   messageOf: ({ key }, input) => ({
     key,
     name: '$start',

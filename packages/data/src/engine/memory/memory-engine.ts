@@ -235,6 +235,8 @@ export class MemoryEngine implements Engine {
         return { expired: expired.slice(0, limit).map(([key]) => key), isDone: expired.length < limit }
       }),
       calls: query((types, busy) => this.#tables.outbox.calls(types, busy, this.#clock.wall())),
+      laneCalls: query((type, lanes) => this.#tables.outbox.laneCalls(type, lanes, this.#clock.wall())),
+      waitingCalls: query((type, keys) => this.#tables.outbox.waitingCalls(type, keys)),
       settle: query((settlements) => this.#tables.outbox.settle(settlements, this.#clock.wall())),
       backlog: query(() =>
         this.#tables.outbox.backlog(this.#clock.wall(), (type) => {

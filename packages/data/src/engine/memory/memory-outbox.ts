@@ -2,7 +2,16 @@ import type { Clock } from '@troupe/core'
 import { EngineError } from '../../rows/errors.ts'
 import type { Settlement } from '../../rows/operations.ts'
 import type { Backlog } from '../engine.ts'
-import { type Call, type CallWriter, laneOf, Outbox, PAGE_BYTES, PAGE_CALLS, RETRY_MS } from '../outbox.ts'
+import {
+  type Call,
+  type CallWriter,
+  laneOf,
+  Outbox,
+  PAGE_BYTES,
+  PAGE_CALLS,
+  RETRY_MS,
+  type WaitingCalls,
+} from '../outbox.ts'
 
 /** A call with the number that it got when it was made. Transactions may commit in another order. */
 type NumberedCall = Call & { readonly number: number }
@@ -44,6 +53,23 @@ export class MemoryOutbox {
       }
       return page
     })
+  }
+
+  laneCalls(type: string, lanes: readonly string[], nowMs: number): readonly Call[] {
+    const wanted = new Set(lanes)
+    return new MemoryOutbox(this.#rows.filter(({ lane }) => wanted.has(lane))).calls([type], [], nowMs)
+  }
+
+  waitingCalls(type: string, keys: readonly string[]): readonly WaitingCalls[] {
+    const wanted = new Set(keys)
+    const found = new Map<string, WaitingCalls>()
+    for (const row of this.#rows) {
+      const { key, lane, number } = row
+      if (row.type !== type || row.isFailed || !wanted.has(key)) continue
+      const { first = number, lanes = [] } = found.get(key) ?? {}
+      found.set(key, { key, lanes: [...new Set([...lanes, lane])], first, last: number })
+    }
+    return [...found.values()]
   }
 
   settle(settlements: readonly Settlement[], nowMs: number): void {

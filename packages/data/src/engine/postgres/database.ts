@@ -28,7 +28,7 @@ import type {
   Write,
 } from '../engine.ts'
 import { IS_WATCHED } from '../engine.ts'
-import type { Call, CallKind } from '../outbox.ts'
+import type { Call, CallKind, WaitingCalls } from '../outbox.ts'
 import { isLease } from '../scheduler.ts'
 import { isRoot, rootOf } from '../splits.ts'
 import { diagnose } from './diagnosis.ts'
@@ -47,6 +47,7 @@ import {
   settlementColumns,
   valuesOf,
 } from './encoding.ts'
+import { laneCalls, waitingCalls } from './outbox-tables.ts'
 import { codeOf, PROCESS_ID, type Queries, type Runner } from './queries.ts'
 import { releaseOfFormat, SchemaRelease } from './release.ts'
 import { COMMIT_PARTS, DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, stepOf } from './schema.ts'
@@ -378,11 +379,17 @@ export class PostgresDatabase implements Database {
   }
 
   async calls(types: readonly string[], busy: readonly string[]): Promise<readonly Call[]> {
-    type Row = Omit<Call, 'payload'> & Readonly<Record<'json' | 'encoded', string | null>>
-    const rows = await this.#call<readonly Row[]>('calls', types, busy)
-    return rows.map(({ json, encoded, ...call }) => {
-      return { ...call, payload: encoded === null ? json : new Uint8Array(Buffer.from(encoded, 'base64')) }
-    })
+    return (await this.#call<readonly CallRow[]>('calls', types, busy)).map(callOf)
+  }
+
+  async laneCalls(type: string, lanes: readonly string[]): Promise<readonly Call[]> {
+    return JSON.parse(String(await this.#queries.run(laneCalls(this.#quoted), [type, lanes]))).map(callOf)
+  }
+
+  async waitingCalls(type: string, keys: readonly string[]): Promise<readonly WaitingCalls[]> {
+    // No call has NUL in its key, and one such key would fail the look-up of all.
+    const encoded = keys.filter((key) => !key.includes('\0')).map((key) => Buffer.from(key).toString('hex'))
+    return JSON.parse(String(await this.#queries.run(waitingCalls(this.#quoted, this.#isUnicode), [type, encoded])))
   }
 
   settle(settlements: readonly Settlement[]): Promise<void> {
@@ -487,4 +494,10 @@ export class PostgresDatabase implements Database {
     const what = `${this.#title} was renamed, and its functions still refer to the former name`
     return new EngineError('schema', `${what}; start one node as the owner of the functions, which updates them`, cause)
   }
+}
+
+type CallRow = Omit<Call, 'payload'> & Readonly<Record<'json' | 'encoded', string | null>>
+
+function callOf({ json, encoded, ...call }: CallRow): Call {
+  return { ...call, payload: encoded === null ? json : new Uint8Array(Buffer.from(encoded, 'base64')) }
 }

@@ -158,14 +158,48 @@ export function callOverloads(schema: string): string {
   CREATE DOMAIN ${losing} AS text;${overloads.join('')}`
 }
 
+const CALL = `json_build_object(
+          'token', token, 'kind', kind, 'type', type, 'key', key, 'message', message, 'lane', lane, 'job', job,
+          'json', payload::text, 'encoded', encode(encoded, 'base64'), 'createdMs', floor(extract(epoch FROM created_at) * 1000))`
+
+export const KEY_INDEX = 'troupe_outbox_key'
+
+/** Without these, `waitingCalls` and `laneCalls` read the backlog of their type. @param schema a quoted identifier */
+export const lookUpIndexes = (schema: string): string => `
+  CREATE INDEX ${KEY_INDEX} ON ${schema}.troupe_outbox (key, type, status);
+  CREATE INDEX troupe_outbox_lane ON ${schema}.troupe_outbox (lane, type, status, id);`
+
+/**
+ * This and `laneCalls` are statements, because a schema of 0.2.0 has no such functions. The keys are UTF-8 in hex, since the encoding of
+ * the database may lack their characters.
+ */
+export function waitingCalls(schema: string, isUnicode: boolean): string {
+  const [column, wanted] = isUnicode
+    ? ['key', "convert_from(decode(hex, 'hex'), 'UTF8')"]
+    : ["encode(convert_to(key, 'UTF8'), 'hex')", 'hex']
+  return `
+  SELECT to_json(ARRAY(
+    SELECT json_build_object('key', key, 'lanes', array_agg(DISTINCT lane), 'first', min(id), 'last', max(id))
+    FROM ${schema}.troupe_outbox
+    WHERE type = $1 AND status = 'waiting' AND ${column} IN (SELECT ${wanted} FROM unnest($2::text[]) hex)
+    GROUP BY key))::text AS result`
+}
+
+export const laneCalls = (schema: string): string => `
+  SELECT to_json(ARRAY(
+    SELECT ${CALL} FROM (
+      SELECT *, sum(bytes) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) - bytes AS before FROM ${schema}.troupe_outbox
+      WHERE type = $1 AND status = 'waiting' AND lane = ANY ($2::text[])
+      AND lane NOT IN (SELECT lane FROM ${schema}.troupe_outbox WHERE type = $1 AND retry_at > now())
+      ORDER BY id LIMIT ${PAGE_CALLS}) page
+    WHERE before < ${PAGE_BYTES} ORDER BY id))::text AS result`
+
 /** The bodies of the functions that nodes call, by signature. `Database` describes each operation. */
 export const OUTBOX_FUNCTIONS: Readonly<Record<string, string>> = {
   'calls(_types text[], _busy text[])': `
     BEGIN
       RETURN to_json(ARRAY(
-        SELECT json_build_object(
-          'token', token, 'kind', kind, 'type', type, 'key', key, 'message', message, 'lane', lane, 'job', job,
-          'json', payload::text, 'encoded', encode(encoded, 'base64'), 'createdMs', floor(extract(epoch FROM created_at) * 1000))
+        SELECT ${CALL}
         FROM unnest(_types) wanted, LATERAL (
           SELECT *, sum(bytes) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) - bytes AS before FROM troupe_outbox
           WHERE type = wanted AND status = 'waiting' AND type || '/' || lane NOT IN (

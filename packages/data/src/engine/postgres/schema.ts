@@ -8,7 +8,14 @@ import { CLOSED } from '../engine.ts'
 import { MAX_ROOTS } from '../splits.ts'
 import { MATERIALIZING_FUNCTIONS, materializing, materializingObjects } from './materialized.ts'
 import { DURABLE, NODE_FUNCTIONS, NOW_US, nodeTables } from './node-tables.ts'
-import { callFunctions, callOverloads, OUTBOX_FUNCTIONS, outboxTables } from './outbox-tables.ts'
+import {
+  callFunctions,
+  callOverloads,
+  KEY_INDEX,
+  lookUpIndexes,
+  OUTBOX_FUNCTIONS,
+  outboxTables,
+} from './outbox-tables.ts'
 import { SCHEMA_FORMAT } from './release.ts'
 import { viewFunctions, views } from './views.ts'
 
@@ -40,7 +47,7 @@ export interface Part {
   readonly addition?: {
     /** One of these objects, which shows that the schema has them, and the function that finds it. */
     readonly name: string
-    readonly lookUp: 'to_regtype' | 'to_regproc'
+    readonly lookUp: 'to_regtype' | 'to_regproc' | 'to_regclass'
     readonly statements: string
     /** The script gives these objects to the owner of the part, because a view reads its tables with its owner's privileges. */
     readonly objects: readonly string[]
@@ -79,7 +86,11 @@ export function partsOf(schema: string, features: Features): readonly Part[] {
       },
     },
   ]
-  if (features.outbox === true) parts.push(optional(OUTBOX_FORMAT, outbox))
+  if (features.outbox === true)
+    parts.push({
+      ...optional(OUTBOX_FORMAT, outbox),
+      addition: { name: KEY_INDEX, lookUp: 'to_regclass', statements: lookUpIndexes(schema), objects: [] },
+    })
   // They are optional because a GRANT without argument types fails for an overloaded name.
   if (features.overloads === true) parts.push(optional('troupe_overloads_format', callOverloads(schema)))
   if (features.views === true)

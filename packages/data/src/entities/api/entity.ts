@@ -284,6 +284,8 @@ export interface Entity<P> {
   /** For the packages of Troupe: the type takes these calls of an engine's outbox, instead of messages. */
   readonly calls?: {
     readonly kind: Exclude<CallKind, 'message'>
+    /** The id of the run or job that a request is about, or null. The request waits for the committed calls with that id. */
+    idOf(key: string, name: string, payload: unknown): string | null
     /** Converts a call to a message. It throws if the call is invalid. */
     messageOf(
       call: Pick<Call, 'key' | 'job'>,

@@ -30,6 +30,7 @@ export class LongPolls {
     const { key, name } = poll
     // After an await, asks are no longer attributed to the calling actor.
     await undefined
+    if (router.barrier !== null && poll.cursor === null && !(await this.#passBarrier(poll))) return null
     const untilMs = system.clock.now() + POLL_MS
     for (let timeoutMs = POLL_MS; timeoutMs > 0; timeoutMs = untilMs - system.clock.now()) {
       const claim = router.claimAt(positionOf(key))
@@ -51,6 +52,22 @@ export class LongPolls {
       await pause(system, RETRY_MS)
     }
     return null
+  }
+
+  /** The first answer must not miss a committed run. @returns false after the time of a poll */
+  #passBarrier({ key, name, payload }: Poll): Promise<boolean> {
+    const { system, barrier } = this.#router
+    return new Promise((resolve) => {
+      const waiter = { settled: false, explain: () => {} }
+      const timer = system.after(POLL_MS, () => {
+        waiter.settled = true
+        resolve(false)
+      })
+      barrier!.pass(key, String(name), payload, waiter, () => {
+        timer.cancel()
+        resolve(true)
+      })
+    })
   }
 
   /** Tells a watcher when an entity has no state. */

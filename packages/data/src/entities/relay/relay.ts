@@ -2,11 +2,20 @@ import { AskError, type Cancellable } from '@troupe/core'
 import type { EntitySpace } from '../../engine/node/entity-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'
 import { OutboxMonitor } from '../../engine/node/outbox-monitor.ts'
-import { type Call, type CallKind, laneOf, PAGE_BYTES, PAGE_CALLS, payloadOf } from '../../engine/outbox.ts'
+import {
+  type Call,
+  type CallKind,
+  laneOf,
+  PAGE_BYTES,
+  PAGE_CALLS,
+  payloadOf,
+  type WaitingCalls,
+} from '../../engine/outbox.ts'
 import { checkEntityKey } from '../../rows/limits.ts'
 import type { Settlement } from '../../rows/operations.ts'
 import { failureOfCall, isUnencoded } from '../activation/outbox-call.ts'
 import { encodeCallId } from '../format/request-ids.ts'
+import { OutboxBarrier } from '../routing/outbox-barrier.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 
 /** The deadline of an attempt, and the time after which the calls of a lane are read again. */
@@ -35,6 +44,8 @@ interface Target {
   readonly space: EntitySpace
   /** The busy lanes, and the size of their calls. */
   readonly lanes: Map<string, number>
+  /** The lanes for which requests of this node wait. It delivers them ahead of any backlog, even if it is not the relay. */
+  readonly awaited: Set<string>
   /** In ms of the system's clock. */
   pausedUntilMs: number
 }
@@ -86,7 +97,31 @@ export class Relay {
   }
 
   add(type: HostedType, space: EntitySpace): void {
-    this.#targets.push({ type, space, lanes: new Map(), pausedUntilMs: Number.NEGATIVE_INFINITY })
+    const target: Target = {
+      type,
+      space,
+      lanes: new Map(),
+      awaited: new Set(),
+      pausedUntilMs: Number.NEGATIVE_INFINITY,
+    }
+    this.#targets.push(target)
+    const { calls } = type.definition
+    if (calls === undefined || type.isRehearsal) return
+    type.router.barrier = new OutboxBarrier(type.system, {
+      idOf: calls.idOf,
+      lookUp: (ids) => this.#lookUp(target, ids),
+    })
+  }
+
+  async #lookUp({ type, lanes, awaited }: Target, ids: readonly string[]): Promise<readonly WaitingCalls[]> {
+    const { breakers } = this.#lease
+    // Without its index, the look-up in a huge backlog may time out, which must not make the node unready.
+    const waiting = await breakers.callUnguarded('waitingCalls', (database) => database.waitingCalls(type.name, ids))
+    awaited.clear()
+    for (const lane of waiting.flatMap((calls) => calls.lanes))
+      if (!lanes.has(laneOf({ type: type.name, lane }))) awaited.add(lane)
+    if (awaited.size > 0 && this.#timer !== null) this.#schedule(0)
+    return waiting
   }
 
   #schedule(delayMs: number): void {
@@ -102,6 +137,7 @@ export class Relay {
     let hasMore = false
     try {
       await this.#settle()
+      for (const target of this.#targets) if (target.awaited.size > 0) await this.#readAwaited(target)
       hasMore = await this.#read(served.filter((target) => hasRoom(target, clock.now())))
     } catch (error) {
       system.log.debug('cannot read or update the outbox; retrying', error)
@@ -117,7 +153,20 @@ export class Relay {
     const ended = this.#ended.splice(0)
     for (const { target, lane } of ended) target.lanes.delete(lane)
     const settlements = ended.flatMap(({ settlements }) => settlements)
-    if (settlements.length > 0) await this.#lease.breakers.call('settle', (database) => database.settle(settlements))
+    if (settlements.length === 0) return
+    await this.#lease.breakers.call('settle', (database) => database.settle(settlements))
+    for (const { target } of ended) target.type.router.barrier?.wake()
+  }
+
+  async #readAwaited(target: Target): Promise<void> {
+    const { breakers, clock, hasLapsed } = this.#lease
+    const { name: type, types } = target.type
+    if (hasLapsed || types.isHeld || !hasRoom(target, clock.now())) return
+    const lanes = [...target.awaited].filter((lane) => !target.lanes.has(laneOf({ type, lane })))
+    target.awaited.clear()
+    const untilMs = clock.now() + ATTEMPT_MS
+    const calls = await breakers.callUnguarded('laneCalls', (database) => database.laneCalls(type, lanes))
+    for (const [lane, queued] of byLane(calls)) void this.#run(target, lane, queued, untilMs, true)
   }
 
   /** Starts the lanes of one page for each target. @returns whether there were any */
@@ -128,24 +177,19 @@ export class Relay {
     const busy = targets.flatMap(({ lanes }) => [...lanes.keys()])
     const untilMs = clock.now() + ATTEMPT_MS
     const calls = await breakers.call('calls', (database) => database.calls(types, busy))
-    const lanes = new Map<string, Call[]>()
-    for (const call of calls) {
-      const queued = lanes.get(laneOf(call)) ?? []
-      lanes.set(laneOf(call), queued)
-      queued.push(call)
-    }
-    for (const [lane, queued] of lanes) void this.#run(targets[types.indexOf(queued[0]!.type)]!, lane, queued, untilMs)
+    for (const [lane, queued] of byLane(calls))
+      void this.#run(targets[types.indexOf(queued[0]!.type)]!, lane, queued, untilMs)
     return calls.length > 0
   }
 
   /** @param untilMs after this time another relay may have delivered the calls so long ago that their ids have expired */
-  async #run(target: Target, lane: string, calls: readonly Call[], untilMs: number): Promise<void> {
+  async #run(target: Target, lane: string, calls: readonly Call[], untilMs: number, isAwaited = false): Promise<void> {
     const { clock } = this.#lease
     const bytes = calls.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0)
     target.lanes.set(lane, bytes)
     const settlements: Settlement[] = []
     for (const call of calls) {
-      if (clock.now() > untilMs || !target.space.isRelay) break
+      if (clock.now() > untilMs || !(isAwaited || target.space.isRelay)) break
       const settlement = await deliver(target.type, call)
       if (settlement !== null) settlements.push(settlement)
       if (settlement !== null && settlement.failure?.isTemporary !== true) continue
@@ -155,6 +199,16 @@ export class Relay {
     this.#ended.push({ target, lane, settlements })
     if (settlements.length > 0 && this.#timer !== null) this.#schedule(0)
   }
+}
+
+function byLane(calls: readonly Call[]): ReadonlyMap<string, readonly Call[]> {
+  const lanes = new Map<string, Call[]>()
+  for (const call of calls) {
+    const queued = lanes.get(laneOf(call)) ?? []
+    lanes.set(laneOf(call), queued)
+    queued.push(call)
+  }
+  return lanes
 }
 
 function hasRoom({ lanes, pausedUntilMs }: Target, nowMs: number): boolean {

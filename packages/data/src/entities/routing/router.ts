@@ -27,9 +27,11 @@ import {
   TRACKED_ASK,
   unpackRead,
 } from '../format/region-protocol.ts'
+import { decodeCallId } from '../format/request-ids.ts'
 import { positionOf } from '../format/row-keys.ts'
 import { Copier } from '../format/values.ts'
 import { FailureReports } from './failure-reports.ts'
+import type { OutboxBarrier } from './outbox-barrier.ts'
 import {
   type AttemptFailure,
   type Carried,
@@ -80,6 +82,8 @@ export class Router {
   regions: readonly Ref<Region>[] = []
   /** The region of this node. */
   self: Ref<Region> | null = null
+  /** Null unless the type is a workflow or a queue, and its engine has an outbox. */
+  barrier: OutboxBarrier | null = null
   /** Set if the storage publishes the claims. */
   lookUpClaims: (() => void) | undefined
   /** The likely reason why requests find no node. */
@@ -130,7 +134,9 @@ export class Router {
     const trace = this.#carrier.traceOf(name, 'ask', to)
     const plain = onRead === undefined ? ASK : TRACKED_ASK
     const mode: Mode = (id ?? fingerprint) === undefined ? plain : { kind: 'ask', id: id ?? null, fingerprint }
-    this.#add({ key: to.key, name, payload, trace, mode, caller: ask.caller, ask, listener: null, onRead })
+    const message = { key: to.key, name, payload, trace, mode, caller: ask.caller, ask, listener: null, onRead }
+    if (this.barrier === null || (id !== undefined && decodeCallId(id) !== null)) this.#add(message)
+    else this.barrier.pass(to.key, name, payload, ask, () => this.#add(message))
   }
 
   tell(to: Target, name: string, payload: unknown, caller: Caller | null = null): void {
