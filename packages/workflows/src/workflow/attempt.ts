@@ -7,7 +7,7 @@ import { retryDelayMs } from '../options.ts'
 import { errorOf, FinalError } from '../thrown.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
-import type { StepContext, StepOptions } from './workflow.ts'
+import type { StepFields, StepOptions } from './workflow.ts'
 
 /** The context of a job that a crash has interrupted. */
 interface Resumable {
@@ -54,7 +54,7 @@ export async function runStep(
   host: StepHost,
   entry: Entry,
   options: StepOptions<never>,
-  work: (step: StepContext) => unknown,
+  work: (step: StepFields) => unknown,
   attempt: Attempt,
   job: JobContext,
 ): Promise<Attempted> {

@@ -13,7 +13,7 @@ import { isFinal, type RunError, runError, thrownError, WorkflowError } from './
 import { type Entry, encode, type History } from './history.ts'
 import { encodePublished } from './output.ts'
 import { placeholders, QuietPromise, QuietScope } from './placeholder.ts'
-import type { StepContext, StepOptions, WaitOptions, WorkflowContext } from './workflow.ts'
+import type { StepFields, StepOptions, WaitOptions, WorkflowContext } from './workflow.ts'
 
 const MAX_MS = Number.MAX_SAFE_INTEGER
 /** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
@@ -52,7 +52,7 @@ interface Operation {
   readonly kind: 'step' | 'sleep' | 'wait' | 'child'
   readonly target: string | null
   readonly options: StepOptions<never>
-  readonly work?: (step: StepContext) => unknown
+  readonly work?: (step: StepFields) => unknown
   /** The end of a sleep or a wait. */
   readonly time?: number | Date | undefined
   /** The signals of a wait that was given a list of them. */

@@ -11,7 +11,7 @@ import { encodePublished } from './output.ts'
 import type { Call } from './replay.ts'
 import type { Run } from './run.ts'
 import { SHARED } from './shared-job.ts'
-import type { StepContext } from './workflow.ts'
+import type { StepFields } from './workflow.ts'
 
 /** A step that takes this long may have blocked its process until the shard moved. */
 const SLOW_STEP_MS = 250
@@ -92,7 +92,7 @@ export class Steps {
     return () => this.#run.turn(() => this.#attempted(entry, attempted))
   }
 
-  #undoOf({ name, options }: Call): (step: StepContext) => unknown {
+  #undoOf({ name, options }: Call): (step: StepFields) => unknown {
     const { history } = this.#calls
     return (step) => options.undo?.({ ...step, result: history.resultOf(history.calls.get(name)!) as never })
   }

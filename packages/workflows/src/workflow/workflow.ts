@@ -32,7 +32,7 @@ export interface WorkflowContext<P> {
   /** Adds a value of at most 16 KiB to the run's `output`, and makes it the run's `progress`. A replay does not add it again. */
   publish(value: unknown): void
   /** Runs `work` at least once, and saves its result once. @returns a copy of the result; rejects with a `WorkflowError` */
-  step<T>(name: string, work: (step: StepContext) => T, options?: StepOptions<Awaited<T>>): Promise<Awaited<T>>
+  step<T>(name: string, work: (step: StepFields) => T, options?: StepOptions<Awaited<T>>): Promise<Awaited<T>>
   /** Waits for a number of ms, or until a date. The run leaves memory meanwhile. */
   sleep(name: string, time: number | Date, options?: CallOptions): Promise<void>
   /**
@@ -76,7 +76,7 @@ export interface WaitOptions extends CallOptions {
   readonly name?: string
 }
 
-interface StepFields {
+export interface StepFields {
   /** An idempotency key for outside systems, of at most 120 characters. All attempts and the undo of a step get the same one. */
   readonly id: string
   /** Starts at 1. A restart or a move repeats an attempt with the same number. */

@@ -74,3 +74,5 @@ workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1)), {
 workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1).catch((error) => void error)))
 // @ts-expect-error: `publish` returns a promise
 handMade.publish(1) satisfies string
+const progress = (step: { publish(value: unknown): Promise<void> }): Promise<void> => step.publish(1)
+workflow(Reported, (ctx) => ctx.step('report', progress))
