@@ -2,7 +2,7 @@
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { drainingProtocol } from '../../embedded/control/drains.ts'
+import { drainingProtocol, drainShards } from '../../embedded/control/drains.ts'
 import { entities, entity, job, memoryEngine, store } from '../../index.ts'
 
 /** Nodes whose entities run one job after another. `starts` has the name of each job that has started. */
@@ -130,4 +130,13 @@ slowTest('nodes that have run no job yet also hear of planned moves', async (t) 
   await site.during(site.all.get('one').ask('start', 1e9))
   await site.world.advance(1_000)
   t.is(listening(), 3)
+})
+
+slowTest('a move that does not wait for a silent node is logged', async (t) => {
+  const { world, askAll, during, log } = await start(['a', 'b', 'c'], { spread: true })
+  await askAll('start', () => 1e9)
+  await world.advance(1_000)
+  world.pause('b')
+  t.true(await during(drainShards(world.nodes.get('a').system, 'importer', [99])))
+  t.regex(log.join(), /shard 99 of "importer" moves without waiting for node "b"/)
 })
