@@ -44,6 +44,7 @@ function arriveWithId(request: Request, id: string): void {
     return
   }
   const requestId = new RequestId(key, id, fingerprint, given!.startsWith(AUTOMATIC_PREFIX))
+  type.hasSeenAutomaticId ||= requestId.isAutomatic
   mailbox.ids.set(id, request)
   request.id = requestId
   request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS

@@ -1,15 +1,19 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
 import { type Claim, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
+import { withoutAutomaticReplies } from '../format/request-ids.ts'
 import type { Mark } from '../format/row-format.ts'
-import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
+import { after, generationRows, idRows, keyOf, rowsOfEntity } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
 import { PAGE_ROWS } from '../row/collections.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
+import type { Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 
 /** The time for the owners of shards to answer a question for their claims. */
 const CLAIMS_MS = 1_000
+/** An upper bound for a change without its key and its value. */
+const CHANGE_BYTES = 128
 
 /** Deletes the rows of earlier generations, a page at a time. The next owner of the shard continues an interrupted sweep. */
 export async function sweepRows(activation: Activation): Promise<void> {
@@ -33,6 +37,36 @@ export async function sweepRows(activation: Activation): Promise<void> {
   }
   collections.endSweep()
   activation.gate.saveAgain()
+}
+
+/**
+ * Erases the replies that a forgotten entity has saved for the typed HTTP client, whose user has chosen no id. It resolves when that is saved.
+ *
+ * @param turn has called `ctx.forget`. Its own replies stay, because they may be the only copy of the data
+ */
+export async function eraseAutomaticReplies(
+  { shard, type, key, row, gate, mailbox }: Activation,
+  turn: Turn,
+): Promise<void> {
+  const forgottenMs = type.clock.latestWall()
+  const own = new Set([...turn.results.keys()].map(({ receipt }) => receipt?.kind === 'request' && receipt.id?.row))
+  const range = idRows(key)
+  mailbox.opened()
+  const saved = (): Promise<void> => new Promise((resolve) => gate.release(resolve))
+  await saved()
+  for (let start: string | null = range.start; start !== null; ) {
+    const page = await shard.listings.page(key, { ...range, start, reverse: false, limit: PAGE_ROWS })
+    if (shard.isOver) break
+    for (const [name, { value }] of page.rows) {
+      const change = keyOf(name) === key && !own.has(name) ? withoutAutomaticReplies(name, value, forgottenMs) : null
+      if (change === null) continue
+      const otherBytes = 3 * name.length + change.value!.length + CHANGE_BYTES
+      gate.writeFor({ rowBytes: row.bytes, otherBytes, messageBytes: 0 }).changes.push(change)
+    }
+    if (!gate.isOpen) await saved()
+    start = page.next
+  }
+  mailbox.closed()
 }
 
 /** Lets marks expire once their senders have deleted the messages. Writes then shrink, and the row of a stateless entity can be deleted. */

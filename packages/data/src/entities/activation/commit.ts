@@ -7,7 +7,7 @@ import { type Failure, failureOf, type Outcome } from '../format/outcome.ts'
 import { applyEffects, planWrite, recordRequest, recordResults, type Write } from '../turn/apply.ts'
 import { Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import { sweepRows } from './clean-up.ts'
+import { eraseAutomaticReplies, sweepRows } from './clean-up.ts'
 import type { Inbound } from './inbound.ts'
 import { eraseReplies, pollIfDue } from './sender-polls.ts'
 
@@ -40,10 +40,13 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
   if (turn.messages !== null) activation.gate.send(turn.messages)
   if (turn.tells !== null) for (const tell of turn.tells) activation.gate.release(tell)
   if (turn.forward !== null) activation.gate.release(turn.forward)
+  // A backup or a compaction may follow the answer immediately.
+  const erasure = turn.isForgotten && type.mayHaveAutomaticReplies ? eraseAutomaticReplies(activation, turn) : null
   for (const [message, result] of turn.results) {
     message.applied(result)
     if (result === 'stashed') activation.mailbox.stash(message)
-    else if (typeof result !== 'string') answerWhenSaved(message, result)
+    else if (typeof result !== 'string')
+      answerWhenSaved(message, result, message.receipt?.kind === 'request' ? erasure : null)
     if (message.receipt?.kind === 'request') pollIfDue(activation, message.sender)
   }
 
@@ -65,8 +68,9 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
  * Answers a message when all turns so far are committed. It never does if the entity moves first.
  *
  * @param outcome null if the sender no longer waits
+ * @param after further work that the answer waits for
  */
-export function answerWhenSaved(message: Inbound, outcome: Outcome | null): void {
+export function answerWhenSaved(message: Inbound, outcome: Outcome | null, after: Promise<void> | null = null): void {
   const { activation } = message
   message.enter('decided')
   message.decided(outcome)
@@ -74,6 +78,7 @@ export function answerWhenSaved(message: Inbound, outcome: Outcome | null): void
     activation.markUsed(activation.shard.confirmedMs)
     answerNow(message, outcome)
   }
+  if (after !== null) return void after.then(() => activation.gate.release(output))
   // A read waits for no write. The shard only confirms that no other node has claimed it.
   if (activation.isSaved) activation.shard.confirm(output)
   else activation.gate.release(output)

@@ -2,7 +2,15 @@ import { DataCodec, TroupeError } from '@troupe/core'
 import { isRetryable, markReplied } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
-import { type Failure, loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
+import { plainId } from './callers.ts'
+import {
+  bytesOfOutcome,
+  type Failure,
+  loadedFailure,
+  type Outcome,
+  type StoredFailure,
+  storedFailure,
+} from './outcome.ts'
 import { REMEMBERED_MS } from './region-protocol.ts'
 import { idRow } from './row-keys.ts'
 
@@ -121,6 +129,24 @@ export class RequestId {
     const expiresAtMs = Math.max(keptUntilMs, ...others.map((other) => other.keptUntilMs))
     return { key: this.row, value: codec.encode(entries.map(packEntry)).slice(), expiresAtMs }
   }
+}
+
+/**
+ * The change that erases the replies to automatic ids in a row, up to a time. Their requests still count as handled.
+ *
+ * @returns null if no such reply has data. One byte is a value such as `undefined` or `true`
+ */
+export function withoutAutomaticReplies(row: string, value: Uint8Array, wallMs: number): Change | null {
+  const entries = (codec.decode(value) as readonly PackedEntry[]).map(unpackEntry)
+  const isErased = ({ id, outcome, keptUntilMs }: Entry): boolean =>
+    plainId(id).startsWith(AUTOMATIC_PREFIX) &&
+    keptUntilMs <= Math.ceil(wallMs) + REMEMBERED_MS &&
+    outcome !== null &&
+    bytesOfOutcome(outcome) > 1
+  if (!entries.some(isErased)) return null
+  const packed = entries.map((entry) => packEntry(isErased(entry) ? { ...entry, outcome: null } : entry))
+  const expiresAtMs = Math.max(...entries.map(({ keptUntilMs }) => keptUntilMs))
+  return { key: row, value: codec.encode(packed).slice(), expiresAtMs }
 }
 
 /** Whether an HTTP client would be told to retry. */

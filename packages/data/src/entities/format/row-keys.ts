@@ -88,6 +88,11 @@ export function idRow(key: string, id: string): string {
   return IDS + key + ordered(hash32(id) * 2 ** 21 + (hash32(id, 0x9e3779b9) >>> 11))
 }
 
+/** The range of the `idRow`s of an entity. It also has those of keys that continue with a control character. */
+export function idRows(key: string): { readonly start: string; readonly end: string } {
+  return { start: IDS + key + ordered(0), end: `${IDS + key + ordered(Number.MAX_SAFE_INTEGER)}\0` }
+}
+
 /** The key of a row within its collection. */
 export type RowKey = string | number
 

@@ -15,6 +15,7 @@ import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import type { Entity } from '../api/entity.ts'
 import type { EntityTypes } from '../api/types.ts'
 import type { EntityCodec } from '../format/codec.ts'
+import { gateOf } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
 
 /** The region's timer fires at least once a second, so a longer gap means that the process was blocked or paused. */
@@ -48,6 +49,7 @@ export class HostedType {
   storage = ''
   /** False once the node is stopping. */
   startsJobs = true
+  hasSeenAutomaticId = false
   /** The region's actor and its signal; null before it starts. */
   #region: Ref<Flushing> | null = null
   #signal: AbortSignal | null = null
@@ -76,6 +78,12 @@ export class HostedType {
 
   get wrapsValues(): boolean {
     return this.definition.wrapsValues === true
+  }
+
+  /** Whether the typed HTTP client may have asked its entities. Workflows and queues save no data in such replies. */
+  get mayHaveAutomaticReplies(): boolean {
+    if (this.definition.calls !== undefined) return false
+    return this.hasSeenAutomaticId || this.carrier.access.rulesFor(gateOf(this.name).id) !== null
   }
 
   get isStopping(): boolean {
