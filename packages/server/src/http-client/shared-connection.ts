@@ -78,8 +78,13 @@ export class SharedConnection {
     this.#carrier = carrier
   }
 
-  /** Replaces the subscriptions. A known one keeps its position. */
-  carry(subscriptions: readonly Subscription[]): void {
+  /**
+   * Replaces the subscriptions. A known one keeps its position.
+   *
+   * @param isHandedOver whether another tab carries them now. Their GETs then continue, because tests of pages wait for the responses
+   */
+  carry(subscriptions: readonly Subscription[], isHandedOver = false): void {
+    if (subscriptions.length === 0 && !isHandedOver) for (const request of this.#proving) request.end()
     const known = this.#entries
     this.#entries = new Map(subscriptions.map((one) => [one.id, known.get(one.id) ?? { ...one, request: null }]))
     for (const [id, entry] of known) {
@@ -97,7 +102,7 @@ export class SharedConnection {
     const all = [...this.#entries.values()]
     const others = all.filter(({ request }) => request !== this.#main)
     if (all.length === 0) {
-      for (const request of [this.#main, this.#additions, this.#retired, ...this.#proving]) request?.end()
+      for (const request of [this.#main, this.#additions, this.#retired]) request?.end()
       this.#retryAtMs = this.#failures = this.#forgetProofsAtMs = 0
     } else if (others.length === 0 && !this.#hasRemovals) this.#additions?.end()
     else if (nowMs < this.#retryAtMs) this.#connectIn(this.#retryAtMs - nowMs)

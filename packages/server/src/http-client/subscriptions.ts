@@ -121,7 +121,7 @@ export class Subscriptions {
     const own = Array.from(this.#readers.values(), ({ id, path, last }) => ({ id, path, last }))
     const others = [...this.#led.values()].flatMap(({ subscriptions }) => subscriptions)
     const isLeader = this.#leader === this.#id
-    this.#connection.carry(isLeader ? [...own, ...others] : [])
+    this.#connection.carry(isLeader ? [...own, ...others] : [], !isLeader)
     if (!isLeader) this.#post({ kind: 'subscribe', to: this.#leader, subscriptions: own })
   }
 

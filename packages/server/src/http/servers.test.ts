@@ -478,6 +478,25 @@ test('the clients of pages share a connection if they have the same token, and c
   }
 })
 
+test('a second tab gets a response on the route that it follows, as the tests of the template of 0.1.0 expect', async (t) => {
+  const { handler } = await node()
+  const proofs = []
+  const server = createServer((request, response) => {
+    // The second GET stays unanswered until its tab has a value from the first tab.
+    if (request.method !== 'GET' || proofs.push(response) === 1) handler.node(request, response)
+  })
+  const url = `${await listening(t, server)}/troupe`
+  for (const _ of [1, 2]) {
+    globalThis.document = {}
+    const counts = httpClient(url, { token: 'ada' }).entities(Board).get('ada-second-tab').follow('count')
+    delete globalThis.document
+    t.teardown(() => counts.return())
+    await counts.next()
+  }
+  await until(() => proofs.length === 2)
+  t.false(proofs[1].closed)
+})
+
 test('httpClient has at most 7 kB of gzip, and bundles nothing but itself', async (t) => {
   const { outputFiles, metafile } = await build({
     entryPoints: [fileURLToPath(new URL('../http-client/client.ts', import.meta.url))],
