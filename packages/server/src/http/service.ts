@@ -276,7 +276,7 @@ export class HttpService {
     exchange.onClose(end)
     const wait = (): Promise<unknown> =>
       type.ask({ ...call, id: route.key, signal: waiting.signal }, request.caller, timeoutOf(exchange) ?? RESULT_MS)
-    const result = await this.#watches.endingAtStop(end, wait)
+    const result = await this.#watches.wait({ request, type, call }, end, wait)
     await request.recheck(type.id, call)
     if (result !== null) respond(visit, 200, (result as { readonly value: unknown }).value)
     else respondLater(visit, { key: route.key })

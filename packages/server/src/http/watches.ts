@@ -19,6 +19,8 @@ export interface Watched {
   readonly payloadBytes: number
 }
 
+type Waiting = Pick<Watched, 'request' | 'type' | 'call'>
+
 export const openWatches: Extension<OpenWatches> = extension('HTTP subscriptions', (system) => new OpenWatches(system))
 
 /** All subscriptions of a node. All its handlers share them, because a module that is reloaded makes a new handler. */
@@ -59,21 +61,22 @@ export class OpenWatches {
     }
   }
 
+  /** Like `endingAtStop`, and counts against the limit of subscriptions. */
+  async wait<T>(waiting: Waiting, end: () => void, work: () => Promise<T>): Promise<T> {
+    const pair = this.#enter(waiting)
+    return this.endingAtStop(end, work).finally(() => this.#leave(pair))
+  }
+
   /** @throws {Problem} */
   add(watched: Watched): Watch {
-    const { request, type, call } = watched
+    const { request } = watched
     if (this.#isStopping) throw new Problem('UNAVAILABLE', 'this node is stopping; retry')
     if (request.isRevoked) throw revoked()
     const { id } = request.caller
-    const pair = JSON.stringify([id, type.id, call.key])
-    const count = this.#counts.get(pair) ?? 0
-    if (count === MAX_OF_CALLER)
-      throw new Problem('TOO_MANY_STREAMS', `this caller has ${count} open requests to this entity; close some`)
-    const watch = new Watch(this, watched, pair)
+    const watch = new Watch(this, watched, this.#enter(watched))
     const account = this.#callers.get(id) ?? { watches: new Set(), bytes: 0 }
     account.watches.add(watch)
     this.#callers.set(id, account)
-    this.#counts.set(pair, count + 1)
     this.count(watch, WATCH_BYTES + watched.payloadBytes)
     return watch
   }
@@ -97,9 +100,26 @@ export class OpenWatches {
     account.bytes -= watch.bytes
     this.#bytes -= watch.bytes
     if (account.watches.size === 0) this.#callers.delete(id)
-    const count = this.#counts.get(watch.pair)! - 1
-    if (count === 0) this.#counts.delete(watch.pair)
-    else this.#counts.set(watch.pair, count)
+    this.#leave(watch.pair)
+  }
+
+  /** Counts an open request. @returns the argument of `#leave` @throws {Problem} */
+  #enter({ request, type, call }: Waiting): string {
+    const pair = JSON.stringify([request.caller.id, type.id, call.key])
+    const count = this.#counts.get(pair) ?? 0
+    if (count === MAX_OF_CALLER)
+      throw new Problem(
+        'TOO_MANY_STREAMS',
+        `this caller has ${count} open requests to this entity, run or queue; close some`,
+      )
+    this.#counts.set(pair, count + 1)
+    return pair
+  }
+
+  #leave(pair: string): void {
+    const count = this.#counts.get(pair)! - 1
+    if (count === 0) this.#counts.delete(pair)
+    else this.#counts.set(pair, count)
   }
 
   #all(): Watch[] {

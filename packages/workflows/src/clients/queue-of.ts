@@ -140,7 +140,8 @@ async function resultOf(
     if (signal?.aborted) return null
     if (!(error instanceof JobError)) throw error instanceof InvalidOptionError ? markReplied(error) : error
     if (error.reason === 'timeout') return null
-    if (error.reason === 'cancelled') throw new NoResultError('JOB_CANCELLED', error.message)
+    // The reason is an operator's note, and no message to the client.
+    if (error.reason === 'cancelled') throw new NoResultError('JOB_CANCELLED', 'the job is cancelled')
     if (error.reason !== 'failed') throw new NoResultError('JOB_NOT_FOUND', error.message)
     const shown = internalsOf(system).hiddenErrors.forClient(error, `a job of queue "${queue.name}"`)
     throw new NoResultError('JOB_FAILED', `the job is a dead letter: ${shown.message}`)
