@@ -39,6 +39,7 @@ export {
   type RequestedJob,
   type Schema,
 } from './remoting/clients/exposure.ts'
+export { refuseWorkOptions, WORK_OPTIONS } from './remoting/clients/work-options.ts'
 export { InternalError } from './remoting/clients/hidden-errors.ts'
 export type { AdmittedRequest, Arrival, RequestAdmission } from './remoting/clients/requests.ts'
 export { clientUid } from './remoting/handshake/proofs.ts'

@@ -1,5 +1,6 @@
 // [slow]
 import { type Clock, protocol } from '@troupe/core'
+import { WORK_OPTIONS } from '@troupe/core/internal'
 import { type MemoryEngine, memoryEngine, type Outbox } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
@@ -314,4 +315,15 @@ test('a request for a job that a full queue refuses says so, holds up no other o
   const stopped = t.throwsAsync(mails.get(third), { message: /stop/ })
   t.true(await during(mails.remove(first)))
   await during(Promise.all([system.stop(), stopped]))
+})
+
+test('the outbox refuses each option that it cannot pass on', async (t) => {
+  const { commit } = await shopOf()
+  const passedOn = ['delayMs', 'at', 'priority', 'group', 'replace', 'attempts']
+  for (const name of WORK_OPTIONS) {
+    const refuses = (work) => t.throwsAsync(commit(work), { message: new RegExp(`"${name}"`) })
+    await refuses((outbox) => outbox.start(Checkout, 'a', 1, { [name]: 1 }))
+    await refuses((outbox) => outbox.tell(Cart, 'a', 'add', 1, { [name]: 1 }))
+    if (!passedOn.includes(name)) await refuses((outbox) => outbox.add('mails', 1, { [name]: 1 }))
+  }
 })

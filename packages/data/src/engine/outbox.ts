@@ -13,13 +13,14 @@ import {
   type Protocol,
   requireOptions,
 } from '@troupe/core'
+import { refuseWorkOptions } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
 
 /** A message to an entity, the start of a run, or a new job. */
 export type CallKind = 'message' | 'run' | 'job'
 
-/** The options of `Queue.add`, except `backoff`. */
+/** The options of `Queue.add`, except `backoff`, `debounceMs` and `maxWaitMs`. */
 export interface OutboxJobOptions {
   /** The job is not added if its group already has one with this id. 1 to 128 characters. Default: a unique id. */
   readonly id?: string | undefined
@@ -158,6 +159,7 @@ export class Outbox {
     ...input: Payload<P, 'run'>
   ): Promise<void> {
     requireOptions('start', { workflow: workflow?.id, id }, { workflow: isName(32), id: isText(0, 512) })
+    refuseWorkOptions('start', input[1])
     await this.#writer.startRun(workflow.id, id, encoded(input[0]))
   }
 
@@ -170,6 +172,7 @@ export class Outbox {
   ): Promise<void> {
     const checks = { type: isName(32), key: isText(0, 512), message: isText(1, 256) }
     requireOptions('tell', { type: type?.id, key, message }, checks)
+    refuseWorkOptions('tell', payload[1])
     await this.#writer.tell(type.id, key, message, encoded(payload[0]))
   }
 }

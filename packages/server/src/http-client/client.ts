@@ -133,7 +133,12 @@ export function httpClient(url: string | URL, options: HttpClientOptions = {}): 
     entities: (type: Named) => ({ get: (key: string) => entityAt(endpoint, pathOf('entities', nameOf(type), key)) }),
     workflows: (type: Named) => ({
       async start(id: string, input: unknown, options?: HttpRequestOptions) {
-        const answer = await endpoint.post(pathOf('workflows', nameOf(type), id), input, options, hasIsNew)
+        const answer = await endpoint.post(
+          pathOf('workflows', nameOf(type), id) + queryOf(options),
+          input,
+          options,
+          hasIsNew,
+        )
         return (answer as { readonly isNew: boolean }).isNew
       },
       get: (id: string) => runAt(endpoint, pathOf('workflows', nameOf(type), id)),
@@ -184,19 +189,12 @@ function runAt(endpoint: Endpoint, path: string): object {
 
 function queueAt(endpoint: Endpoint, path: string): object {
   return {
-    add(payload: unknown, options: HttpRequestOptions & HttpJobOptions = {}) {
-      const { delayMs, at, priority, group } = options
-      return endpoint.post(
-        path + queryOf({ delayMs, at: at && Number(at), priority, group }),
-        payload,
-        options,
-        hasIsNew,
-      )
-    },
+    add: (payload: unknown, options?: HttpRequestOptions & HttpJobOptions) =>
+      endpoint.post(path + queryOf(options), payload, options, hasIsNew),
     addMany(jobs: readonly { readonly id?: string }[], options?: HttpRequestOptions) {
       const keyed = jobs.map(({ id, ...job }) => ({ ...job, key: id }))
       return endpoint.post(
-        `${path}/batch`,
+        `${path}/batch${queryOf(options)}`,
         keyed,
         options,
         (added) => Array.isArray(added) && added.length === jobs.length,
@@ -206,7 +204,7 @@ function queueAt(endpoint: Endpoint, path: string): object {
       const { isNew, key, group } = job ?? {}
       if (key === undefined && isNew === undefined)
         throw new TypeError('result takes the job that add has returned, or { key } with the "id" that add was given')
-      if (key === undefined) throw new TypeError('the job has no "key"; set the rule "result" in queueOf on the server')
+      if (key === undefined) throw new TypeError('the job has no "key"; set the rule "result" in queueOf')
       return endpoint.result(path + pathOf(key, 'result') + queryOf({ group }), options)
     },
   }
@@ -220,15 +218,19 @@ function hasStatus(answer: unknown): boolean {
   return typeof (answer as Partial<HttpRunInfo> | undefined)?.status === 'string'
 }
 
-function queryOf(parameters: Readonly<Record<string, string | number | undefined>>): string {
-  const given = Object.entries(parameters).filter(([, value]) => value !== undefined)
-  return given.length === 0 ? '' : `?${new URLSearchParams(given as [string, string][])}`
+/** The server refuses each option that it cannot apply. An unknown one travels without its value, which may be private. */
+function queryOf({ id, signal, timeoutMs, ...options }: HttpRequestOptions & HttpJobOptions = {}): string {
+  const query = new URLSearchParams()
+  for (const [name, value] of Object.entries<unknown>({ ...options, at: options.at && Number(options.at) }))
+    if (value !== undefined && value !== false)
+      query.set(name, /^(delayMs|at|priority|group)$/.test(name) ? `${value}` : '')
+  return `${query}` && `?${query}`
 }
 
 /** @throws {TypeError} for a segment that would lead to another route, because `fetch` resolves dots even if they are encoded */
 function pathOf(...segments: readonly string[]): string {
   for (const segment of segments)
     if (typeof segment !== 'string' || /^\.{0,2}$/.test(segment))
-      throw new TypeError(`${JSON.stringify(segment)} cannot be a key or a name over HTTP; use another string`)
+      throw new TypeError(`${JSON.stringify(segment)} cannot be a key or a name over HTTP; use another`)
   return segments.map((segment) => `/${encodeURIComponent(segment)}`).join('')
 }

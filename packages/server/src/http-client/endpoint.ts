@@ -266,7 +266,7 @@ function faultOf(url: string, hasOwnFetch: boolean): string | null {
     const { username, password } = new URL(url, 'http://page')
     // Another `fetch` may accept the rest.
     if (hasOwnFetch) return null
-    if (username || password) return 'must have no user or password, for which there is the option "token"'
+    if (username || password) return 'must have no user or password (use "token")'
     return /[?#]/.test(url) ? 'must have no query or fragment' : null
   } catch {
     return 'has an invalid host or port'

@@ -1,7 +1,8 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
 import { inspect } from 'node:util'
 import { actor, createSystem, protocol, relayed } from '@troupe/core'
-import { entities, entitiesOf, entity, query } from '@troupe/data'
+import { WORK_OPTIONS } from '@troupe/core/internal'
+import { entities, entitiesOf, entity, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
@@ -970,6 +971,59 @@ slowTest('a WebSocket client uses workflows and queues under the same rules', as
   t.is(await codeOf(partition.ask('pause', true)), 'ACCESS_DENIED')
   await world.advance(1_000)
   t.deepEqual(shop.mails, [{ to: 'a' }])
+})
+
+slowTest('the clients refuse each option of a start or an add that they cannot pass on', async (t) => {
+  const { handler, page, during, refunds, shop } = await setUp()
+  const http = httpClient(`${APP}/troupe`, {
+    token: 'ada',
+    fetch: (url, init) => handler.fetch(new Request(url, init)),
+  })
+  const socket = await page('ada')
+  const mail = { to: 'bob' }
+  const calls = [
+    (options) => http.workflows(Refund).start('ada-1', { cents: 1 }, options),
+    (options) => http.queue('mails').add(mail, options),
+    (options) => http.queue('mails').addMany([{ payload: mail }], options),
+    (options) => http.queue('mails').addMany([{ payload: mail, ...options }]),
+    (options) => clientWorkflows(socket, Refund).start('ada-1', { cents: 1 }, options),
+    (options) => clientQueue(socket, 'mails').add(mail, options),
+  ]
+  for (const name of WORK_OPTIONS)
+    for (const call of calls) await t.throwsAsync(during(call({ [name]: 1 })), { message: new RegExp(`"${name}"`) })
+  t.deepEqual([await during(refunds.get('ada-1').status()), shop.mails], [null, []])
+  t.true(await during(calls[0]({ replace: false, delayMs: undefined, timeoutMs: 5_000, own: 1 })))
+})
+
+slowTest('a caller has at most 256 waits for the jobs of a queue, and gets no reason of a cancellation', async (t) => {
+  const { post, get, send, system, during, world } = await setUp({
+    expose: [queueOf('sums', { add: true, result: true })],
+  })
+  const sums = queue(system, 'sums', { shards: 1, keepMs: 600_000 })
+  const { id, key } = (await post('queues/sums', 1)).body
+  const path = `queues/sums/${key}/result`
+  const waits = Array.from({ length: 256 }, () => send(path))
+  await world.advance(100)
+  t.like(await get(path), problem(429, 'TOO_MANY_STREAMS'))
+  await during(Promise.all([sums.cancel({ id }, SECRET), ...waits]))
+  const cancelled = await get(path)
+  t.like(cancelled, problem(409, 'JOB_CANCELLED'))
+  t.false(cancelled.text.includes(SECRET))
+})
+
+slowTest('ctx.forget erases the replies to automatic keys, and their requests stay handled', async (t) => {
+  const { post, system, during, boards } = await setUp()
+  const echo = (board, key, text) => post(`entities/board/${board}/echo`, text, keyed(key))
+  await echo('ada', 'troupe-auto-1', 'erased text')
+  await echo('ada', 'chosen', 'chosen text')
+  await echo('ada%01', 'troupe-auto-1', 'other text')
+  const cleared = boards.get('ada').ask('clear')
+  const backup = await during(cleared.then(() => new Response(store(system).backup()).text()))
+  t.deepEqual(
+    ['erased', 'chosen', 'other'].map((word) => backup.includes(`${word} text`)),
+    [false, true, true],
+  )
+  t.like(await echo('ada', 'troupe-auto-1', 'erased text'), { body: { outcome: 'unknown' } })
 })
 
 test('an EventSource gets a delay instead of a transient status, after which it would never reconnect', async (t) => {

@@ -1,9 +1,10 @@
 import { protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { queueOf, type RunInfo, workflowsOf } from '@troupe/workflows'
+import type { WORK_OPTIONS } from '@troupe/core/internal'
+import { type AddOptions, queueOf, type RunInfo, type StartOptions, workflowsOf } from '@troupe/workflows'
 import { workflows } from '@troupe/workflows/client'
 import { z } from 'zod'
-import { type HttpRunInfo, httpClient } from '../http-client/client.ts'
+import { type HttpRequestOptions, type HttpRunInfo, httpClient } from '../http-client/client.ts'
 import type { HonoRequest } from './fetch-exchange.ts'
 import type { HttpHandler } from './handler.ts'
 import type { FastifyReply, FastifyRequest } from './node-exchange.ts'
@@ -72,3 +73,7 @@ handler.fetch satisfies (request: Request | HonoRequest) => unknown
 handler.node satisfies (request: FastifyRequest, reply: FastifyReply) => void
 // @ts-expect-error: no request
 void handler.fetch({})
+
+// A new option of a start or an add must join the list, so that clients and the outbox refuse it until they pass it on.
+declare const option: Exclude<keyof StartOptions | keyof AddOptions, keyof HttpRequestOptions>
+option satisfies (typeof WORK_OPTIONS)[number]

@@ -1,4 +1,4 @@
-import { JOB_OPTIONS } from '@troupe/core/internal'
+import { JOB_OPTIONS, WORK_OPTIONS } from '@troupe/core/internal'
 import { SHARED_PATH } from '../http-client/shared-connection.ts'
 import { Problem } from './problems.ts'
 
@@ -26,6 +26,8 @@ const RUN_ACTIONS: ReadonlyMap<string | undefined, Action> = new Map([
 
 /** A client might expect a POST to read these from its query. */
 const NO_PARAMETERS = ['payload', 'replace', ...JOB_OPTIONS]
+/** The same for a start or an add. */
+const NO_WORK_PARAMETERS = ['payload', ...WORK_OPTIONS]
 
 const SHARED_ROUTE: Route = { collection: 'entities', type: '', key: '', name: '', method: 'POST', mode: 'shared' }
 
@@ -50,9 +52,11 @@ export function routeOf(prefix: string, method: string, url: string): Route {
 export function unknownParameters(route: Route, url: string): string[] {
   const known = parametersOf(route)
   const unknown = [...queryOf(url).keys()].filter((name) => !known.includes(name))
-  const misplaced = route.method === 'POST' ? unknown.find((name) => NO_PARAMETERS.includes(name)) : undefined
+  const isWork = route.collection === 'queues' || (route.collection === 'workflows' && route.name === 'start')
+  const refused = isWork ? NO_WORK_PARAMETERS : NO_PARAMETERS
+  const misplaced = route.method === 'POST' ? unknown.find((name) => refused.includes(name)) : undefined
   if (misplaced === undefined) return unknown
-  const wayOut = `send the payload as the body; only a POST of one job takes ${JOB_OPTIONS.join(', ')}`
+  const wayOut = `send the payload as the body; only a POST of one job takes ${JOB_OPTIONS.join(', ')}, and only a node sets other options`
   throw new Problem('MALFORMED_REQUEST', `this POST has no parameter "${misplaced}"; ${wayOut}`)
 }
 

@@ -1,7 +1,7 @@
 /** The workflows and queues of a cluster, for pages and other clients. */
 import { AskError, type AskOptions, type Payload, type Protocol, SystemStoppedError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkSystem, onAbort } from '@troupe/core/internal'
+import { checkSystem, onAbort, refuseWorkOptions } from '@troupe/core/internal'
 import { type EntityAskOptions, entities, type FollowedRef, type Live } from '@troupe/data/client'
 import type { RunInfo } from '../workflow/messages.ts'
 import type { Result, SignalName, WorkflowShape } from '../workflow/workflow.ts'
@@ -67,7 +67,10 @@ export function workflows<P extends WorkflowShape>(
   checkSystem('workflows', system)
   const runs = entities<RunClientMessages>(system, { id: protocol.id }, options)
   return {
-    start: (id, ...[input, waiting]) => runs.get(id).ask('start', input, { ...(waiting as AskOptions), ...REPEATABLE }),
+    async start(id, ...[input, waiting]) {
+      refuseWorkOptions('start', waiting)
+      return runs.get(id).ask('start', input, { ...(waiting as AskOptions), ...REPEATABLE })
+    },
     get: (id) => runOf(system, runs.get(id)),
   }
 }
@@ -76,7 +79,12 @@ export function workflows<P extends WorkflowShape>(
 export function queue<T>(system: ClientSystem, name: string): ClientQueue<T> {
   checkSystem('queue', system)
   const ref = entities<QueueClientMessages>(system, { id: queueType(name) }).get('')
-  return { add: (payload, options) => ref.ask('add', payload, options) }
+  return {
+    async add(payload, options) {
+      refuseWorkOptions('add', options)
+      return ref.ask('add', payload, options)
+    },
+  }
 }
 
 function runOf<P extends WorkflowShape>(system: ClientSystem, ref: FollowedRef<RunClientMessages>): ClientRun<P> {
