@@ -70,7 +70,7 @@ async function start(node: SimulatedNode): Promise<void> {
   const customers = entities(system, customer, storage)
   const shipping = workflow(Shipping, async (_, order) => order)
   const shippings = workflows(system, shipping, storage)
-  const mails = queue<number>(system, 'mails', { ...storage, maxStalls: 100, maxPartitionJobs: 4, keepMs: 3_600_000 })
+  const mails = queue<number>(system, 'mails', { ...storage, maxStalls: 100, maxPartitionJobs: 4 })
   mails.work((order) => void ledger.mailed.add(order), { leaseMs: 1_500 })
   ledger.shops.set(node.name, { data, customers, shippings, mails })
   const expectFound = (what: string, read: Promise<unknown>): void =>
@@ -82,7 +82,11 @@ async function start(node: SimulatedNode): Promise<void> {
   const lookUp = (): void => {
     for (const { id, job } of ledger.fresh.splice(0)) {
       expectFound(`run ${id}`, shippings.get(String(id)).status())
-      expectFound(`job ${id}`, mails.get(job))
+      // A job that has run is gone.
+      expectFound(
+        `job ${id}`,
+        mails.get(job).then((found) => ledger.mailed.has(id) || found),
+      )
     }
     system.after(1 + node.random.below(100), lookUp)
   }
