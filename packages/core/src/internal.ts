@@ -39,9 +39,9 @@ export {
   type RequestedJob,
   type Schema,
 } from './remoting/clients/exposure.ts'
-export { refuseWorkOptions, WORK_OPTIONS } from './remoting/clients/work-options.ts'
 export { InternalError } from './remoting/clients/hidden-errors.ts'
 export type { AdmittedRequest, Arrival, RequestAdmission } from './remoting/clients/requests.ts'
+export { refuseWorkOptions, WORK_OPTIONS } from './remoting/clients/work-options.ts'
 export { clientUid } from './remoting/handshake/proofs.ts'
 export { carriedMsOf, hasRoomFor, lagOf, overdueMs, patiently, tellAhead, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
