@@ -45,26 +45,29 @@ const CATCH_UP_MS = 50
 /**
  * Calls an action for each item, at a limited rate. A failed action does not stop the others.
  *
- * @param isLast selects items that wait until the actions on all others have ended
+ * @param stageOf an item waits until the actions on all items of lower stages have ended. The first stage is 0
  */
 export async function each<T>(
   system: ActorSystem,
   items: AsyncIterable<T>,
   action: (item: T) => unknown,
   options: EachOptions = {},
-  isLast: (item: T) => boolean = () => false,
+  stageOf: (item: T) => number = () => 0,
 ): Promise<Progress> {
   requireOptions('each', { action }, { action: is.function })
   checkOptions('each', options, EACH_OPTIONS)
   const actionOn = (item: T): BulkAction => ({ size: 1, run: async () => Number((await action(item)) !== false) })
   async function* actions(): AsyncGenerator<BulkAction> {
-    const last: T[] = []
+    const stages: T[][] = []
     for await (const item of items) {
       options.signal?.throwIfAborted()
-      if (isLast(item)) last.push(item)
+      const stage = stageOf(item)
+      stages[stage] ??= []
+      if (stage > 0) stages[stage].push(item)
       else yield actionOn(item)
     }
-    for (const [i, item] of last.entries()) yield { ...actionOn(item), awaitsEarlier: i === 0 }
+    for (const later of Object.values(stages))
+      for (const [i, item] of later.entries()) yield { ...actionOn(item), awaitsEarlier: i === 0 }
   }
   return runActions(system, actions(), options)
 }

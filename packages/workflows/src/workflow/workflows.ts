@@ -257,7 +257,13 @@ export class Workflows<P extends WorkflowShape> {
     const isLimited = this.#host.settings.runConcurrency !== Number.POSITIVE_INFINITY
     const holdsSlot = ({ endedMs, waitsFor, group }: RunInfo): boolean =>
       endedMs === null && waitsFor === undefined && (isLimited || group !== undefined)
-    return each(this.#system, this.list(filter), ({ id }) => action(this.get(id)), options, holdsSlot)
+    return each(
+      this.#system,
+      this.list(filter),
+      ({ id }) => action(this.get(id)),
+      options,
+      (run) => Number(holdsSlot(run)),
+    )
   }
 
   /** Starts a run at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */
