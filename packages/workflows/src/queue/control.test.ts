@@ -220,3 +220,69 @@ slowTest('a clock that was ahead silences no schedule, whether a step or a resta
     t.deepEqual(started.sort(), ['cron', 'cron', 'interval', 'interval'])
   }
 })
+
+for (const action of ['purge', 'cancel'])
+  slowTest(`${action} of all jobs starts none of them (Q10)`, async (t) => {
+    const { runtime, jobs, done, sleep, addAll } = await start()
+    const started = []
+    await addAll(1, 'delayed', () => ({ id: 'a', group: 'g', delayMs: 60_000 }))
+    await addAll(5, 'behind', (i) => ({ id: `b${i}`, group: 'g' }))
+    await addAll(action === 'cancel' ? 10 : 0, 'plain', (i) => ({ id: `${i}` }))
+    jobs.work((text) => started.push(text) && sleep(60_000))
+    await runtime.advance(100)
+    started.length = 0
+    const slowly = { perSecond: 10 }
+    await done(action === 'purge' ? jobs.purge(slowly) : jobs.each({}, (job) => jobs.cancel(job), slowly))
+    await runtime.advance(100)
+
+    t.deepEqual(started, [])
+    t.like(await done(jobs.status()), { counts: { waiting: 0, delayed: 0, active: 0 } })
+  })
+
+slowTest(
+  'a due job keeps its place through a debounce, and through a postponement only with a pause (Q11)',
+  async (t) => {
+    const { runtime, jobs, done } = await start()
+    const started = []
+    await done(Promise.all(['old', 'yields', 'limited', 'last'].map((text, i) => jobs.add(text, { id: `0~${i}` }))))
+    for (const text of ['newer', 'newest']) await done(jobs.add(text, { id: '0~0', debounceMs: 200 }))
+    await runtime.advance(300)
+    jobs.work(async (text, { starts, postpone }) => {
+      started.push(text)
+      if (starts > 1) return
+      if (text === 'limited') await jobs.pause({ forMs: 100 })
+      if (text === 'limited' || text === 'yields') postpone(0)
+    })
+    await runtime.advance(500)
+
+    t.deepEqual(started, ['newest', 'yields', 'limited', 'limited', 'last', 'yields'])
+  },
+)
+
+slowTest('a pause holds a job that has reserved its start with the rate limit', async (t) => {
+  const { runtime, jobs, done, addAll, order } = await start({ rateLimit: { max: 1, perMs: 900 } })
+  await addAll(2, 'job', () => ({}))
+  const started = await order(2, 200)
+  await done(jobs.pause({ forMs: 3_000 }))
+  await runtime.advance(2_000)
+  t.is(started.length, 1)
+  await runtime.advance(2_000)
+  t.is(started.length, 2)
+})
+
+slowTest('the key of a client stays used for keepIdsMs after its job is deleted (Q2)', async (t) => {
+  const { runtime, jobs, done, sleep } = await start({ keepIdsMs: 2_000 })
+  const request = (id, fingerprint = 'same') => jobs.prepare('job', { id }, { fingerprint })()
+  const countNew = async () =>
+    (await done(Promise.all(range(150).map((i) => request(`0~${i}`))))).filter(({ isNew }) => isNew).length
+  await countNew()
+  jobs.work(() => sleep(60_000))
+  await runtime.advance(100)
+  await done(jobs.purge())
+  t.like(await done(Promise.all([jobs.cancel({ id: '0~0' }), request('0~0')])), [true, { isNew: false }])
+
+  t.is(await countNew(), 0)
+  await t.throwsAsync(done(request('0~1', 'other')), { code: 'IDEMPOTENCY_KEY_REUSED' })
+  await runtime.advance(3_500)
+  t.is(await countNew(), 150)
+})

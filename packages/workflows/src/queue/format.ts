@@ -52,6 +52,10 @@ interface Extras {
   readonly sinceMs?: number
   /** Present while its lease is parked: the `atMs` that it had as a ready job. */
   readonly readyMs?: number
+  /** The position in the index `ready` to which the job returns when it is due. */
+  readonly keptOrder?: number
+  /** The time at which it became blocked or delayed, for consoles. */
+  readonly heldMs?: number
   readonly cause?: SavedError
   readonly progress?: Uint8Array
   /** The reason for which a leased job is cancelled. It is deleted at the end of its lease. */
@@ -83,12 +87,20 @@ export type JobRow = readonly [
 ]
 
 /** A job without a payload, which is not saved yet. */
-export function newJob({ id, isNamed, group, priority, retries, sinceMs, request }: NewJob & Extras): StoredJob {
+export function newJob(added: NewJob & Extras): StoredJob {
+  const { id, isNamed, group, priority, retries, sinceMs, request, keptOrder } = added
   const job = jobOf([id, isNamed, group, priority, null, 0, null, 0, 0, 0, 0, 0, null])
   job.retries = retries ?? null
   if (sinceMs !== undefined) job.extras = { sinceMs }
   if (request !== undefined) job.extras = { ...job.extras, request }
+  if (keptOrder !== undefined) job.extras = { ...job.extras, keptOrder }
   return job
+}
+
+export function dropExtra(job: StoredJob, name: keyof Extras): void {
+  if (job.extras?.[name] === undefined) return
+  const { [name]: _, ...extras } = job.extras
+  job.extras = Object.keys(extras).length === 0 ? null : extras
 }
 
 export function rowOf(job: StoredJob): JobRow {
@@ -159,6 +171,12 @@ export interface State extends Totals {
   suspects: { readonly key: string; readonly name: string; readonly crashes: number; readonly atMs: number }[]
   isPaused?: boolean
   pausedUntilMs?: number
+  /** The start of the latest pause. The leases up to `lastToken` were granted before it. */
+  lastPause?: { readonly sinceMs: number; readonly lastToken: number }
+  /** The latest time at which a lease has ended with a request of its worker. */
+  workedMs?: number
+  /** When the first of the spent keys expires. Absent if there is none. */
+  spentExpiryMs?: number
 }
 
 export function newState(): State {

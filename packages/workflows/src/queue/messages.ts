@@ -4,7 +4,7 @@ import type { EntityContext } from '@troupe/data'
 import type { Backoff } from '../options.ts'
 import type { StoredSchedule } from '../schedule.ts'
 import type { SavedError } from '../thrown.ts'
-import type { QueueTotals } from '../views.ts'
+import type { JobWait, QueueOverview, QueueTotals } from '../views.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
 export const PARTITIONS = 8
@@ -84,10 +84,10 @@ export interface NewJob extends JobName {
   readonly claim?: Claim
 }
 
-/** The HTTP request of a job with an id. */
+/** The request of a client for a job with an id. */
 export interface JobRequest {
-  /** A job with the same id and another fingerprint is refused. */
-  readonly fingerprint: string
+  /** A job with the same id and another fingerprint is refused. Only HTTP requests have one. */
+  readonly fingerprint?: string
   /** Whether the typed client has made up the id. It is then kept as long as that client may repeat it, whatever `keepIdsMs` is. */
   readonly isAutomatic?: true
 }
@@ -122,7 +122,7 @@ export interface JobDetails<T> extends JobInfo {
 }
 
 /** `JobDetails` with encoded values. */
-export interface FoundJob extends JobInfo {
+export interface FoundJob extends JobInfo, JobWait {
   readonly payload: Uint8Array | null
   readonly cause?: SavedError
   readonly progress?: Uint8Array
@@ -245,9 +245,13 @@ export interface PartitionMessages {
   add: (jobs: readonly NewJob[]) => readonly (Added | readonly LeasedJob[])[]
   /** From a schedule or an outbox. It fails if the partition is full, and a durable message then becomes a dead letter. */
   addScheduled: (job: NewJob) => void
-  /** For the first partition. @returns the options from now on, and the different ones that they replace; null if there are none */
+  /**
+   * For the first partition. The `omitted` options keep their stored values, except on 0.2.0.
+   *
+   * @returns the options from now on, and the different ones that they replace; null if there are none
+   */
   declare: (
-    request: readonly [settings: Settings, mayCreate: boolean],
+    request: readonly [settings: Settings, mayCreate: boolean, omitted?: readonly string[]],
   ) => readonly [stored: StoredOptions, replaced: Settings | null] | null
   /** Stores options, unless the partition has newer ones. */
   adopt: (options: StoredOptions) => void
@@ -265,11 +269,11 @@ export interface PartitionMessages {
   pauseFor: (forMs: number) => void
   /** Removes those of the jobs that are waiting or delayed. @returns their number */
   purge: (jobs: readonly JobName[]) => number
-  /** With `inAnyGroup`, it returns the first job with that id. */
-  get: (job: JobName & { readonly inAnyGroup?: true }) => FoundJob | null
-  /** With `isSorted`, the jobs of a status come from its index. Such a listing may miss or repeat a job that changes meanwhile. */
+  /** With `inAnyGroup`, it returns the first job with that id. `withWait` adds the `JobWait`. */
+  get: (job: JobName & { readonly inAnyGroup?: true; readonly withWait?: true }) => FoundJob | null
+  /** With `isSorted`, the jobs of a status come from its index, each with its `JobWait`. Such a listing may miss or repeat a job that changes meanwhile. */
   list: (request: readonly [filter: JobFilter, from: Cursor | null, isSorted?: boolean]) => Page
-  status: () => QueueTotals
+  status: () => QueueOverview
   wake: () => void
 }
 
@@ -302,6 +306,11 @@ export function prefixOf(name: string): string {
 /** Whether `purge` removes a job. */
 export function isBacklog({ status }: JobInfo): boolean {
   return status === 'waiting' || status === 'delayed'
+}
+
+/** Whether a job that has not started keeps the later ones of its group waiting. */
+export function holdsGroup(job: JobInfo): boolean {
+  return job.group !== null && job.atMs !== null && isBacklog(job)
 }
 
 /** Names a job in reports. */

@@ -3,17 +3,21 @@ import { copyState } from '@troupe/core/internal'
 import type { EntityRef } from '@troupe/data'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import { isText } from '../options.ts'
+import type { JobWait } from '../views.ts'
 import {
   type Cursor,
+  isBacklog,
   JOB_STATUSES,
   type JobFilter,
   type JobInfo,
   type JobName,
   PARTITION_KEYS,
   type Page,
+  partitionOf,
   type QueueMessages,
 } from './messages.ts'
 import type { Queue } from './queue.ts'
+import { askStatuses, overviewOf } from './status.ts'
 import type { LocalQueue } from './worker.ts'
 
 export const JOB_FILTER: Readonly<Record<keyof JobFilter, OptionCheck>> = {
@@ -37,13 +41,21 @@ export function queuePart<T>(queue: Queue<T>, { system, entities }: LocalQueue):
         const job = await queue.get(group === undefined ? id : { id, group })
         if (job === null) return null
         const shown = (value: unknown): unknown => (value === undefined ? value : copyState(value, {}, system.clock))
-        return { ...job, payload: shown(job.payload), progress: shown(job.progress), result: shown(job.result) }
+        const wait = isBacklog(job) && (await waitOf(partitions[partitionOf(job)]!, job))
+        return {
+          ...job,
+          ...wait,
+          payload: shown(job.payload),
+          progress: shown(job.progress),
+          result: shown(job.result),
+        }
       }
       if (show === 'jobs') {
         const filter = filterOf<JobFilter>(query, ['status', 'group', 'sinceMs', 'untilMs', 'error'])
         if (filter.status === undefined) return firstOf(queue.list(filter), query.limit)
         return sortedJobs(partitions, filter, Number(query.skip ?? 0), Number(query.limit ?? SHOWN))
       }
+      if (show === 'overview') return overviewOf(await askStatuses(entities, { timeoutMs }))
       if (show !== 'causes') return queue.status({ timeoutMs })
       return (await Promise.all(partitions.map((one) => one.ask('causes', undefined, { timeoutMs })))).flat()
     },
@@ -61,6 +73,11 @@ export function queuePart<T>(queue: Queue<T>, { system, entities }: LocalQueue):
       return queue.each(requireFilter(filter), perform, options)
     },
   }
+}
+
+async function waitOf(partition: EntityRef<QueueMessages>, { id, group }: JobName): Promise<JobWait> {
+  const found = await partition.ask('get', { id, group, withWait: true })
+  return { heldSinceMs: found?.heldSinceMs, heldBy: found?.heldBy }
 }
 
 /** A page of the jobs with one status. Waiting and delayed jobs come in the order of their starts, and others the newest first. */

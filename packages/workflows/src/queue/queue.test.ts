@@ -512,6 +512,26 @@ slowTest('different options replace the stored ones everywhere, and both process
   t.regex(reports()[1], /"attempts" is 1 here, and 2 in the store\): another process has replaced/)
 })
 
+slowTest('a script keeps the options that it omits, and a worker resets all of them but keepMs', async (t) => {
+  const byNode = { a: { attempts: 5, keepMs: DAY_MS, maxPartitionJobs: 1 } }
+  const { add, work, ran, call, world, during, log } = await start({}, { byNode })
+  work(() => 'kept')
+  const [job] = await add(['first'])
+  await ran()
+  byNode.a = { attempts: 5 }
+  await during(world.stop('a').then(() => world.boot('a')))
+  const later = ['later', { group: 'g', delayMs: DAY_MS }]
+  await add(later)
+  await ran(2_000)
+  await t.throwsAsync(add(later), { code: 'JOB_QUEUE_FULL' })
+  t.regex(log.join('\n'), /"keepMs" is the default here.*has omitted them/)
+
+  work()
+  await ran(2_000)
+  await add(later)
+  t.is(await call('result', job), 'kept')
+})
+
 async function privateQueue(role) {
   const runtime = manualRuntime()
   const log = []

@@ -44,13 +44,13 @@ import {
   type DeadJob,
   type Ending,
   type FoundJob,
+  holdsGroup,
   isBacklog,
   type JobDetails,
   type JobFilter,
   type JobInfo,
   type JobName,
   type JobRequest,
-  KEPT_FAILURES,
   keyOf,
   MAX_PRIORITY,
   type NewJob,
@@ -67,11 +67,12 @@ import { JOB_FILTER, queuePart } from './operations.ts'
 import type { PartitionHost } from './partition/partition.ts'
 import { queueEntity } from './queue-entity.ts'
 import { SharedOptions } from './shared-options.ts'
+import { askStatuses, totalsOf } from './status.ts'
 import type { FullWorkContext } from './work-context.ts'
 import { type LocalQueue, Worker, type WorkOptions } from './worker.ts'
 
 /**
- * The queue stores its own options: those of the process that last passed any apply everywhere, and a difference is logged.
+ * The queue stores its own options: the value that a process has last passed applies everywhere, and a difference is logged.
  *
  * Use the same options of `entities` on all nodes, except `disk` and `runsEntities`. A large queue gets 8 shards by default, one for each
  * partition.
@@ -197,7 +198,9 @@ function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queu
   const host: PartitionHost = { system, suspects: new Set(), onAdd: () => shared.use() }
   const partitions = entities(system, queueEntity(settings, host), storage)
   const shared = new SharedOptions(system, settings, partitions)
-  if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined)) shared.open()
+  const names = Object.keys(OWN_OPTIONS) as (keyof QueueOptions)[]
+  const omitted = names.filter((option) => options[option] === undefined)
+  if (omitted.length < names.length) shared.open(omitted)
   const joined = new Queue<T>(system, shared, partitions, host)
   system.extension(joinedQueues).set(name, joined)
   return joined
@@ -248,6 +251,7 @@ export class Queue<T> {
       workers: workers.size,
       attempts: { ...attempts },
       suspects: [...suspects].flatMap((list) => list()),
+      isRateLimited: [...workers].some((worker) => worker.isRateLimited),
     })
     system
       .extension(statusParts)
@@ -271,7 +275,7 @@ export class Queue<T> {
   prepare(payload: T, options: AddOptions, request: JobRequest | null): () => ReturnType<Queue<T>['add']> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf('add', payload, options)
-    return () => this.#add(request === null ? job : { ...job, request })
+    return () => this.#add(job.isNamed ? { ...job, request: request ?? {} } : job)
   }
 
   async #add(job: NewJob): ReturnType<Queue<T>['add']> {
@@ -476,7 +480,9 @@ export class Queue<T> {
    * ```
    */
   each(filter: JobFilter, action: (job: JobInfo) => unknown, options?: EachOptions): Promise<Progress> {
-    return each(this.#local.system, this.list(filter), action, options)
+    // A deletion frees the job's group, and that of an active job also a worker. The jobs that wait for those come first.
+    const stageOf = (job: JobInfo): number => (job.status === 'active' ? 2 : Number(holdsGroup(job)))
+    return each(this.#local.system, this.list(filter), action, options, stageOf)
   }
 
   /** Removes all waiting and delayed jobs, by default 5,000 a second. Pause the queue first, or its workers may still take some. */
@@ -494,15 +500,23 @@ export class Queue<T> {
   /** @param size the maximum number of jobs in each */
   async *#removals(size: number, spared: ReadonlySet<string>): AsyncGenerator<BulkAction> {
     const timeoutMs = this.#timeoutMs
-    for (const lane of this.#lanes)
-      for await (const page of lane.pages({})) {
-        const backlog = page.jobs.filter(isBacklog)
-        while (backlog.length > 0) {
-          const some = backlog.splice(0, size).map(({ id, group }) => ({ id, group }))
-          const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
-          yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
-        }
+    function* removalsOf(lane: Lane, jobs: readonly JobName[]): Generator<BulkAction> {
+      for (let start = 0; start < jobs.length; start += size) {
+        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group }))
+        const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
+        yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
       }
+    }
+    for (const lane of this.#lanes) {
+      // The removal of these jobs would start the next ones of their groups.
+      const last: JobName[] = []
+      for await (const { jobs } of lane.pages({})) {
+        const others = jobs.filter((job) => isBacklog(job) && !holdsGroup(job))
+        last.push(...jobs.filter(holdsGroup))
+        yield* removalsOf(lane, others)
+      }
+      yield* removalsOf(lane, last)
+    }
   }
 
   /**
@@ -574,17 +588,7 @@ export class Queue<T> {
 
   /** The counts, the oldest job and the latest failures of the whole queue. */
   async status(options?: AskOptions): Promise<QueueStatus> {
-    const { entities } = this.#local
-    const all = await Promise.all(PARTITION_KEYS.map((key) => entities.get(key).ask('status', undefined, options)))
-    const counts = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
-    for (const status of Object.keys(counts) as (keyof typeof counts)[])
-      for (const one of all) counts[status] += one.counts[status]
-    const [oldest = null] = all.flatMap(({ oldest }) => oldest ?? []).sort((a, b) => b.waitedMs - a.waitedMs)
-    const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
-    const isPaused = all.some((one) => one.isPaused)
-    const pausedUntilMs = Math.max(...all.map((one) => one.pausedUntilMs ?? 0))
-    const pause = { ...(isPaused && { isPaused }), ...(pausedUntilMs > 0 && { pausedUntilMs }) }
-    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...pause }
+    return totalsOf(await askStatuses(this.#local.entities, options))
   }
 }
 

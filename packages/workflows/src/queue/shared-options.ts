@@ -23,6 +23,10 @@ export class SharedOptions {
    * - `declaring`, `retrying`: it is saving them. Workers wait for the first try.
    */
   #phase: 'following' | 'pending' | 'declaring' | 'retrying' | 'declared' = 'following'
+  /** The options that keep their stored values. */
+  #omitted: readonly string[] = []
+  /** The options that the first partition has stored at the request of this process. */
+  #declared: Settings | null = null
 
   constructor(system: ActorSystem, own: Settings, entities: Entities<QueueMessages>) {
     this.#system = system
@@ -40,10 +44,24 @@ export class SharedOptions {
     return this.#phase === 'pending' || this.#phase === 'declaring'
   }
 
-  /** Called if the process has passed options. They replace any stored ones immediately. */
-  open(): void {
+  /** Called if the process has passed options. They replace the stored ones immediately. @param omitted the names of the others */
+  open(omitted: readonly string[]): void {
+    this.#omitted = omitted
     this.#phase = 'pending'
     void this.#declare(false)
+  }
+
+  /** Called when the process starts a worker. It is then no script, and a deployment must be able to drop an option. */
+  resetOmitted(): void {
+    // The default of `keepMs` would erase all results.
+    this.#omitted = this.#omitted.filter((name) => name === 'keepMs')
+    if (this.#phase !== 'declared' || this.#isComplete(this.#declared!)) return
+    this.#phase = 'pending'
+    this.use()
+  }
+
+  #isComplete(declared: Settings): boolean {
+    return differencesOf(merged(this.#own, declared, this.#omitted), declared).length === 0
   }
 
   /** Called when the queue has a job, or is about to get one. */
@@ -56,11 +74,17 @@ export class SharedOptions {
 
   async #declare(mayCreate: boolean): Promise<void> {
     const [first, ...others] = PARTITION_KEYS.map((key) => this.#entities.get(key))
-    const declared = await this.#retried(() => first!.ask('declare', [this.#own, mayCreate]))
+    const declared = await this.#retried(() => first!.ask('declare', [this.#own, mayCreate, this.#omitted]))
     if (declared === null) return
     const [stored, replaced] = declared
+    if (replaced !== null)
+      this.#report(replaced, 'this process has replaced the stored options with its own', stored.settings)
+    // A worker has started meanwhile.
+    if (!this.#isComplete(stored.settings)) return this.#declare(true)
+    if (this.#declared === null)
+      this.#report(stored.settings, 'this process has omitted them, so the stored ones apply')
+    this.#declared = stored.settings
     this.#phase = 'declared'
-    if (replaced !== null) this.#report(replaced, 'this process has replaced the stored options with its own')
     this.learn(stored)
     this.onChange()
     await Promise.all(others.map((partition) => this.#retried(() => partition.ask('adopt', stored))))
@@ -71,14 +95,14 @@ export class SharedOptions {
     if (stored.version <= (this.stored?.version ?? 0)) return
     this.stored = stored
     if (this.#phase === 'declared')
-      this.#report(stored.settings, 'another process has replaced the options of this one')
+      this.#report(stored.settings, 'another process has replaced the options of this one', this.#declared!)
     if (this.#phase === 'following')
       this.#report(stored.settings, 'this process has opened it without options, so the stored ones apply')
     this.onChange()
   }
 
-  #report(other: Settings, effect: string): void {
-    const differences = differencesOf(this.#own, other)
+  #report(other: Settings, effect: string, own: Settings = this.#own): void {
+    const differences = differencesOf(own, other)
     if (differences.length === 0) return
     const what = `queue "${other.name}" has different options (${differences.join('; ')})`
     this.#system.log.warn(`${what}: ${effect}; pass the same options in all processes`)
@@ -100,6 +124,11 @@ export class SharedOptions {
       isExpected: (error) => error instanceof AskError && error.reason === 'timeout',
     })
   }
+}
+
+/** The settings of a process, with the stored values of the options that it has omitted. */
+export function merged(own: Settings, stored: Settings, omitted: readonly string[]): Settings {
+  return { ...own, ...Object.fromEntries(Object.entries(stored).filter(([name]) => omitted.includes(name))) }
 }
 
 /** Describes each option in which two settings differ. */

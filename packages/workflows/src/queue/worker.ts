@@ -161,6 +161,7 @@ export class Worker {
     }
     this.#links = new Set(PARTITION_KEYS.map((key) => new Link(host, queue.entities.get(key))))
     queue.workers.add(this)
+    queue.options.resetOmitted()
     if (store(queue.system).isRehearsal) void this.stop()
     for (const link of this.#links) this.#follow(link)
     this.#dispatchSoon()
@@ -223,6 +224,11 @@ export class Worker {
     for (const link of this.#links) this.#expire(link, 'its node has stopped')
   }
 
+  /** @internal */
+  get isRateLimited(): boolean {
+    return this.#queue.options.settings.rateLimit !== null && (this.#pause !== null || this.#unstarted.size > 0)
+  }
+
   /** Sends changed options to the partitions that may lack them. @internal */
   shareOptions(): void {
     for (const link of this.#links) link.shareOptions()
@@ -262,11 +268,19 @@ export class Worker {
     if (this.#stopping !== null) return
     const following = link.ref.follow('next').subscribe({
       next: (next) => {
-        if (link.hear(nextOf(next))) for (const run of this.#prefetched) this.#putBack(run)
+        if (link.hear(nextOf(next))) this.#recall(link)
       },
       error: (error) => this.#retry('follow a partition', error, () => this.#follow(link)),
     })
     this.#following.set(link, following)
+  }
+
+  /** Returns jobs that have not started, after a cancellation or a pause. */
+  #recall(link: Link): void {
+    for (const run of this.#prefetched) this.#putBack(run)
+    // A partition that offers jobs is not paused, so its reserved starts need not be wasted.
+    if (!this.isRateLimited || link.priority !== NO_JOB) return
+    for (const run of this.#unstarted) if (run.link === link) this.#putBack(run)
   }
 
   #retry(what: string, error: unknown, next: () => void): void {

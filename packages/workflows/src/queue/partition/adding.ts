@@ -13,26 +13,31 @@ export async function add(parts: Parts, added: readonly NewJob[]): Promise<reado
   return results
 }
 
-/** Whether the id belongs to a cancelled job that still has its lease. Such an id is free. */
+/** Whether the id belongs to a cancelled job that still has its lease. Such an id is free, except for a repeated request. */
 function isVacated({ leases }: Parts, job: NewJob): boolean {
   const leased = leases.of(keyOf(job))?.job
+  if (job.request !== undefined && leased?.extras?.request !== undefined) return false
   return leased?.extras?.cancelled !== undefined && !leased.isReplaced
 }
 
 async function addNew(parts: Parts, added: readonly NewJob[]): Promise<readonly Added[]> {
-  const { jobs, history } = parts
+  const { jobs, history, spentKeys } = parts
   /** The keys that are taken, each with the fingerprint of its request. */
   const keys = new Map<string, string | undefined>()
   const rooms = new Map<string | null, number>()
   const named = added.filter(({ isNamed }) => isNamed).map(keyOf)
+  const requested = added.filter(({ request }) => request !== undefined).map(keyOf)
+  const spent = new Map<string, string | undefined>()
   const groups = new Set(added.flatMap(({ group }) => group ?? []))
   await Promise.all([
     ...named.map((key) => jobs.get(key).then((known) => known && keys.set(key, known.extras?.request?.fingerprint))),
+    ...requested.map((key) => spentKeys.get(key).then((known) => known && spent.set(key, known.fingerprint))),
     ...[...groups].map(async (group) => rooms.set(group, await jobs.roomIn(group, parts.groupConcurrency))),
   ])
   const results = added.map((job): Added => {
     const fingerprint = job.request?.fingerprint
-    if (keys.has(keyOf(job))) return areDifferent(keys.get(keyOf(job)), fingerprint) ? 'reused' : 'duplicate'
+    const taken = job.request !== undefined && spent.has(keyOf(job)) ? spent : keys
+    if (taken.has(keyOf(job))) return areDifferent(taken.get(keyOf(job)), fingerprint) ? 'reused' : 'duplicate'
     const limits = exceededLimits(parts, 1, job.payload.length)
     if (limits !== null) return limits
     const room = rooms.get(job.group) ?? Number.POSITIVE_INFINITY
@@ -65,13 +70,21 @@ async function replace(parts: Parts, job: NewJob): Promise<Added> {
   }
   const sinceMs = old !== undefined && isUnstarted(old) ? old.extras?.sinceMs : undefined
   const isOverdue = sinceMs !== undefined && sinceMs + (job.maxWaitMs ?? Infinity) <= parts.ctx.clock.wall()
-  // At the end of a backlog, a job that is replaced often would never start.
   if (isOverdue && old?.phase !== 'delayed' && old?.priority === job.priority) jobs.overwrite(old, job)
   else {
+    const keptOrder = old?.priority === job.priority ? inheritedOrder(parts, old) : undefined
     if (old !== undefined) await parts.remove([old])
-    jobs.add(arrivalOf(parts, job, sinceMs), await parts.isFull(job.group))
+    const arrival = { ...arrivalOf(parts, job, sinceMs), ...(keptOrder !== undefined && { keptOrder }) }
+    jobs.add(arrival, await parts.isFull(job.group))
   }
   return 'new'
+}
+
+/** The position of a job that has been due. At the end of a backlog, a job that is replaced often would never start. */
+function inheritedOrder({ groupConcurrency }: Parts, old: StoredJob): number | undefined {
+  // The replacement must not pass the other ready jobs of its group.
+  if (old.group !== null && groupConcurrency > 1) return undefined
+  return old.phase === 'ready' ? old.order : old.extras?.keptOrder
 }
 
 function isUnstarted({ phase, failures, stalls, otherStarts }: StoredJob): boolean {

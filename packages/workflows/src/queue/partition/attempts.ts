@@ -1,5 +1,5 @@
 // The start and the end of attempts: a partition leases jobs to workers, and applies their outcomes.
-import { crashed, holdMs, isPoison, isSuspect, REMEMBERED_MS } from '@troupe/data/internal'
+import { crashed, holdMs, isPoison, isSuspect } from '@troupe/data/internal'
 import { retryDelayMs } from '../../options.ts'
 import type { SavedError } from '../../thrown.ts'
 import { type Outcome, outcomeOf, type StoredJob, suspectsOf } from '../format.ts'
@@ -14,7 +14,6 @@ import {
   NO_JOB,
   titleOf,
 } from '../messages.ts'
-import { roundedUp } from './history.ts'
 import type { Holder, Lease } from './leases.ts'
 import type { Parts } from './parts.ts'
 
@@ -36,7 +35,10 @@ export async function exchange(
   })
   const unknown = new Set(held)
   const ended = leases.filter(({ token }) => !unknown.delete(token))
-  if (ended.length > 0) await end(parts, holder, ended, request.outcomes.map(outcomeOf))
+  if (ended.length > 0) {
+    parts.state.workedMs = parts.ctx.clock.wall()
+    await end(parts, holder, ended, request.outcomes.map(outcomeOf))
+  }
   holder.suspects = suspectsOf(request.trial)
   const jobs = await take(parts, holder, wanted, priority)
   parts.leases.renew(holder)
@@ -155,18 +157,22 @@ function settle(parts: Parts, job: StoredJob, outcome: Outcome | undefined, wasA
   if (outcome.kind === 'stalled') return void stall(parts, job, wasAlone)
   // The attempt has ended without a crash, so the job is no longer a suspect.
   forgetStalls(job)
-  if (outcome.kind === 'completed') complete(parts, job)
-  else if (outcome.kind === 'failed') fail(parts, job, outcome)
+  if (outcome.kind === 'completed') return void complete(parts, job)
+  // Without a pause the job goes last, or jobs that keep postponing themselves would starve all others.
+  const hasMetPause = outcome.token <= (parts.state.lastPause?.lastToken ?? 0)
+  if (hasMetPause) job.extras = { ...job.extras, keptOrder: job.order }
+  if (outcome.kind === 'failed') fail(parts, job, outcome)
   else postpone(parts, job, outcome.delayMs)
 }
 
-function complete({ ctx, state, jobs, settings }: Parts, job: StoredJob): void {
+function complete(parts: Parts, job: StoredJob): void {
+  const { state, jobs } = parts
   state.completed++
   const request = job.extras?.request
   job.extras = request === undefined ? null : { request }
-  const keepIdMs = request?.isAutomatic ? REMEMBERED_MS : settings.keepIdsMs
-  if (!job.isNamed || keepIdMs === 0) jobs.delete(job)
-  else jobs.move(job, 'completed', roundedUp(ctx.clock.wall() + keepIdMs))
+  const expiryMs = parts.idExpiryOf(job)
+  if (expiryMs === null) jobs.delete(job)
+  else jobs.move(job, 'completed', expiryMs)
   jobs.leaveGroup(job)
 }
 

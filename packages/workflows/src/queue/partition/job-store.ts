@@ -1,10 +1,10 @@
 import type { EntityRows } from '@troupe/data'
 import { assert } from '../errors.ts'
-import { type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'
+import { dropExtra, type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'
 import { BATCH_BYTES, keyOf, MAX_PRIORITY, type NewJob, NO_JOB, prefixOf, type QueueContext } from '../messages.ts'
 
-/** A job with the time at which the first of the jobs that it replaces was added, if it has `maxWaitMs`. */
-export type Arrival = NewJob & { readonly sinceMs?: number }
+/** A job with the fields that it inherits from the jobs that it replaces. */
+export type Arrival = NewJob & Pick<NonNullable<StoredJob['extras']>, 'sinceMs' | 'keptOrder'>
 
 /** A job that waits for the end of a lease, with the position that it has had in its group since it was saved. */
 type Replacement = Arrival & { readonly turn: number }
@@ -69,6 +69,10 @@ export class JobStore {
 
   async payloadOf(job: StoredJob): Promise<Uint8Array> {
     return job.payload ?? (await this.#payloads.get(keyOf(job)))!
+  }
+
+  async firstOf(group: string): Promise<StoredJob | undefined> {
+    return (await this.#load(await this.#groups.list({ prefix: prefixOf(group), limit: 1 })))[0]
   }
 
   /** The number of further jobs that a group can take without blocking them. */
@@ -148,12 +152,14 @@ export class JobStore {
     this.move(job, atMs > nowMs ? 'delayed' : 'ready', Math.max(atMs, nowMs))
   }
 
-  /** Saves a job at the end of a phase. */
+  /** Saves a job at the end of a phase, unless it has kept its position there. */
   move(job: StoredJob, phase: Phase, atMs: number): void {
     this.#leave(job)
     job.phase = phase
     job.atMs = atMs
-    job.order = ++this.#totals.lastNumber
+    job.order = (phase === 'ready' ? job.extras?.keptOrder : undefined) ?? ++this.#totals.lastNumber
+    if (phase === 'blocked' || phase === 'delayed') job.extras = { ...job.extras, heldMs: this.#ctx.clock.wall() }
+    else dropExtra(job, 'keptOrder')
     this.#totals.counts[phase]++
     if (phase === 'completed') this.#dropPayload(job)
     if (phase === 'delayed' || phase === 'completed') {
@@ -352,9 +358,8 @@ export class JobStore {
     this.#totals.counts[job.phase]--
     if (job.phase === 'delayed' || job.phase === 'completed') this.#timers.delete(timerOf(job))
     else if (job.phase === 'dead') this.#dead.delete(job.order)
-    if (job.extras?.readyMs === undefined) return
-    const { readyMs: _, ...extras } = job.extras
-    job.extras = extras
+    dropExtra(job, 'readyMs')
+    dropExtra(job, 'heldMs')
   }
 
   #putPayload(job: StoredJob, payload: Uint8Array): void {
@@ -390,7 +395,7 @@ function timerOf({ atMs, order }: StoredJob): string {
   return `${padded(Math.ceil(atMs))}:${padded(order)}`
 }
 
-function padded(number: number): string {
+export function padded(number: number): string {
   return String(number).padStart(16, '0')
 }
 

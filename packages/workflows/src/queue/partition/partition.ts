@@ -18,7 +18,7 @@ import {
   type Settings,
   type StoredOptions,
 } from '../messages.ts'
-import { differencesOf } from '../shared-options.ts'
+import { differencesOf, merged } from '../shared-options.ts'
 import { add } from './adding.ts'
 import { claim, exchange, expireLeases } from './attempts.ts'
 import { Parts } from './parts.ts'
@@ -59,7 +59,7 @@ export class Partition {
         const [added] = await this.#change(() => this.#add([job]))
         return typeof added === 'object' && 'name' in added ? ctx.replyError(new JobQueueFullError(added)) : undefined
       },
-      declare: finishing(([own, mayCreate]) => this.#declare(own, mayCreate)),
+      declare: finishing(([own, mayCreate, omitted = []]) => this.#declare(own, mayCreate, omitted)),
       adopt: finishing((options) => this.#adopt(options)),
       exchange: finishing((request) => this.#change(() => this.#exchange(request))),
       wake: finishing(() => this.#change(() => this.#wake())),
@@ -91,6 +91,7 @@ export class Partition {
     const answer = await handler()
     leases.save()
     if (state.pausedUntilMs !== undefined) jobs.wakeAt(state.pausedUntilMs)
+    if (state.spentExpiryMs !== undefined) jobs.wakeAt(state.spentExpiryMs)
     const next = nextOf(state.next)
     const priority = this.#nextPriority
     if (priority !== next.priority) state.next = nextTuple({ ...next, priority, changes: next.changes + 1 })
@@ -102,12 +103,13 @@ export class Partition {
     return leases.room > 0 && !isPaused ? state.priority : NO_JOB
   }
 
-  #declare(own: Settings, mayCreate: boolean): Answer<'declare'> {
+  #declare(own: Settings, mayCreate: boolean, omitted: readonly string[]): Answer<'declare'> {
     const { state } = this.#parts
     const { options } = state
     if (options === null && !mayCreate) return null
-    if (options !== null && differencesOf(own, options.settings).length === 0) return [options, null]
-    this.#adopt({ version: (options?.version ?? 0) + 1, settings: own })
+    const settings = options === null ? own : merged(own, options.settings, omitted)
+    if (options !== null && differencesOf(settings, options.settings).length === 0) return [options, null]
+    this.#adopt({ version: (options?.version ?? 0) + 1, settings })
     return [state.options!, options?.settings ?? null]
   }
 
@@ -140,7 +142,7 @@ export class Partition {
 
   /** The alarm. Each part sets it again for its next deadline. */
   async #wake(): Promise<void> {
-    const { ctx, state, jobs, leases, failures, history } = this.#parts
+    const { ctx, state, jobs, leases, failures, history, spentKeys } = this.#parts
     state.wakeMs = Number.POSITIVE_INFINITY
     if (state.pausedUntilMs !== undefined && state.pausedUntilMs <= ctx.clock.wall()) delete state.pausedUntilMs
     await expireLeases(this.#parts)
@@ -152,6 +154,7 @@ export class Partition {
     }
     await failures.expire()
     await history.expire()
+    await spentKeys.expire()
   }
 
   async #retry(key: string): Promise<boolean> {
@@ -218,15 +221,22 @@ export class Partition {
 
   #pause(isPaused: boolean): void {
     const { state } = this.#parts
-    if (isPaused && !this.#parts.isPaused) this.#recall()
+    if (isPaused) this.#beginPause()
     state.isPaused = isPaused
     if (!isPaused) delete state.pausedUntilMs
   }
 
   #pauseFor(forMs: number): void {
     const { ctx, state } = this.#parts
-    if (!this.#parts.isPaused) this.#recall()
+    this.#beginPause()
     state.pausedUntilMs = Math.max(state.pausedUntilMs ?? 0, ctx.clock.wall() + forMs)
+  }
+
+  #beginPause(): void {
+    const { ctx, state, isPaused } = this.#parts
+    if (isPaused) return
+    state.lastPause = { sinceMs: ctx.clock.wall(), lastToken: state.lastNumber }
+    this.#recall()
   }
 
   /** @param hasKeepMs whether the caller's options have it. They may not have reached this partition yet */

@@ -1,9 +1,11 @@
+import { REMEMBERED_MS } from '@troupe/data/internal'
 import { newState, type State, type StoredJob } from '../format.ts'
-import type { QueueContext, Settings } from '../messages.ts'
+import { keyOf, type QueueContext, type Settings } from '../messages.ts'
 import { Failures } from './failures.ts'
-import { History } from './history.ts'
+import { History, roundedUp } from './history.ts'
 import { JobStore } from './job-store.ts'
 import { Leases } from './leases.ts'
+import { SpentKeys } from './spent-keys.ts'
 
 /** The data of one partition, which all its operations share. */
 export class Parts {
@@ -13,6 +15,7 @@ export class Parts {
   readonly leases: Leases
   readonly failures: Failures
   readonly history: History
+  readonly spentKeys: SpentKeys
   readonly #local: Settings
 
   /** @param local the options of the partition's node */
@@ -24,6 +27,7 @@ export class Parts {
     this.leases = new Leases(ctx, this.state, this.jobs)
     this.failures = new Failures(ctx, this.state, this.jobs)
     this.history = new History(ctx, this.state, this.jobs, () => this.settings)
+    this.spentKeys = new SpentKeys(ctx, this.state)
   }
 
   get settings(): Settings {
@@ -45,6 +49,13 @@ export class Parts {
     return group !== null && (await this.jobs.roomIn(group, this.groupConcurrency)) === 0
   }
 
+  /** The time until which the id of a job that ends now prevents duplicates; null if it prevents none. */
+  idExpiryOf(job: StoredJob): number | null {
+    if (job.phase === 'completed') return job.atMs
+    const keepMs = job.extras?.request?.isAutomatic ? REMEMBERED_MS : this.settings.keepIdsMs
+    return job.isNamed && keepMs > 0 ? roundedUp(this.ctx.clock.wall() + keepMs) : null
+  }
+
   /** Deletes jobs that are not leased, with their failed attempts, and lets their groups continue. */
   async remove(removed: readonly StoredJob[]): Promise<void> {
     for (const job of removed) this.drop(job)
@@ -54,6 +65,9 @@ export class Parts {
 
   /** Deletes a job that is not leased. Unblock its group afterwards. */
   drop(job: StoredJob): void {
+    const request = job.extras?.request
+    const expiryMs = this.idExpiryOf(job)
+    if (request !== undefined && expiryMs !== null) this.spentKeys.add(keyOf(job), request, expiryMs)
     if (job.phase === 'ready') this.jobs.withdraw(job)
     this.failures.clearSuspect(job)
     this.jobs.delete(job)

@@ -1,5 +1,5 @@
 // The queries of a partition.
-import type { QueueTotals } from '../../views.ts'
+import type { JobWait, QueueOverview, QueueTotals } from '../../views.ts'
 import type { StoredJob } from '../format.ts'
 import {
   type Cursor,
@@ -24,7 +24,8 @@ export async function get(parts: Parts, name: Parameters<PartitionMessages['get'
   if (job.phase === 'completed') return (await history.get(keyOf(job))) ?? { ...infoOf(parts, job), payload: null }
   const { cause, progress } = job.extras ?? {}
   const payload = await jobs.payloadOf(job)
-  return { ...infoOf(parts, job), payload, ...(cause && { cause }), ...(progress && { progress }) }
+  const wait = name.withWait && (await waitOf(parts, job))
+  return { ...infoOf(parts, job), ...wait, payload, ...(cause && { cause }), ...(progress && { progress }) }
 }
 
 /** The matching jobs of one page. */
@@ -35,7 +36,24 @@ export async function list(parts: Parts, filter: JobFilter, from: Cursor | null,
   }
   const { jobs, next } = await examined(parts, filter, from ?? undefined, isSorted)
   const found = jobs.map((job) => ({ job, info: infoOf(parts, job) })).filter(({ info }) => matches(info, filter))
-  return { jobs: found.map(({ info }) => info), places: found.map(({ job }) => job.extras?.place ?? job.turn), next }
+  const places = found.map(({ job }) => job.extras?.place ?? job.turn)
+  if (!isSorted) return { jobs: found.map(({ info }) => info), places, next }
+  const firsts: Firsts = new Map()
+  const explained = found.map(async ({ job, info }) => ({ ...info, ...(await waitOf(parts, job, firsts)) }))
+  return { jobs: await Promise.all(explained), places, next }
+}
+
+/** The first job of each group that a query has read. */
+type Firsts = Map<string, Promise<StoredJob | undefined>>
+
+async function waitOf(parts: Parts, job: StoredJob, firsts: Firsts = new Map()): Promise<JobWait> {
+  const { group, phase, extras } = job
+  const isHeld = phase === 'blocked' || phase === 'delayed'
+  const since = isHeld && extras?.heldMs !== undefined ? { heldSinceMs: extras.heldMs } : {}
+  if (phase !== 'blocked' || group === null) return since
+  if (!firsts.has(group)) firsts.set(group, parts.jobs.firstOf(group))
+  const { id, status } = infoOf(parts, (await firsts.get(group))!)
+  return { ...since, heldBy: { id, status } }
 }
 
 /** Dead letters and active jobs always come from their indexes, so that a backlog does not slow their listing. */
@@ -86,18 +104,23 @@ export async function causes({ jobs }: Parts): Promise<QueueTotals['failures']> 
   return latest.map(({ id, group, error, atMs }) => ({ id, group, error: error!, atMs, isDead: true }))
 }
 
-export async function status({ ctx, state, jobs, leases, failures }: Parts): Promise<QueueTotals> {
+export async function status({ ctx, state, jobs, leases, failures, settings }: Parts): Promise<QueueOverview> {
   const { blocked, ready, delayed, dead } = state.counts
   const { size: active, parked } = leases
   const waiting = blocked + ready - (active - parked)
   const [oldest, latest] = await Promise.all([jobs.oldest(), failures.latest()])
+  const [lastDead] = dead === 0 ? [] : await jobs.deadBefore(undefined, 1)
   const nowMs = ctx.clock.wall()
-  const { isPaused, pausedUntilMs = 0 } = state
+  const { isPaused, pausedUntilMs = 0, lastPause, workedMs } = state
   return {
     counts: { waiting, delayed: delayed - parked, active, dead, completed: state.completed },
     oldest: oldest === undefined ? null : { id: oldest.id, waitedMs: Math.max(0, nowMs - oldest.atMs) },
     failures: latest,
     ...(isPaused && { isPaused }),
     ...(pausedUntilMs > nowMs && { pausedUntilMs }),
+    pausedSinceMs: isPaused || pausedUntilMs > nowMs ? lastPause?.sinceMs : undefined,
+    idleMs: workedMs === undefined ? undefined : nowMs - workedMs,
+    rateLimit: settings.rateLimit ?? undefined,
+    latestDead: lastDead && { id: lastDead.id, error: lastDead.error!, ageMs: nowMs - lastDead.atMs },
   }
 }
