@@ -72,7 +72,9 @@ export function countReplicasOf(spare: SimulatedNode): void {
 
 /** The verdict on a node; null if it gives none. */
 export function verdictOn(cluster: SimulatedCluster, system: ActorSystem): Promise<readonly Fault[] | null> {
-  return Promise.race([faultsOf(system).catch(() => null), cluster.sleep(ANSWER_MS).then(() => null)])
+  // The dead letters of poison stay until an operator acts, and their warning must not stand in for that of a failing store.
+  const faults = faultsOf(system).then((all) => all.filter(({ kind }) => kind !== 'dead-letters'))
+  return Promise.race([faults.catch(() => null), cluster.sleep(ANSWER_MS).then(() => null)])
 }
 
 export function describe(faults: readonly Fault[]): string {

@@ -145,6 +145,36 @@ test.serial('the queues page shows the counts, the oldest job and the failures',
   t.is(await page.locator('dt:text("Dead letters") + dd').textContent(), '1')
 })
 
+test.serial(
+  'the first page warns of jobs without a worker, and the queues page says what each job waits for',
+  async (t) => {
+    const system = await createSystem({ name: 'a', log: false })
+    t.teardown(() => system.stop())
+    const mails = queue<string>(system, 'mails', { shards: 1, rateLimit: { max: 1, perMs: 3_600_000 } })
+    await mails.add('', { id: '<b>first</b>', group: 'ada', priority: -1 })
+    await mails.add('', { id: 'second', group: 'ada' })
+    await mails.add('', { id: 'plain' })
+    await mails.add('', { id: 'later', delayMs: 3_600_000 })
+    const page = await open(t, (await serveConsole(system)).url, 1_280)
+    const row = (name: RegExp): Promise<void> => page.getByRole('row', { name }).waitFor(PATIENCE)
+
+    await page.getByText('queue mails has 3 waiting jobs and no worker').waitFor(PATIENCE)
+    await page.getByRole('link', { name: 'Queues' }).click(PATIENCE)
+    await row(/^plain .* a worker: none is running/)
+    mails.work(() => new Promise(() => {}), { stopTimeoutMs: 0 })
+    await row(/^second ada \d.* its group, behind <b>first<\/b> \(active\)/)
+    await row(/^plain .* a slot of a worker, behind 1 active/)
+    mails.work(() => {})
+    await row(/^plain .* the rate limit of 1 in/)
+    await mails.pause({ forMs: 3_600_000 })
+    await row(/^plain .* the end of the pause/)
+    await page.getByRole('link', { name: 'delayed' }).click(PATIENCE)
+    await page.getByRole('link', { name: 'later' }).click(PATIENCE)
+    await page.getByText(/^The job waits for its due time, since \d/).waitFor(PATIENCE)
+    t.is(await page.getByText(/^The pause began at \d/).count(), 1)
+  },
+)
+
 test.serial('the queues page lists, searches and shows jobs, and cancels an active one', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

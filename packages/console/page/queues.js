@@ -6,14 +6,14 @@ import { showSoon } from './request.js'
 import { schedulesOf } from './schedules.js'
 import { table } from './signals.js'
 
-/** @import { JobDetails, JobInfo, QueueTotals } from '@troupe/workflows/internal' */
+/** @import { JobDetails, JobInfo, JobWait, QueueOverview, QueueTotals } from '@troupe/workflows/internal' */
 /** @import { ClusterView } from '../src/cluster-view.ts' */
 
 const SHOWN_CAUSES = 10
 const SHOWN_JOBS = 50
 /** For each status: its title, the meaning of a job's time, and the order of its list. */
 const STATUSES = {
-  waiting: { title: 'Waiting', time: 'Ready since', order: 'The next job is first.' },
+  waiting: { title: 'Waiting', time: 'Waiting since', order: 'The next job is first.' },
   delayed: { title: 'Delayed', time: 'Due', order: 'The next job is first.' },
   active: { title: 'Active', time: 'Ready since', order: 'The newest job is first.' },
   completed: {
@@ -52,16 +52,49 @@ export function queuesPage(view, search, draw) {
   const id = search.get('id')
   if (id !== null && id !== shown) showSoon('.detail')
   shown = id
-  /** @param {QueueTotals} status */
-  const jobs = (status) => html`${listing(part, place, status.counts, draw)}${latestFailures(status)}`
+  const overview = { ...part, show: 'overview' }
+  /** @param {QueueOverview} status */
+  const jobs = (status) => {
+    const obstacle = obstacleOf(view, name, status)
+    return html`${id === null ? null : detail(part, place, id, obstacle, draw)}
+      ${listing(part, place, status.counts, obstacle, draw)}${latestFailures(status)}`
+  }
   return html`
-    <section>${tabs}${fetched('queue', part, draw, (/** @type {QueueTotals} */ status) => html`${totals(status)}${buttons(part, place, status, draw)}`)}</section>
-    ${id === null ? null : detail(part, place, id, draw)}
-    ${fetched('queue', part, draw, jobs)}
+    <section>${tabs}${fetched('queue', overview, draw, (/** @type {QueueOverview} */ status) => html`${totals(status)}${buttons(part, place, status, draw)}`)}</section>
+    ${fetched('queue', overview, draw, jobs)}
     ${fetched('causes', { ...part, show: 'causes' }, draw, causes)}
     ${schedulesOf(part, draw)}
     <section><h2>Workers</h2>${nodes}<p class="dim">Each node counts from its start.</p></section>
   `
+}
+
+/** The thing that the due jobs of a queue wait for. @param {ClusterView} view @param {string} name @param {QueueOverview} status */
+function obstacleOf({ nodes, verdict = [] }, name, { counts, isPaused, pausedUntilMs, rateLimit }) {
+  if (isPaused || pausedUntilMs !== undefined) return 'the end of the pause'
+  if (verdict.some(({ kind, subject }) => kind === 'no-worker' && subject === name)) return 'a worker: none is running'
+  const parts = nodes.flatMap((node) => node.parts)
+  const isLimited = parts.some((one) => one.kind === 'queue' && one.name === name && one.status.isRateLimited)
+  const limit = rateLimit && `the rate limit of ${count(rateLimit.max)} in ${duration(rateLimit.perMs)}`
+  if (limit && isLimited) return limit
+  // A worker without a console does not report that it waits for the limit.
+  if (counts.active === 0) return limit ? `a worker, or ${limit}` : 'a worker'
+  return html`a slot of a worker, behind <a href=${link({ name, status: 'active' })}>${count(counts.active)} active</a>`
+}
+
+/** @param {Record<string, string>} place @param {JobInfo & JobWait} job @param {unknown} obstacle that of due jobs */
+function waitOf(place, { status, group, atMs, error, heldBy, heldSinceMs }, obstacle) {
+  if (status === 'delayed') {
+    const since = heldSinceMs === undefined ? '' : `, since ${new Date(heldSinceMs).toLocaleString()}`
+    return `${error === null ? 'its due time' : 'its next attempt'}${since}`
+  }
+  if (atMs !== null) return obstacle
+  if (heldBy === undefined) return 'its group'
+  return html`its group, behind <a href=${link({ ...place, id: heldBy.id, group })}>${heldBy.id}</a> (${heldBy.status})`
+}
+
+/** @param {Status} status */
+function isWaiting(status) {
+  return status === 'waiting' || status === 'delayed'
 }
 
 /** @param {Record<string, string | null | undefined>} search an empty field is left out */
@@ -79,8 +112,9 @@ function searchOf({ error, since, until }) {
   }
 }
 
-/** @param {Part} part @param {Record<string, string>} place @param {QueueTotals} status @param {() => void} draw */
-function buttons(part, place, { counts, isPaused, pausedUntilMs }, draw) {
+/** @param {Part} part @param {Record<string, string>} place @param {QueueOverview} status @param {() => void} draw */
+function buttons(part, place, { counts, isPaused, pausedUntilMs, pausedSinceMs }, draw) {
+  const since = pausedSinceMs === undefined ? null : `The pause began at ${new Date(pausedSinceMs).toLocaleString()}.`
   const isHeld = isPaused || pausedUntilMs !== undefined
   const until = isPaused || pausedUntilMs === undefined ? '' : ` until ${new Date(pausedUntilMs).toLocaleString()}`
   const backlog = counts.waiting + counts.delayed
@@ -89,7 +123,7 @@ function buttons(part, place, { counts, isPaused, pausedUntilMs }, draw) {
   const dead = isSearching ? 'the dead letters that match the search' : `${counts.dead.toLocaleString()} dead letters`
   const allDead = { ...part, filter: { status: 'dead', ...search } }
   const purge = confirmed(`Remove all ${backlog.toLocaleString()} waiting and delayed jobs permanently?`)
-  return html`${isHeld ? html`<p class="error">The queue is paused${until}.</p>` : null}
+  return html`${isHeld ? html`<p><span class="error">The queue is paused${until}.</span> <span class="dim">${since}</span></p>` : null}
     <p class="tools">
       ${isHeld ? actionButton('Resume', { ...part, action: 'resume' }, () => ({}), draw) : null}
       ${isPaused ? null : actionButton('Pause', { ...part, action: 'pause' }, () => ({}), draw)}
@@ -115,9 +149,9 @@ function totals({ counts, oldest }) {
  * The jobs of one status, with a search and paging.
  *
  * @param {Part} part @param {Record<string, string>} place the fields of the address
- * @param {QueueTotals['counts']} counts @param {() => void} draw
+ * @param {QueueTotals['counts']} counts @param {unknown} obstacle @param {() => void} draw
  */
-function listing(part, place, counts, draw) {
+function listing(part, place, counts, obstacle, draw) {
   const statuses = /** @type {Status[]} */ (Object.keys(STATUSES))
   const status = statuses.find((one) => one === place.status) ?? (counts.dead > 0 ? 'dead' : 'waiting')
   const here = { ...place, status }
@@ -135,7 +169,7 @@ function listing(part, place, counts, draw) {
     return html`<label>${title} <input type=${field === 'error' ? 'search' : 'datetime-local'} .value=${place[field] ?? ''} @change=${onChange}></label>`
   })
   /** @param {JobInfo[]} jobs */
-  const page = (jobs) => html`${jobTable(part, here, status, jobs.slice(0, SHOWN_JOBS), draw)}
+  const page = (jobs) => html`${jobTable(part, here, status, jobs.slice(0, SHOWN_JOBS), obstacle, draw)}
     <p class="tools">
       ${skip === 0 ? null : html`<a href=${link({ ...here, skip: String(Math.max(0, skip - SHOWN_JOBS)) })}>Previous page</a>`}
       ${jobs.length > SHOWN_JOBS ? html`<a href=${link({ ...here, skip: String(skip + SHOWN_JOBS) })}>Next page</a>` : null}
@@ -152,16 +186,18 @@ function listing(part, place, counts, draw) {
 
 /**
  * @param {Part} part @param {Record<string, string>} place @param {Status} status
- * @param {readonly JobInfo[]} jobs @param {() => void} draw
+ * @param {readonly (JobInfo & JobWait)[]} jobs @param {unknown} obstacle @param {() => void} draw
  */
-function jobTable(part, place, status, jobs, draw) {
+function jobTable(part, place, status, jobs, obstacle, draw) {
   if (jobs.length === 0) return html`<p class="dim">No such job is saved.</p>`
   const rows = jobs.map((job) => {
-    const { id, group, atMs, failures, error } = job
+    const { id, group, failures, error } = job
+    const atMs = job.atMs ?? job.heldSinceMs ?? null
     return html`<tr class=${id === place.id && group === (place.group ?? null) ? 'chosen' : ''}>
       <th title=${id}><a href=${link({ ...place, id, group })}>${id}</a></th>
       <td class="more">${group}</td>
       <td>${atMs === null ? '–' : new Date(atMs).toLocaleString()}</td>
+      ${isWaiting(status) ? html`<td class="value">${waitOf(place, job, obstacle)}</td>` : null}
       <td class="more">${failures}</td>
       <td class="value"><div class="brief">${error}</div></td>
       <td>${jobButtons(part, job, draw)}</td>
@@ -169,7 +205,8 @@ function jobTable(part, place, status, jobs, draw) {
   })
   return html`<div class="scroll low" tabindex="0"><table class="runs">
     <thead><tr>
-      <th>Id</th><th class="more">Group</th><th>${STATUSES[status].time}</th><th class="more">Failures</th>
+      <th>Id</th><th class="more">Group</th><th>${STATUSES[status].time}</th>
+      ${isWaiting(status) ? html`<th class="value">Waits for</th>` : null}<th class="more">Failures</th>
       <th class="value">Error</th><th>Actions</th>
     </tr></thead>
     <tbody>${rows}</tbody>
@@ -190,12 +227,13 @@ function jobButtons(part, { id, group, status }, draw) {
     ${actionButton('Remove', { ...job, action: 'remove' }, confirmed(`Remove the job "${id}" permanently?`), draw)}`
 }
 
-/** @param {Part} part @param {Record<string, string>} place @param {string} id @param {() => void} draw */
-function detail(part, place, id, draw) {
+/** @param {Part} part @param {Record<string, string>} place @param {string} id @param {unknown} obstacle @param {() => void} draw */
+function detail(part, place, id, obstacle, draw) {
   const { group } = place
-  /** @param {JobDetails<unknown>} job */
+  /** @param {JobDetails<unknown> & JobWait} job */
   const show = (job) => {
-    const { status, priority, atMs, failures, error, cause, payload, progress, result } = job
+    const { status, priority, failures, error, cause, payload, progress, result } = job
+    const atMs = job.atMs ?? job.heldSinceMs ?? null
     const values = Object.entries({
       Payload: payload,
       Progress: progress,
@@ -206,6 +244,7 @@ function detail(part, place, id, draw) {
     return html`
       <p><b>${status}</b> ${job.group === null ? null : html`in group <b>${job.group}</b>`}
         <span class="dim">Priority ${priority}. Failed attempts: ${failures}.${time}</span></p>
+      ${isWaiting(status) ? html`<p>The job waits for ${waitOf(place, job, obstacle)}.</p>` : null}
       <p class="tools">${jobButtons(part, job, draw)}</p>
       ${error === null ? null : html`<p class="error brief">${error}</p>`}
       ${cause?.stack === undefined ? null : html`<pre class="stack" tabindex="0">${cause.stack}</pre>`}

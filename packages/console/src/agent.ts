@@ -14,12 +14,12 @@ import {
   protocol,
 } from '@troupe/core'
 import { internalsOf, type KeyedActor, textsOf } from '@troupe/core/internal'
-import type { RunTrouble } from '@troupe/workflows/internal'
+import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
 import { type ActorLoad, LoadMeter } from './load-meter.ts'
-import { findRunTrouble, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
+import { findQueueOverview, findRunTrouble, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeHealth, NodeReport, ProcessFigures } from './report.ts'
 import { within } from './time-limit.ts'
@@ -30,6 +30,8 @@ export interface ConsoleAgent {
   report: (scope: 'health' | undefined) => Promise<NodeHealth | NodeReport>
   /** See `findRunTrouble`. */
   runTrouble: (workflow: string) => Promise<RunTrouble | null>
+  /** See `findQueueOverview`. 0.2.0 lacks it. */
+  queueOverview: (queue: string) => Promise<QueueOverview | null>
   actors: (options: InspectOptions) => Inspection
   actor: (path: string) => ActorSnapshot | null
   entities: (query: EntityQuery) => Promise<readonly KeyedActor[]>
@@ -249,6 +251,7 @@ function agentActor(system: ActorSystem, agent: NodeAgent): Actor<ConsoleAgent> 
     () => ({
       report: (scope) => (scope === 'health' ? agent.health(PART_MS) : agent.report(PART_MS)),
       runTrouble: (workflow) => findRunTrouble(system, workflow, PART_MS),
+      queueOverview: (queue) => findQueueOverview(system, queue, PART_MS),
       actors: (options) => agent.actors(options),
       actor: (path) => agent.actor(path),
       entities: (query) => agent.entities(query),
@@ -256,6 +259,6 @@ function agentActor(system: ActorSystem, agent: NodeAgent): Actor<ConsoleAgent> 
       unfollow: (request) => agent.recorder.end(request),
     }),
     // A report that waits for a keyspace must not delay other queries.
-    { interleave: ['report', 'runTrouble', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
+    { interleave: ['report', 'runTrouble', 'queueOverview', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
   )
 }

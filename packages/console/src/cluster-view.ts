@@ -5,8 +5,8 @@ import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'
 import { verdictOf } from './health/verdict.ts'
-import type { TroubledRuns } from './health/work-faults.ts'
-import { findRunTrouble, partsOf } from './parts.ts'
+import type { QueueOverviews, TroubledRuns } from './health/work-faults.ts'
+import { findQueueOverview, findRunTrouble, type PartRow, partsOf } from './parts.ts'
 import type { NodeHealth, NodeReport } from './report.ts'
 
 /** How long a node may take for its report, in ms. */
@@ -31,24 +31,24 @@ export interface ClusterView extends Survey<NodeReport> {
  * healthy if there are only notices. It asks all nodes that have a console or `appearInConsole`, and takes at most 6 s.
  */
 export async function faultsOf(system: ActorSystem): Promise<readonly Fault[]> {
-  const own = ownTroubledRuns(system)
+  const own = countOwnWork(system)
   const survey = await surveyOf(system, system.extension(nodeAgent).health(OWN_PARTS_MS), (agent) =>
     agent.ask('report', 'health', REPORT),
   )
-  return verdictOf(survey, await troubledRunsOf(system, survey, own))
+  return judge(system, survey, await own)
 }
 
-/** Asks all nodes with a console or `appearInConsole` for a report. @param own the troubled runs, if they are counted already */
+/** Asks all nodes with a console or `appearInConsole` for a report. @param own the runs and jobs, if they are counted already */
 export async function clusterView(
   system: ActorSystem,
-  own: Promise<TroubledRuns> = ownTroubledRuns(system),
+  own: Promise<CountedWork> = countOwnWork(system),
 ): Promise<ClusterView> {
   const survey = await surveyOf(
     system,
     system.extension(nodeAgent).report(OWN_PARTS_MS),
     (agent) => agent.ask('report', undefined, REPORT) as Promise<NodeReport>,
   )
-  const verdict = verdictOf(survey, await troubledRunsOf(system, survey, own))
+  const verdict = await judge(system, survey, await own)
   const reporters = [...reportersOf(survey)].map(([name, { uid }]) => [name, uid] as const)
   const release = releaseOf(survey)
   return { version: 1, ...survey, verdict, reporters, ...(release !== undefined && { release }) }
@@ -87,26 +87,47 @@ async function surveyOf<Report extends NodeHealth>(
   return { self: system.uid, nodes, silent }
 }
 
-/** The blocked and failing runs of the workflows that this node has opened. */
-export async function ownTroubledRuns(system: ActorSystem): Promise<TroubledRuns> {
-  const workflows = partsOf(system).filter(({ kind }) => kind === 'workflows')
-  const counts = workflows.map(async ({ name }) => [name, await findRunTrouble(system, name, OWN_PARTS_MS)] as const)
-  return new Map(await Promise.all(counts))
+export interface CountedWork {
+  readonly runs: TroubledRuns
+  readonly queues: QueueOverviews
 }
 
-/** Adds the workflows that only other nodes have opened. */
-async function troubledRunsOf(
-  system: ActorSystem,
-  { nodes }: Survey,
-  own: Promise<TroubledRuns>,
-): Promise<TroubledRuns> {
-  const known = await own
-  const agents = new Map<string, Ref<ConsoleAgent>>()
-  for (const agent of system.findAll(ConsoleAgent))
-    for (const { kind, name } of nodes.find(({ uid }) => uid === nodeOf(agent))?.parts ?? [])
-      if (kind === 'workflows' && !known.has(name) && !agents.has(name)) agents.set(name, agent)
-  const counts = Array.from(agents, async ([name, agent]) => {
-    return [name, await agent.ask('runTrouble', name, REPORT).catch(() => null)] as const
-  })
-  return new Map([...known, ...(await Promise.all(counts))])
+/** Counts the runs and jobs of the workflows and queues that this node has opened. */
+export async function countOwnWork(system: ActorSystem): Promise<CountedWork> {
+  async function count<T>(kind: PartRow['kind'], find: (name: string) => Promise<T>): Promise<Map<string, T>> {
+    const parts = partsOf(system).filter((part) => part.kind === kind)
+    return new Map(await Promise.all(parts.map(async ({ name }) => [name, await find(name)] as const)))
+  }
+  const [runs, queues] = await Promise.all([
+    count('workflows', (name) => findRunTrouble(system, name, OWN_PARTS_MS)),
+    count('queue', (name) => findQueueOverview(system, name, OWN_PARTS_MS)),
+  ])
+  return { runs, queues }
+}
+
+/** The verdict, including the workflows and queues that only other nodes have opened. */
+async function judge(system: ActorSystem, survey: Survey, own: CountedWork): Promise<readonly Fault[]> {
+  async function complete<T>(
+    known: ReadonlyMap<string, T | null>,
+    canAnswer: (part: PartRow) => boolean,
+    ask: (agent: Ref<ConsoleAgent>, name: string) => Promise<T | null>,
+  ): Promise<Map<string, T | null>> {
+    const agents = new Map<string, Ref<ConsoleAgent>>()
+    for (const agent of system.findAll(ConsoleAgent))
+      for (const { name } of survey.nodes.find(({ uid }) => uid === nodeOf(agent))?.parts.filter(canAnswer) ?? [])
+        if (!known.has(name) && !agents.has(name)) agents.set(name, agent)
+    const counts = Array.from(
+      agents,
+      async ([name, agent]) => [name, await ask(agent, name).catch(() => null)] as const,
+    )
+    return new Map([...known, ...(await Promise.all(counts))])
+  }
+  const hasRuns = ({ kind }: PartRow): boolean => kind === 'workflows'
+  // A node of 0.2.0 lacks both that field and the message.
+  const hasJobs = ({ kind, status }: PartRow): boolean => kind === 'queue' && status.isRateLimited !== undefined
+  const [runs, queues] = await Promise.all([
+    complete(own.runs, hasRuns, (agent, name) => agent.ask('runTrouble', name, REPORT)),
+    complete(own.queues, hasJobs, (agent, name) => agent.ask('queueOverview', name, REPORT)),
+  ])
+  return verdictOf(survey, runs, queues)
 }

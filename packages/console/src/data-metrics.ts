@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import type { EntitiesView, KeyspaceView, OutboxView, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
-import { findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'
+import { findQueueOverview, findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'
 import { within } from './time-limit.ts'
 
 /** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
@@ -122,8 +122,8 @@ const DEFINITIONS: readonly Definition[] = [
       gauge(counts[status], { ...labels, status }),
     ),
   ),
-  ofJobs('paused', '1 while the queue is paused, else 0', ({ isPaused }, labels) =>
-    gauge(Number(isPaused === true), labels),
+  ofJobs('paused', '1 while the queue is paused, else 0', ({ isPaused, pausedUntilMs }, labels) =>
+    gauge(Number(isPaused === true || pausedUntilMs !== undefined), labels),
   ),
   ofJobs('oldest_job_seconds', 'Time that the oldest waiting job has waited for a worker', ({ oldest }, labels) =>
     gauge((oldest?.waitedMs ?? 0) / 1_000, labels),
@@ -172,10 +172,10 @@ async function readParts(system: ActorSystem): Promise<readonly Part[]> {
     const silent = (): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])
     return within(system, STATUS_MS, readPart(part), silent).catch(silent)
   })
-  const jobs = partsOf(system).map(async ({ kind, name, inspect }): Promise<Part[]> => {
+  const jobs = partsOf(system).map(async ({ kind, name }): Promise<Part[]> => {
     // The metrics of its entity type show why a queue does not answer.
-    const status = kind === 'queue' ? await inspect?.({}, STATUS_MS).catch(() => null) : null
-    return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]
+    const status = kind === 'queue' ? await findQueueOverview(system, name, STATUS_MS) : null
+    return status === null ? [] : [{ kind: 'jobs', name, status }]
   })
   const runs = partsOf(system).map(async ({ kind, name }): Promise<Part[]> => {
     const trouble = kind === 'workflows' ? await findRunTrouble(system, name, STATUS_MS) : null

@@ -1,6 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { type ClusterView, clusterView, ownTroubledRuns } from './cluster-view.ts'
-import type { TroubledRuns } from './health/work-faults.ts'
+import { type ClusterView, clusterView, countOwnWork } from './cluster-view.ts'
 
 /** How often viewers get a new snapshot, in ms. */
 const PERIOD_MS = 1_000
@@ -29,14 +28,14 @@ export class Live {
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    let blocked: Promise<TroubledRuns> = ownTroubledRuns(this.#system)
+    let work = countOwnWork(this.#system)
     for (let snapshots = 1; this.#viewers.size > 0; snapshots++) {
       // A snapshot does not wait for a later count.
       if (snapshots % SNAPSHOTS_PER_COUNT === 0)
-        void ownTroubledRuns(this.#system).then((counts) => {
-          blocked = Promise.resolve(counts)
+        void countOwnWork(this.#system).then((counts) => {
+          work = Promise.resolve(counts)
         })
-      const view = await clusterView(this.#system, blocked)
+      const view = await clusterView(this.#system, work)
       this.#latest = view
       for (const viewer of this.#viewers) viewer(view)
       await new Promise<void>((resolve) => this.#system.after(PERIOD_MS, resolve))

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts } from '@troupe/core/internal'
 import type { BackupsView, DroppedView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
-import type { QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
+import type { QueueOverview, QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
 import { troubleOf } from './health/work-faults.ts'
 import { within } from './time-limit.ts'
 
@@ -58,6 +58,21 @@ export async function findRunTrouble(
   // The faults of its keyspace name the cause.
   return within(system, timeoutMs, trouble, () => null).catch((error: unknown) => {
     system.log.debug(`cannot count the blocked runs of workflow "${workflow}"`, error)
+    return null
+  })
+}
+
+/** The jobs of a queue of this node, in the whole cluster. @returns null if a partition does not answer in time */
+export async function findQueueOverview(
+  system: ActorSystem,
+  queue: string,
+  timeoutMs: number,
+): Promise<QueueOverview | null> {
+  const part = partsOf(system).find(({ kind, name }) => kind === 'queue' && name === queue)
+  if (part?.inspect === undefined) return null
+  const overview = part.inspect({ show: 'overview' }, timeoutMs) as Promise<QueueOverview>
+  return overview.catch((error: unknown) => {
+    system.log.debug(`cannot count the jobs of queue "${queue}"`, error)
     return null
   })
 }

@@ -7,7 +7,7 @@ export interface Fault {
    */
   readonly severity: Severity
   readonly kind: FaultKind
-  /** The name of the node, keyspace, entity type, workflow or backup schedule. */
+  /** The name of the node, keyspace, entity type, workflow, queue or backup schedule. */
   readonly subject: string
   /** The cause, as a sentence that names the subject. It may contain text of users. */
   readonly cause: string
@@ -38,6 +38,8 @@ export type FaultKind =
   | 'hot-key'
   | 'runs-blocked'
   | 'runs-failing'
+  | 'no-worker'
+  | 'dead-letters'
   | 'backups-failing'
   | 'type-dropped'
   | 'outbox-stuck'

@@ -3,22 +3,23 @@ import { protocol } from '@troupe/core'
 import { internalsOf, statusParts } from '@troupe/core/internal'
 import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
-import { workflow, workflows } from '@troupe/workflows'
+import { queue, workflow, workflows } from '@troupe/workflows'
 import test from 'ava'
 import { faultsOf } from '../cluster-view.ts'
 import { appearInConsole } from '../console.ts'
+import { dataMetrics } from '../data-metrics.ts'
 import { explained } from './fault.ts'
 import { isHealthy } from './verdict.ts'
 
 /** @param open opens the data of a node, and returns its handles */
-async function start(names, open, { hasDisks = true } = {}) {
+async function start(names, open, { hasDisks = true, hidden = null } = {}) {
   const world = new World({ seed: 1 })
   const on = {}
   for (const name of names)
     world.add(name, async (node) => {
       const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100 }
       const system = await node.createSystem({ seeds: node.others, membership })
-      appearInConsole(system)
+      if (name !== hidden) appearInConsole(system)
       if (hasDisks) store(system, { disk: node.disk })
       on[name] = open(system, name)
     })
@@ -177,6 +178,48 @@ test('blocked runs are a fault, also on a node that has not opened their workflo
       (await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause,
       /^workflow order has 2 blocked runs, such as "1": TypeError/,
     )
+})
+
+const mails = (options) => (system) => queue(system, 'mails', { shards: 1, ...options })
+const ofMails = (faults) => kindsOf(faults.filter(({ subject }) => subject === 'mails'))
+
+test('jobs without a worker are a warning, unless a pause holds them, which shows in the metric', async (t) => {
+  const { world, on, faults } = await start(['a'], mails())
+  await world.during(on.a.add('ada'))
+  t.deepEqual(ofMails(await faults('a')), [])
+  await world.advance(6_000)
+  t.deepEqual(ofMails(await faults('a')), ['warning no-worker'])
+  await world.during(on.a.pause({ forMs: 60_000 }))
+  t.deepEqual(ofMails(await faults('a')), [])
+  t.regex(await world.during(dataMetrics(world.nodes.get('a').system)), /^troupe_queue_paused\S+ 1$/m)
+})
+
+test('a node without a queue reports its missing worker, but not one that has no console and awaits its rate limit', async (t) => {
+  const open = (system, name) => (name === 'c' ? null : mails({ rateLimit: { max: 1, perMs: 15_000 } })(system))
+  const { world, on, faults } = await start([...'abc'], open, { hidden: 'b' })
+  await world.during(Promise.all([1, 2, 3].map((i) => on.a.add(i))))
+  const worker = on.b.work(() => {})
+  await world.advance(10_000)
+  t.deepEqual(ofMails(await faults('c')), [])
+  await world.during(worker.stop())
+  await world.advance(12_000)
+  t.deepEqual(ofMails(await faults('c')), ['warning no-worker'])
+})
+
+test('a dead letter is a warning for an hour, and then a notice until it is removed', async (t) => {
+  const { world, on, faults } = await start(['a'], mails({ attempts: 1 }))
+  on.a.work(() => Promise.reject(new Error('no mailbox')))
+  const job = await world.during(on.a.add('ada', { id: 'welcome' }))
+  await world.advance(1_000)
+  t.like((await faults('a'))[0], {
+    severity: 'warning',
+    cause: 'queue mails has 1 dead letter, most recently "welcome": no mailbox',
+  })
+  world.setClock('a', { stepMs: 3_600_000 })
+  await world.advance(70_000)
+  t.deepEqual(ofMails(await faults('a')), ['notice dead-letters'])
+  await world.during(on.a.remove(job))
+  t.deepEqual(ofMails(await faults('a')), [])
 })
 
 test('a step that keeps failing is a fault with its error, until it succeeds', async (t) => {

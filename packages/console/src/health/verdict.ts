@@ -4,14 +4,14 @@ import { nodeFaults } from './node-faults.ts'
 import { withRefusedCertificates } from './refused-certificates.ts'
 import { storeFaults } from './store-faults.ts'
 import type { Survey } from './survey.ts'
-import { type TroubledRuns, workFaults } from './work-faults.ts'
+import { type QueueOverviews, type TroubledRuns, workFaults } from './work-faults.ts'
 
 /** Judges the health of a cluster. Nothing else does: every output shows this list. @returns the most severe fault first */
-export function verdictOf(survey: Survey, blocked: TroubledRuns): readonly Fault[] {
+export function verdictOf(survey: Survey, blocked: TroubledRuns, queues: QueueOverviews = new Map()): readonly Fault[] {
   const faults = [
     ...nodeFaults(survey),
     ...withDroppedTypes(survey, storeFaults(survey)),
-    ...workFaults(survey, blocked),
+    ...workFaults(survey, blocked, queues),
   ]
   return withRefusedCertificates(survey, faults).toSorted(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),

@@ -1,4 +1,4 @@
-import type { RunTrouble } from '@troupe/workflows/internal'
+import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import type { NodeHealth } from '../report.ts'
 import { counted, explained, type Fault, type FaultKind } from './fault.ts'
 import { backlogOf, type Survey } from './survey.ts'
@@ -6,7 +6,14 @@ import { backlogOf, type Survey } from './survey.ts'
 /** By workflow; null if the runs could not be counted. */
 export type TroubledRuns = ReadonlyMap<string, RunTrouble | null>
 
+/** By queue; null if a partition has not answered. The faults of the store then name the cause. */
+export type QueueOverviews = ReadonlyMap<string, QueueOverview | null>
+
 const MAX_ERROR_LENGTH = 200
+/** A worker that restarts within this time causes no fault. */
+const NO_WORKER_MS = 5_000
+/** A dead letter counts as new for this long. */
+const NEW_DEAD_MS = 3_600_000
 
 /** For a node that knows only the number of blocked runs. */
 export function troubleOf(blocked: number): RunTrouble {
@@ -19,6 +26,8 @@ const KINDS: readonly FaultKind[] = [
   'hot-key',
   'runs-blocked',
   'runs-failing',
+  'no-worker',
+  'dead-letters',
   'backups-failing',
   'type-dropped',
   'outbox-stuck',
@@ -30,7 +39,7 @@ export function isOfWork({ kind }: Fault): boolean {
 }
 
 /** The faults of entities, workflows, queues, backups and the outbox. */
-export function workFaults(survey: Survey, runs: TroubledRuns): readonly Fault[] {
+export function workFaults(survey: Survey, runs: TroubledRuns, queues: QueueOverviews): readonly Fault[] {
   return [
     ...survey.nodes.flatMap(failingEntities),
     ...survey.nodes.flatMap(suspects),
@@ -38,6 +47,9 @@ export function workFaults(survey: Survey, runs: TroubledRuns): readonly Fault[]
     ...survey.nodes.flatMap(failingBackups),
     ...stuckCalls(survey),
     ...[...runs].flatMap(([workflow, trouble]) => runFaults(workflow, trouble)),
+    ...[...queues].flatMap(([name, queue]) =>
+      queue === null ? [] : [...missingWorker(survey, name, queue), ...deadLetters(name, queue)],
+    ),
   ]
 }
 
@@ -122,4 +134,25 @@ function runFaults(subject: string, trouble: RunTrouble | null): readonly Fault[
     const remedy = `see "troupe workflows ${subject} list --status ${status}"`
     return { severity: 'warning', kind: `runs-${status}` as const, subject, cause, remedy }
   })
+}
+
+function missingWorker({ nodes }: Survey, subject: string, queue: QueueOverview): readonly Fault[] {
+  const { counts, oldest, isPaused, pausedUntilMs, rateLimit, idleMs = Number.POSITIVE_INFINITY } = queue
+  if (oldest === null || oldest.waitedMs < NO_WORKER_MS || isPaused || pausedUntilMs !== undefined) return []
+  const parts = nodes.flatMap(({ parts }) => parts)
+  if (parts.some(({ kind, name, status }) => kind === 'queue' && name === subject && status.workers > 0)) return []
+  // A worker in a process without a console shows only in the jobs that it takes.
+  if (counts.active > 0 || idleMs < NO_WORKER_MS + (rateLimit?.perMs ?? 0)) return []
+  const waited = `"${oldest.id}" has waited for ${Math.round(oldest.waitedMs / 1_000)} s`
+  const cause = `queue ${subject} has ${counted(counts.waiting, 'waiting job')} and no worker: ${waited}`
+  const remedy = 'start a process that calls work(), or pause the queue'
+  return [{ severity: 'warning', kind: 'no-worker', subject, cause, remedy }]
+}
+
+function deadLetters(subject: string, { counts, latestDead }: QueueOverview): readonly Fault[] {
+  if (latestDead === undefined) return []
+  const { id, error, ageMs } = latestDead
+  const cause = `queue ${subject} has ${counted(counts.dead, 'dead letter')}, most recently "${id}": ${error.slice(0, MAX_ERROR_LENGTH)}`
+  const remedy = `see "troupe queues ${subject} list --status dead", and retry or remove them`
+  return [{ severity: ageMs < NEW_DEAD_MS ? 'warning' : 'notice', kind: 'dead-letters', subject, cause, remedy }]
 }
