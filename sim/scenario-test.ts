@@ -7,7 +7,7 @@ import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
 
 /** The scenarios of data, workflows, queues and the whole path. */
 const WITH_STORE =
-  /^(bad-day|entit|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|run-programs|whole-path|workflows)/
+  /^(bad-day|entit|job-programs|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|run-programs|whole-path|workflows)/
 
 /** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {
