@@ -1,5 +1,6 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import { type Claim, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { withoutAutomaticReplies } from '../format/request-ids.ts'
 import type { Mark } from '../format/row-format.ts'
@@ -12,8 +13,6 @@ import type { Activation } from './activation.ts'
 
 /** The time for the owners of shards to answer a question for their claims. */
 const CLAIMS_MS = 1_000
-/** An upper bound for a change without its key and its value. */
-const CHANGE_BYTES = 128
 
 /** Deletes the rows of earlier generations, a page at a time. The next owner of the shard continues an interrupted sweep. */
 export async function sweepRows(activation: Activation): Promise<void> {
@@ -60,7 +59,7 @@ export async function eraseAutomaticReplies(
     for (const [name, { value }] of page.rows) {
       const change = keyOf(name) === key && !own.has(name) ? withoutAutomaticReplies(name, value, forgottenMs) : null
       if (change === null) continue
-      const otherBytes = 3 * name.length + change.value!.length + CHANGE_BYTES
+      const otherBytes = bytesOfChange(name, change.value!.length)
       gate.writeFor({ rowBytes: row.bytes, otherBytes, messageBytes: 0 }).changes.push(change)
     }
     if (!gate.isOpen) await saved()
