@@ -182,6 +182,22 @@ for (const end of ['returns', 'is removed'])
     t.deepEqual([await missedBy(cluster), asideFiles(cluster)], [[], []])
   })
 
+test('a node with a corrupt record waits for the other nodes, however late they start, and is rebuilt', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.fill('a', 20)
+  await cluster.stop('abc')
+  const files = cluster.world.files('a')
+  files.get('keyspace-rows.node')[0] ^= 1
+  cluster.world.setFiles('a', files)
+
+  await cluster.start('a')
+  await cluster.world.advance(30_000)
+  await cluster.start('bc')
+  await cluster.world.advance(30_000)
+
+  t.is(await cluster.count('a'), 20)
+})
+
 for (const isForeign of [false, true])
   test(`a node with a zeroed record and a corrupt log ${isForeign ? 'refuses the files of another cluster' : 'is rebuilt'}`, async (t) => {
     const cluster = await StoreCluster.start('abc')

@@ -8,7 +8,7 @@ import { isUnreadable } from '../folder/watched-disk.ts'
 import type { HostNode } from './host-node.ts'
 
 const CHECK_MS = 1_000
-/** A node that has met no other one after this time counts as alone. */
+/** For this time, a node that has met no other one may still found a cluster alone, and promises no rebuild. */
 const ALONE_MS = 10_000
 
 /**
@@ -48,8 +48,8 @@ export class SelfRepair {
     const latest = map.hasShards ? map.latest : null
     const known = latest ?? stored
     if (known === null && system.members.length === 1) {
-      const mayMeetOthers = system.members[0]!.state === 'joining' && ctx.clock.now() - this.#startedMs < ALONE_MS
-      return mayMeetOthers ? 'waiting' : 'kept'
+      if (system.members[0]!.state !== 'joining') return 'kept'
+      if (ctx.clock.now() - this.#startedMs < ALONE_MS) return 'waiting'
     }
     if (known !== null && !this.#hasEnoughPeers(known)) return 'kept'
     if (latest !== null && !(await this.#isOwn(latest, stored))) return 'kept'
