@@ -1,7 +1,7 @@
 import type { Clock } from '@troupe/core'
 
 /** A worker leases this much work ahead, which covers an exchange with a partition whose replicas are as busy as the worker. */
-const PREFETCH_MS = 300
+const PREFETCH_MS = 650
 const MAX_JOBS = 32
 /** The number of consecutive short jobs from which a worker predicts the next ones. */
 const SAMPLE = 16
