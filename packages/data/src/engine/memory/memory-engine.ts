@@ -6,9 +6,10 @@ import {
   is,
   type TableMembershipOptions,
 } from '@troupe/core'
+import { BTree } from '../../rows/b-tree.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
-import { isExpired, storedRow } from '../../rows/row.ts'
+import { compareKeys, isExpired, storedRow } from '../../rows/row.ts'
 import { membershipOf } from '../breakers.ts'
 import {
   CLOSED,
@@ -53,7 +54,7 @@ interface Shard {
   revision: number
   serial: number
   /** Empty unless it is a root. */
-  readonly rows: Map<string, StoredRow>
+  readonly rows: BTree<string, StoredRow>
   /** The changes of a keyspace, in order. One without a key has deleted a missing row. */
   log: { readonly revision: number; readonly key: string | null; readonly row: StoredRow | null }[]
   /** The last write of each node to a keyspace. */
@@ -219,7 +220,8 @@ export class MemoryEngine implements Engine {
       expire: query((space, nowMs, limit) => {
         let count = 0
         for (const { rows } of this.#tables.shards.get(space) ?? [])
-          for (const [key, row] of rows) if (count < limit && isExpired(row, nowMs) && rows.delete(key)) count++
+          for (const [key, row] of rows.toArray())
+            if (count < limit && isExpired(row, nowMs) && rows.delete(key)) count++
         return count
       }),
       write: query((space, shard, write) => this.#write(this.#existing(space, shard), write)),
@@ -231,7 +233,7 @@ export class MemoryEngine implements Engine {
           const kept = revisionAt(shard, this.#nowUs - 1_000 * historyMs)
           if (kept > 1) shard.log = shard.log.filter(({ revision }) => revision >= kept)
         }
-        const expired = shards.flatMap(({ rows }) => [...rows].filter(([, row]) => isExpired(row, nowMs)))
+        const expired = shards.flatMap(({ rows }) => rows.toArray().filter(([, row]) => isExpired(row, nowMs)))
         return { expired: expired.slice(0, limit).map(([key]) => key), isDone: expired.length < limit }
       }),
       calls: query((types, busy) => this.#tables.outbox.calls(types, busy, this.#clock.wall())),
@@ -354,7 +356,7 @@ export class MemoryEngine implements Engine {
       for (const [name, { id }] of spaces)
         if (shards.get(id)!.some(({ fence, rows }) => fence !== CLOSED && rows.size > 0)) return { used: name }
       for (const shard of step.spaces.flatMap((id) => shards.get(id) ?? [])) shard.fence = CLOSED
-    } else if (step.kind === 'clear') for (const shard of closed) Object.assign(shard, { rows: new Map(), log: [] })
+    } else if (step.kind === 'clear') for (const shard of closed) Object.assign(shard, { rows: noRows(), log: [] })
     else if (step.kind === 'load')
       for (const { shard, key, ...row } of step.rows) this.#existing(step.space, shard).rows.set(key, row)
     else
@@ -458,6 +460,10 @@ class MemoryPool {
   }
 }
 
+function noRows(): Shard['rows'] {
+  return new BTree<string, StoredRow>(undefined, compareKeys)
+}
+
 function emptyShard(shard: number): Shard {
   const log = [{ revision: 0, key: null, row: null }]
   return {
@@ -467,7 +473,7 @@ function emptyShard(shard: number): Shard {
     fence: 0,
     revision: 0,
     serial: 0,
-    rows: new Map(),
+    rows: noRows(),
     log,
     writers: new Map(),
   }
@@ -482,14 +488,18 @@ function firstExpiry(shards: readonly Shard[]): number | null {
 }
 
 function pageOf(shard: Shard | undefined, { start, end, reverse, limit }: Listing, maxBytes: number): Listed {
-  const { rows = [], fence = 0, revision = 0 } = shard ?? {}
-  const all = [...rows]
-    .filter(([key]) => key >= start && (end === null || key < end))
-    .sort(([a], [b]) => (a < b === reverse ? 1 : -1))
-  let count = 0
-  for (let bytes = 0; count < Math.min(limit, all.length) && bytes < maxBytes; count++)
-    bytes += all[count]![1].value.length
-  return { rows: all.slice(0, count), following: all[count]?.[0] ?? null, fence, revision }
+  if (shard === undefined) return { rows: [], following: null, fence: 0, revision: 0 }
+  const { fence, revision } = shard
+  const entries = reverse ? shard.rows.entriesReversed(end ?? undefined, undefined, true) : shard.rows.entries(start)
+  const rows: [string, StoredRow][] = []
+  let bytes = 0
+  for (const [key, row] of entries) {
+    if (key < start || (end !== null && key >= end)) break
+    if (rows.length >= limit || bytes >= maxBytes) return { rows, following: key, fence, revision }
+    rows.push([key, row])
+    bytes += row.value.length
+  }
+  return { rows, following: null, fence, revision }
 }
 
 function conflictOf({ rows }: Shard, batch: Batch, nowMs: number): { key: string; revision: number } | null {
@@ -534,7 +544,7 @@ function revisionAt({ log }: Shard, timeUs: number): number {
 function copyOf({ members, outbox, spaces, shards, ...rest }: Tables): Tables {
   const copied = (shard: Shard): Shard => ({
     ...shard,
-    rows: new Map(shard.rows),
+    rows: shard.rows.clone(),
     log: [...shard.log],
     writers: new Map(shard.writers),
   })
