@@ -154,7 +154,9 @@ export class Run {
   async #admitted(): Promise<void> {
     if (this.state.waitsFor !== undefined) return
     await this.turn((history) => {
-      if (history.calls.size === 0) history.update(history.entries.get(1)!, { endedMs: this.#nowMs })
+      // After a block, the function has already read that time.
+      const isFirst = history.calls.size === 0 && this.state.passed < 0
+      if (isFirst) history.update(history.entries.get(1)!, { endedMs: this.#nowMs })
     })
   }
 

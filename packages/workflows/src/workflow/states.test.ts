@@ -132,3 +132,18 @@ test('a child refuses the options that would have no effect', async (t) => {
   t.is(await former.result(), 1)
   t.regex(former.log.join(), /does not affect the child/)
 })
+
+test('ctx.now stays the same in each replay of a run that was blocked before its first call', async (t) => {
+  const stage = await (await Stage.start(() => fail('bug'), { ...NEW, runConcurrency: 1 })).begin()
+  await stage.deploy(async (ctx) => {
+    const nowMs = ctx.now()
+    const savedMs = await ctx.step('save', () => nowMs)
+    await ctx.waitFor('go')
+    return nowMs - savedMs
+  })
+  await stage.during(stage.run.retry())
+  await stage.world.advance(500)
+  await stage.restart(t)
+  await stage.during(stage.run.signal('go'))
+  t.is(await stage.result(), 0)
+})
