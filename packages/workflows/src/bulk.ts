@@ -24,7 +24,7 @@ export interface EachOptions {
 /** An action on `size` items. */
 export interface BulkAction {
   readonly size: number
-  /** Whether it starts only when all earlier actions have ended. */
+  /** Whether it starts only when all earlier actions have ended, or after `MAX_STAGE_WAIT_MS`. */
   readonly awaitsEarlier?: boolean
   /** @returns the number of items that it has changed */
   run(): Promise<number>
@@ -41,6 +41,8 @@ const PER_SECOND = 200
 const MAX_RUNNING = 256
 /** After a stall, the rate is exceeded for at most this much time. */
 const CATCH_UP_MS = 50
+/** An action may itself wait for one of a later stage, as for the result of a run that needs a slot. */
+const MAX_STAGE_WAIT_MS = 10_000
 
 /**
  * Calls an action for each item, at a limited rate. A failed action does not stop the others.
@@ -99,7 +101,7 @@ export async function runActions(
   let dueMs = system.clock.now()
   try {
     for await (const action of actions) {
-      if (action.awaitsEarlier === true) await Promise.all(running.splice(0))
+      if (action.awaitsEarlier === true) await pause(system, MAX_STAGE_WAIT_MS, Promise.all(running))
       if (running.length * action.size >= MAX_RUNNING) await running.shift()
       const waitMs = dueMs - system.clock.now()
       if (waitMs >= 1) await pause(system, waitMs)
@@ -113,13 +115,16 @@ export async function runActions(
   return progress
 }
 
-/** Resolves after a time, or when the system stops. */
-function pause(system: ActorSystem, ms: number): Promise<void> {
+/** Resolves after a time, when `work` has ended, or when the system stops. */
+function pause(system: ActorSystem, ms: number, work?: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const forget = system.onStop('actors-stopped', 'an action on many items', () => resolve())
-    system.after(ms, () => {
+    const end = (): void => {
+      timer.cancel()
       forget()
       resolve()
-    })
+    }
+    const timer = system.after(ms, end)
+    void work?.then(end)
   })
 }

@@ -34,6 +34,14 @@ for (const action of ['cancel', 'terminate']) {
   })
 }
 
+test('each reaches the holder of a slot while its actions await the results of waiting runs', async (t) => {
+  const stage = await Stage.start(holding([]), { runConcurrency: 1 })
+  for (const id of 'abc') await stage.during(stage.runs.start(id, id))
+  await stage.world.advance(500)
+  const approve = (run) => run.signal('go').then(() => run.result())
+  t.like(await stage.during(stage.runs.each({}, approve)), { done: 3, failed: 0 })
+})
+
 test('a repeated signal does not reach a replacement, and a repeated start keeps its signal (W10)', async (t) => {
   const stage = await Stage.start((ctx) => ctx.waitFor('go', { timeoutMs: 100 }), NEW)
   const start = (input) => stage.during(stage.runs.start('r', input, { debounceMs: 1_000 }))
