@@ -43,15 +43,14 @@ export async function sweepRows(activation: Activation): Promise<void> {
  *
  * @param turn has called `ctx.forget`. Its own replies stay, because they may be the only copy of the data
  */
-export async function eraseAutomaticReplies(
-  { shard, type, key, row, gate, mailbox }: Activation,
-  turn: Turn,
-): Promise<void> {
+export async function eraseAutomaticReplies(activation: Activation, turn: Turn): Promise<void> {
+  // The gate is read at each use: `tidy` drops an open one, and two gates would reorder the writes of the row.
+  const { shard, type, key, row, mailbox } = activation
   const forgottenMs = type.clock.latestWall()
   const own = new Set([...turn.results.keys()].map(({ receipt }) => receipt?.kind === 'request' && receipt.id?.row))
   const range = idRows(key)
   mailbox.opened()
-  const saved = (): Promise<void> => new Promise((resolve) => gate.release(resolve))
+  const saved = (): Promise<void> => new Promise((resolve) => activation.gate.release(resolve))
   await saved()
   for (let start: string | null = range.start; start !== null; ) {
     const page = await shard.listings.page(key, { ...range, start, reverse: false, limit: PAGE_ROWS })
@@ -60,9 +59,9 @@ export async function eraseAutomaticReplies(
       const change = keyOf(name) === key && !own.has(name) ? withoutAutomaticReplies(name, value, forgottenMs) : null
       if (change === null) continue
       const otherBytes = bytesOfChange(name, change.value!.length)
-      gate.writeFor({ rowBytes: row.bytes, otherBytes, messageBytes: 0 }).changes.push(change)
+      activation.gate.writeFor({ rowBytes: row.bytes, otherBytes, messageBytes: 0 }).changes.push(change)
     }
-    if (!gate.isOpen) await saved()
+    if (!activation.isSaved) await saved()
     start = page.next
   }
   mailbox.closed()
