@@ -68,3 +68,15 @@ test('a slow erasure of replies overwrites no later state', async (t) => {
   await during(world.boot('a'))
   t.is(await during(ask('get')), 'newer')
 })
+
+test('repeated calls of ctx.forget erase each reply, and list it at most once', async (t) => {
+  let listed = 0
+  const { ask, during } = await start((pages) => {
+    for (const { rows } of pages) listed += rows.length
+    return pages
+  })
+  const ids = [...'abcdefghij']
+  for (const id of ids) await during(Promise.all([ask('set', 'private', id), ask('clear')]))
+  t.true(listed <= ids.length, `${listed} rows were listed`)
+  for (const id of ids) t.is((await t.throwsAsync(during(ask('set', 'private', id)))).outcome, 'unknown')
+})

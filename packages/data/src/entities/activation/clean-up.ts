@@ -1,14 +1,11 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
-import { bytesOfChange } from '../../shards/shards.ts'
 import { type Claim, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
-import { withoutAutomaticReplies } from '../format/request-ids.ts'
 import type { Mark } from '../format/row-format.ts'
-import { after, generationRows, idRows, keyOf, rowsOfEntity } from '../format/row-keys.ts'
+import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
 import { PAGE_ROWS } from '../row/collections.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
-import type { Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 
 /** The time for the owners of shards to answer a question for their claims. */
@@ -36,35 +33,6 @@ export async function sweepRows(activation: Activation): Promise<void> {
   }
   collections.endSweep()
   activation.gate.saveAgain()
-}
-
-/**
- * Erases the replies that a forgotten entity has saved for the typed HTTP client, whose user has chosen no id. It resolves when that is saved.
- *
- * @param turn has called `ctx.forget`. Its own replies stay, because they may be the only copy of the data
- */
-export async function eraseAutomaticReplies(activation: Activation, turn: Turn): Promise<void> {
-  // The gate is read at each use: `tidy` drops an open one, and two gates would reorder the writes of the row.
-  const { shard, type, key, row, mailbox } = activation
-  const forgottenMs = type.clock.latestWall()
-  const own = new Set([...turn.results.keys()].map(({ receipt }) => receipt?.kind === 'request' && receipt.id?.row))
-  const range = idRows(key)
-  mailbox.opened()
-  const saved = (): Promise<void> => new Promise((resolve) => activation.gate.release(resolve))
-  await saved()
-  for (let start: string | null = range.start; start !== null; ) {
-    const page = await shard.listings.page(key, { ...range, start, reverse: false, limit: PAGE_ROWS })
-    if (shard.isOver) break
-    for (const [name, { value }] of page.rows) {
-      const change = keyOf(name) === key && !own.has(name) ? withoutAutomaticReplies(name, value, forgottenMs) : null
-      if (change === null) continue
-      const otherBytes = bytesOfChange(name, change.value!.length)
-      activation.gate.writeFor({ rowBytes: row.bytes, otherBytes, messageBytes: 0 }).changes.push(change)
-    }
-    if (!activation.isSaved) await saved()
-    start = page.next
-  }
-  mailbox.closed()
 }
 
 /** Lets marks expire once their senders have deleted the messages. Writes then shrink, and the row of a stateless entity can be deleted. */

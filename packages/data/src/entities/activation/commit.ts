@@ -7,7 +7,8 @@ import { type Failure, failureOf, type Outcome } from '../format/outcome.ts'
 import { applyEffects, planWrite, recordRequest, recordResults, type Write } from '../turn/apply.ts'
 import { Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import { eraseAutomaticReplies, sweepRows } from './clean-up.ts'
+import { eraseAutomaticReplies, noteAutomaticReply } from './automatic-replies.ts'
+import { sweepRows } from './clean-up.ts'
 import type { Inbound } from './inbound.ts'
 import { eraseReplies, pollIfDue } from './sender-polls.ts'
 
@@ -47,7 +48,9 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
     if (result === 'stashed') activation.mailbox.stash(message)
     else if (typeof result !== 'string')
       answerWhenSaved(message, result, message.receipt?.kind === 'request' ? erasure : null)
-    if (message.receipt?.kind === 'request') pollIfDue(activation, message.sender)
+    if (message.receipt?.kind !== 'request') continue
+    if (message.receipt.id?.isAutomatic === true) noteAutomaticReply(activation, message.receipt.id.row)
+    pollIfDue(activation, message.sender)
   }
 
   // 4. Start the work that follows from the changes.
