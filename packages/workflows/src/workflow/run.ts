@@ -254,6 +254,7 @@ export class Run {
     this.retries.planRecovery(entries)
     if (error !== null) this.#block(error)
     else if (this.isActive) Object.assign(state, { block: null, status: state.error === null ? 'running' : 'undoing' })
+    if (error !== null && !this.calls.hasWork) this.admission.yieldSlot()
     if (error === null && isNewCode) this.host.recheckBlocked()
     if (error !== null || !this.isActive) this.#answerPolls()
     return true
@@ -280,7 +281,6 @@ export class Run {
     state.block = { error, sinceMs, by: this.host.codeId, isStray }
     state.status = 'blocked'
     counts.blocked++
-    if (!this.calls.hasWork) this.admission.yieldSlot()
     const isSet = ctx.alarms().some(({ name, id, atMs }) => name === '$advance' && id === null && atMs > this.#nowMs)
     if (!isSet) ctx.alarm('$advance', { afterMs: this.host.recheckDelayMs(this.#nowMs - sinceMs) })
   }
