@@ -15,7 +15,7 @@ interface Attempt extends Payload {
 
 const NODE = 'n1'
 const LEASE_MS = 20_000
-const PATIENT = { timeoutMs: 60_000 } as const
+export const PATIENT = { timeoutMs: 60_000 } as const
 /** An action on all jobs is slow, as with a large backlog, so that a job that it frees has the time to start. */
 const SLOWLY = { perSecond: 10 } as const
 const BULK_MS = 2_000
@@ -56,7 +56,6 @@ export class Director {
       await this.#avoidTimers(LATE_MS)
       await this.#compare()
     }
-    await this.#queue.status(PATIENT)
     this.#work()
     for (const line of program) await step(line)
     await step({ op: 'resume', name: '' })

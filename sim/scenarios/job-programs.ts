@@ -1,6 +1,6 @@
 import { scenario } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
-import { Director } from '../job-programs/director.ts'
+import { Director, PATIENT } from '../job-programs/director.ts'
 import { Mismatch } from '../job-programs/model.ts'
 import { drawProgram } from '../job-programs/program.ts'
 import { siteOf, startNode } from '../job-programs/site.ts'
@@ -20,6 +20,7 @@ export const jobPrograms = scenario({
     const site = nodes.values().next().value!.outside(siteOf)
     const program = cluster.shrinkable(drawProgram(world.random.stream('program')))
     const lines: string[] = []
+    await cluster.operation('status', {}, async () => (await site.queue!.status(PATIENT)).counts)
     try {
       await new Director(world, site).run(program, ({ op, name }) => lines.push(`  ${lines.length + 1}: ${op} ${name}`))
     } catch (error) {
