@@ -399,7 +399,7 @@ const GUARDS = {
 }
 
 for (const [name, { front = () => false, admit = () => ({ id: 'ada' }) }] of Object.entries(GUARDS))
-  test(`a follower of httpClient uses its own route if ${name}`, async (t) => {
+  test.serial(`a follower of httpClient uses its own route if ${name}`, async (t) => {
     const shop = new Shop()
     const system = await createSystem({ name: 'a', log: false, admit, expose: shop.expose })
     t.teardown(() => system.stop())
