@@ -36,7 +36,9 @@ export async function status(options: StatusOptions, terminal: Terminal): Promis
       terminal.out(`  ${plain(`[${severity}] ${remedy}`)}`)
     }
   }
-  return isHealthy(options.ignoreWork ? verdict.filter((fault) => !isOfWork(fault)) : verdict) ? DONE : FAILED
+  // Released scripts expect 0 from a cluster whose queues have dead letters, or no worker yet.
+  const deciding = verdict.filter(({ kind }) => kind !== 'dead-letters' && kind !== 'no-worker')
+  return isHealthy(options.ignoreWork ? deciding.filter((fault) => !isOfWork(fault)) : deciding) ? DONE : FAILED
 }
 
 const COLOURS = { critical: 'bad', warning: 'warn', notice: 'dim' } as const
