@@ -11,6 +11,8 @@ const BUSY_MS = 20
 const LIGHT_TURN_MS = 2
 /** A lane is closed after this many light turns in a row. */
 const LIGHT_TURNS = 3
+/** So many tasks of a kind may start in one slice, outside of a lane, once their promise reactions have proved cheap. */
+const MAX_BURST = 64
 /** Promise reactions are timed through chains of this length. */
 const REACTION_DEPTH = 16
 
@@ -67,6 +69,13 @@ export class Lane {
   }
 }
 
+/** The tasks of one kind that have started in a slice, outside of a lane. */
+interface Burst {
+  slice: number
+  started: number
+  quota: number
+}
+
 /** The dispatcher's side of the lanes. */
 interface LaneHost {
   /** Gives a lane one slice. */
@@ -96,9 +105,10 @@ export class Lanes {
   /** Whether the ring has had a slice in the last iteration. The next one may bring the rest of that work. */
   #isRingActive = false
   #isInTask = false
-  /** The asynchronous handlers and the tasks that have started in this slice, outside of lanes. */
+  /** The asynchronous handlers that have started in this slice, outside of lanes. */
   #awaited = 0
-  #tasks = 0
+  #slice = 0
+  readonly #bursts = new Map<string, Burst>()
   /** False once the continuations of this slice have proved cheap. */
   timesContinuations = true
   /** The total time of the first drains of slices. They run among promise reactions, and do not count as such. */
@@ -129,7 +139,7 @@ export class Lanes {
       void task()
       return true
     }
-    if (this.#open.has(kind) || ++this.#tasks > FIRST_QUOTA) {
+    if (this.#open.has(kind) || !this.#joinsBurst(kind)) {
       this.#opened(kind).tasks.push(task)
       return false
     }
@@ -137,6 +147,23 @@ export class Lanes {
     this.runTask(kind, task)
     this.charge(kind, this.#clock.now() - sinceMs)
     return true
+  }
+
+  /** Cheap tasks should start together, because they then end together, and share their commits. */
+  #joinsBurst(kind: string): boolean {
+    const burst = this.#bursts.get(kind) ?? { slice: 0, started: 0, quota: FIRST_QUOTA }
+    this.#bursts.set(kind, burst)
+    if (burst.slice !== this.#slice) burst.started = 0
+    burst.slice = this.#slice
+    if (burst.started >= burst.quota) return false
+    if (++burst.started === FIRST_QUOTA) void this.#setQuota(burst)
+    return true
+  }
+
+  async #setQuota(burst: Burst): Promise<void> {
+    const tookMs = await this.#reactionsMs()
+    const fitting = tookMs > 0 ? (burst.started * BUSY_MS) / tookMs : MAX_BURST
+    burst.quota = Math.max(FIRST_QUOTA, Math.min(MAX_BURST, fitting))
   }
 
   runTask(kind: string, task: Task): void {
@@ -156,7 +183,7 @@ export class Lanes {
   beginSlice(): void {
     this.#isRingActive = this.#serving === null
     this.#awaited = 0
-    this.#tasks = 0
+    this.#slice++
     this.timesContinuations = true
     const stall = this.#continuations.beginIteration()
     if (stall !== null) this.#opened(stall.kind).throttle.stalled(this.#clock.now(), stall.costMs)
