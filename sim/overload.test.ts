@@ -433,6 +433,19 @@ for (const [batch, how, hasEngine] of [
     },
   )
 
+test.serial('a quiet actor does not wait behind thousands of actors with cheap messages (law 21)', async (t) => {
+  const { world, a, ran, handlerOf } = await start()
+  const crowd = Array.from({ length: 3_000 }, () => a.system.spawn(serviceOf(handlerOf('blocks'))))
+  const quiet = a.system.spawn(actor(protocol('quiet'), () => ({ ping() {} })))
+  await world.advance(1_000)
+  a.system.after(100, () => {
+    for (const [index, ref] of crowd.entries()) ref.tell('work', { index, ms: 0.1 })
+  })
+  const { p99Ms } = await world.offer({ perSecond: 50, forMs: 1_000, request: () => quiet.ask('ping') })
+  t.is(ran.length, crowd.length)
+  t.true(p99Ms <= 50, `${p99Ms} ms`)
+})
+
 for (const batch of ['workflow runs', 'parallel steps'])
   test.serial(`a stop leaves the ${batch} that wait for the thread to the next start`, async (t) => {
     const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 60_000 })

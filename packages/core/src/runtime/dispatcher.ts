@@ -1,4 +1,4 @@
-import { type Lane, Lanes } from './lanes.ts'
+import { CROWD, type Lane, Lanes } from './lanes.ts'
 import type { Random } from './random.ts'
 import { Ring } from './ring.ts'
 import type { Clock, Scheduler } from './runtime.ts'
@@ -63,7 +63,7 @@ interface DispatcherOptions {
  * Thousands of ready actors take many slices, which heartbeats must not wait for. So once a slice has ended with work left, the urgent
  * actors get up to half of the next one.
  *
- * A kind with costly handlers gets a lane, to which its entries move from the ring in their order. After a slice of a lane, the
+ * A kind with costly handlers, or with a crowd of ready actors, gets a lane, to which its entries move from the ring in their order. After a slice of a lane, the
  * ring may take as long. So commits, replies and quiet actors wait for one costly handler, and not for all.
  *
  * It looks at the clock as rarely as possible, and counts messages in between.
@@ -277,6 +277,7 @@ export class Dispatcher {
       } else break
       if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
         this.#isBehind = isRingServed
+        if (this.slow && this.#length >= CROWD) this.lanes.crowded(this.running?.kind ?? null)
         if (first) this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
         this.#lastOfSlice = this.running
         this.#forget()

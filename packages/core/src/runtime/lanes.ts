@@ -11,6 +11,10 @@ const BUSY_MS = 20
 const LIGHT_TURN_MS = 2
 /** A lane is closed after this many light turns in a row. */
 const LIGHT_TURNS = 3
+/** A ring of this length holds up every reply and commit, even without a costly message. */
+export const CROWD = 512
+/** The messages of a crowd are too fast to hold up anything below this time each, in ms. */
+const CROWD_MESSAGE_MS = 1 / 64
 /** So many tasks of a kind may start in one slice, outside of a lane, once their promise reactions have proved cheap. */
 const MAX_BURST = 64
 /** Promise reactions are timed through chains of this length. */
@@ -57,6 +61,7 @@ export class Lane {
     const isLight = tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
     this.#lightTurns = isLight ? this.#lightTurns + 1 : 0
     if (this.#lightTurns < LIGHT_TURNS || this.throttle.isHolding(nowMs) || this.tasks.size > 0) return true
+    if (this.size >= CROWD / 4 && tookMs > CROWD_MESSAGE_MS * messages) return true
     // Refusals are light too.
     return this.size > 0 && this.admission.isOverloaded(nowMs)
   }
@@ -195,6 +200,11 @@ export class Lanes {
     const chargedMs = (this.#charges.get(kind) ?? 0) + Math.min(tookMs, BUSY_MS / 2)
     if (chargedMs < BUSY_MS) this.#charges.set(kind, chargedMs)
     else this.#opened(kind)
+  }
+
+  /** A slice has ended at a message of this kind, with a crowd left in the ring. The kind of that crowd ends most slices. */
+  crowded(kind: string | null): void {
+    this.charge(kind, BUSY_MS / 2)
   }
 
   /** The ring is empty, or fast, so the work so far holds up nothing. */
