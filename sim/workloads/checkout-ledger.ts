@@ -67,7 +67,7 @@ export class Ledger {
   violation: string | null = null
   readonly #undone = new Set<string>()
   #tokens = 0
-  /** The keys of the runs that have met code with `defaults` that blocks them. They free their slot of `runConcurrency`. */
+  /** The keys of the runs that have met code with `defaults` that blocks them or their child. They free their slot of `runConcurrency`. */
   readonly blocked: Set<string> = new Set()
   /** The times during which the functions of the audited runs were open. */
   readonly #spans: { readonly run: RunRecord; readonly fromMs: number; readonly untilMs: number }[] = []

@@ -128,7 +128,7 @@ function program(node: SimulatedNode) {
     const work = (attempt: StepContext): Promise<Receipt> => {
       ledger.saw(run, known)
       if (version === 6 && blockOnErrors && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) {
-        if (name === 'ship') ledger.blocked.add(plan.key)
+        ledger.blocked.add(plan.key)
         JSON.parse('a bug')
       }
       return call(run, name, attempt, () => ledger.apply(run, name, attempt.id))

@@ -23,7 +23,7 @@ export const FORMATS = {
   'backup-2': 3,
   /** In an engine: split shards, and shards that are placed by load, which 0.2.0 would move back. */
   'engine-splits': 3,
-  /** Open runs without their slot or the alarm of their deadline, and the messages `$withdraw`, `$holders` and `$times`. */
+  /** Open runs without their slot or the alarm of their deadline, and the messages about slots that 0.2.0 lacks, such as `$withdraw`. */
   'run-slots': 3,
 } as const
 

@@ -38,7 +38,7 @@ export class Stage {
   #code!: Code
   #version = 1
   /** Replaces the program of the next boot. */
-  #edit: ((rows: EntryRows) => unknown) | null = null
+  #edit: ((rows: EntryRows, state: object) => unknown) | null = null
   options: WorkflowsOptions = {}
 
   static async start(
@@ -60,10 +60,11 @@ export class Stage {
       const own = { shards: 1, disk: node.disk, ...stage.options }
       const edit = stage.#edit
       if (edit !== null) {
-        const editor = entity(protocol<{ edit: () => void }>(Flow.id), (ctx) => ({
-          edit: async () => void (await edit(ctx.rows<EntryRow, number>('history'))),
-        }))
-        return entities(system, editor, own).get(stage.id).ask('edit')
+        const editor = entity(protocol<{ edit: () => void }>(Flow.id), (ctx) => {
+          const state = ctx.state({})
+          return { edit: async () => void (await edit(ctx.rows<EntryRow, number>('history'), state)) }
+        })
+        return entities(system, editor, { shards: own.shards, disk: own.disk }).get(stage.id).ask('edit')
       }
       stage.runs = workflows(
         system,
@@ -127,8 +128,8 @@ export class Stage {
     await t.throwsAsync(this.during(entities.get(this.id).ask('$due', 0)))
   }
 
-  /** Changes the rows of the history as another version of Troupe would, and then gives the run a turn. */
-  async editHistory(edit: (rows: EntryRows) => unknown): Promise<void> {
+  /** Changes the rows of the history or the state as another version of Troupe would, and then gives the run a turn. */
+  async editHistory(edit: (rows: EntryRows, state: object) => unknown): Promise<void> {
     this.#edit = edit
     this.world.crash('a')
     await this.during(this.world.boot('a'))

@@ -5,9 +5,11 @@ import { hasThrown } from './attempt.ts'
 import { thrownError, WorkflowError } from './errors.ts'
 import { awaits, type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
-import type { Outcome, RunMessages, RunState } from './messages.ts'
+import { ancestorsOf, type Outcome, type RunMessages, type RunState } from './messages.ts'
 import { type Call, isTimer, type Replay } from './replay.ts'
+import { semaphoreOf } from './semaphore.ts'
 import { SharedJob } from './shared-job.ts'
+import { YieldedChildren } from './yielded-children.ts'
 
 /** Each open step has a job, and an entity has at most 1,000 jobs and alarms. */
 const MAX_OPEN_WORK = 500
@@ -34,6 +36,7 @@ export class Calls {
   readonly hurried: Map<number, number> = new Map()
   /** Created by the first step that needs it. */
   shared: SharedJob | null = null
+  readonly yieldedChildren: YieldedChildren
   readonly #ctx: EntityContext<RunMessages>
   readonly #host: RunHost
   readonly #state: RunState
@@ -44,6 +47,7 @@ export class Calls {
     this.#ctx = ctx
     this.#host = host
     this.#state = state
+    this.yieldedChildren = new YieldedChildren(ctx, state)
   }
 
   get history(): History {
@@ -84,7 +88,11 @@ export class Calls {
 
   /** Whether a step or a child is running, or is about to. */
   get hasWork(): boolean {
-    return [...this.history.open].some((entry) => !isTimer(entry) && !this.isExhausted(entry))
+    return [...this.history.open].some((entry) =>
+      entry.kind === 'child'
+        ? !this.yieldedChildren.isBlocked(entry)
+        : entry.kind === 'step' && !this.isExhausted(entry),
+    )
   }
 
   /** Whether the run must get its slot back before it starts anything. An undo needs none. */
@@ -216,12 +224,16 @@ export class Calls {
   }
 
   #asParentOf(id: string): RunState['parent'] {
-    const { parent } = this.#state
+    const { parent, slots, deadlineMs = this.#host.settings.deadlineMs } = this.#state
+    const hasDeadline = parent?.hasDeadline === true || Number.isFinite(deadlineMs)
+    const isLimited = parent?.isLimited === true || slots?.keys.includes(semaphoreOf(null)) === true
     return {
       ref: this.#runOf(this.#host.settings.id, this.#ctx.key),
       id,
       ...(this.blockOnErrors && { blockOnErrors: true }),
-      ...(parent !== null && { ancestors: [...new Set([...(parent.ancestors ?? []), parent.ref.type])] }),
+      ...(parent !== null && { ancestors: ancestorsOf(this.#state) }),
+      ...(isLimited && { isLimited }),
+      ...(hasDeadline && { hasDeadline }),
     }
   }
 
@@ -275,7 +287,7 @@ export class Calls {
   }
 
   childEnded({ id, result, error, isTerminated }: Outcome & { id: string }): void {
-    const entry = [...this.history.open].find((one) => one.kind === 'child' && one.id === id)
+    const entry = this.history.openChild(id)
     if (entry === undefined) return
     const failure = error === null ? this.history.refusalOf(result!) : new WorkflowError(error)
     if (failure === null) return void this.end(entry, 'completed', { value: result })
@@ -289,6 +301,7 @@ export class Calls {
     const { history, replay } = this
     history.end(entry, status, this.#ctx.clock.wall(), changes)
     replay?.ended(entry)
+    this.yieldedChildren.delete(entry)
     // A rollback has removed this call. If the newer code is deployed again, the call must run again, or the code could not reach the
     // steps behind it to undo them.
     const isAdded = entry.isLate || entry.isAdded
@@ -304,6 +317,7 @@ export class Calls {
     const attempt = this.attempts.get(entry.number)
     if (entry.phase !== 'stopping') {
       this.history.update(entry, { phase: 'stopping' })
+      this.yieldedChildren.delete(entry)
       attempt?.abort(new DOMException('the run is ending', 'AbortError'))
       if (entry.kind === 'child')
         this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')

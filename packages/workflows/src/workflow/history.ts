@@ -261,6 +261,10 @@ export class History {
     return hasUndo && this.undos.get(name)?.status !== 'completed'
   }
 
+  openChild(id: string): Entry | undefined {
+    return [...this.open].find((one) => one.kind === 'child' && one.id === id)
+  }
+
   hasSignal(name: string, id: string | null): boolean {
     return this.#signalKeys.has(signalKey(name, id))
   }

@@ -13,8 +13,8 @@ const MAX_RECHECK_MS = 60_000
 /** The minimum time between two such checks on a node. On an otherwise idle node, a check costs about 10 ms of CPU time. */
 const RECHECK_GAP_MS = 1_000
 
-/** The protocol ids of a node's workflows, and the number of runs that have started on it. */
-const local = /* @__PURE__ */ extension('workflows', () => ({ ids: new Set<string>(), starts: 0 }))
+/** A node's workflows by protocol id, and the number of runs that have started on it. */
+const local = /* @__PURE__ */ extension('workflows', () => ({ hosts: new Map<string, RunHost>(), starts: 0 }))
 
 export interface HostSettings extends Pick<Program, 'version' | 'code'> {
   /** The id of the protocol. */
@@ -60,7 +60,7 @@ export class RunHost {
     this.settings = settings
     this.codeId = system.uid
     this.#freeSlots = settings.concurrency
-    system.extension(local).ids.add(settings.id)
+    system.extension(local).hosts.set(settings.id, this)
   }
 
   get defaults(): ReturnType<typeof internalsOf>['defaults'] {
@@ -83,7 +83,13 @@ export class RunHost {
   }
 
   hasWorkflow(id: string): boolean {
-    return this.system.extension(local).ids.has(id)
+    return this.system.extension(local).hosts.has(id)
+  }
+
+  /** The other workflows of this node that have a `runConcurrency`. One whose options were refused has no `runs`. */
+  get limitedOthers(): readonly RunHost[] {
+    const others = [...this.system.extension(local).hosts.values()].filter((host) => host !== this)
+    return others.filter(({ runs, settings }) => runs !== undefined && Number.isFinite(settings.runConcurrency))
   }
 
   // The limit on concurrent steps

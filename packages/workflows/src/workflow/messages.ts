@@ -87,7 +87,11 @@ export interface RunState
   /** The option of its start. */
   deadlineMs?: number
   /** `lengthMs` is the option at the time when the deadline began. A wait for a slot may move `fromMs`. */
-  deadline?: { fromMs: number; readonly lengthMs: number }
+  deadline?: { fromMs: number; readonly lengthMs: number; pausedMs?: number }
+  /** The numbers of the open children that wait for a slot. `pausedMs` is the time since which the run has no other work. */
+  childrenInLine?: readonly number[]
+  /** Whether its parent counts this run among those. */
+  hasReportedLine?: boolean
   /** The end of its delay. */
   dueMs?: number
   waitingSinceMs?: number
@@ -95,6 +99,10 @@ export interface RunState
   recoveryMs?: number
   /** Whether the run has freed its slot among all runs while it was blocked, and has not got another one. */
   hasYielded?: true
+  /** Whether it has told its parent so. It continues only after `$parentReady`. */
+  needsParent?: true
+  /** The open children that have yielded, by the number of their entry. A `ready` one waits for this run to have its slot. */
+  yieldedChildren?: Record<number, YieldedChild['phase']>
   /** The semaphores that the run has asked for a slot. While it waits for a slot, it holds all but the last. */
   slots?: { readonly ticket: string; readonly keys: string[]; yields?: number }
   /** A start with `replace` that follows this run. Its input is a row. */
@@ -113,6 +121,17 @@ interface Parent {
   readonly blockOnErrors?: true
   /** The workflows of the runs above the parent. */
   readonly ancestors?: readonly string[]
+  /** Whether the parent or a run above it holds a slot of `runConcurrency`. */
+  readonly isLimited?: true
+  /** The same for a deadline. */
+  readonly hasDeadline?: true
+}
+
+/** The report of a child to a limited parent. */
+export interface YieldedChild {
+  readonly workflow: string
+  readonly id: string
+  readonly phase: 'blocked' | 'ready'
 }
 
 export interface Start {
@@ -184,6 +203,10 @@ export interface RunMessages {
   $stepEnded: (step: { id: string; value: Uint8Array }) => void
   $due: (number: number) => void
   $childEnded: (ended: Outcome & { id: string }) => void
+  $childInLine: (child: { id: string; isInLine: boolean }) => void
+  $childYielded: (child: YieldedChild) => void
+  /** Answers a `ready` child. */
+  $parentReady: () => void
   $expire: () => void
   $sweep: () => void
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
@@ -201,7 +224,9 @@ export interface RunMessages {
   $acquire: (request: SlotRequest) => void
   $release: (ticket: string) => void
   /** Like `$release`, after a cancel. */
-  $withdraw: (ticket: string) => void
+  $withdraw: (run: { ticket: string; ancestors: readonly string[] }) => void
+  /** An `each` is cancelling runs of `workflow`, so the slots that their descendants free rest for this long. */
+  $bulkCancel: (lease: { id: string; workflow: string; forMs: number }) => void
   $holders: () => SlotHolders
   $checkSlots: () => void
   /** For the retention. */
@@ -226,6 +251,11 @@ export function newRunState(): RunState {
     block: null,
     passed: -1,
   }
+}
+
+/** The workflows of all runs above a run. */
+export function ancestorsOf({ parent }: RunState): readonly string[] {
+  return parent === null ? [] : [...new Set([...(parent.ancestors ?? []), parent.ref.type])]
 }
 
 export function infoOf(id: string, state: RunState): RunInfo | null {

@@ -72,11 +72,8 @@ export class Run {
         admission.enter(null)
         await this.#admitted()
       }),
-      $granted: finishing(async (request) => {
-        // A later load would take the results that a retry has kept for places that the code has passed.
-        if (state.waitsFor === 'slot') await calls.load()
-        if (admission.granted(request)) await this.#admitted()
-      }),
+      $granted: finishing((request) => this.#granted(() => admission.granted(request))),
+      $parentReady: finishing(() => this.#granted(() => admission.parentReady())),
       $deadline: finishing(async () => {
         if (deadline.isOver) await this.#cancel(`the run has not ended within its deadline of ${deadline.lengthMs} ms`)
         else deadline.arm()
@@ -104,6 +101,17 @@ export class Run {
       }),
       $due: finishing(async (number) => void (await this.turn(({ entries }) => calls.timeIsUp(entries.get(number)!)))),
       $childEnded: async (ended) => void (await this.turn(() => calls.childEnded(ended))),
+      $childInLine: finishing(async ({ id, isInLine }) => {
+        await this.turn((history) => {
+          const entry = history.openChild(id)
+          if (entry !== undefined) deadline.childInLine(entry, isInLine)
+        })
+      }),
+      $childYielded: finishing(async (child) => {
+        if (this.isActive)
+          await this.turn((history) => calls.yieldedChildren.record(child, history.openChild(child.id)))
+        else calls.yieldedChildren.record(child)
+      }),
       $expire: finishing(() => this.#expire()),
       $sweep: () => retries.sweep(),
       $outcome: () => this.#poll(),
@@ -149,6 +157,13 @@ export class Run {
   }
 
   // Requests
+
+  /** @param take returns whether the run was waiting for that slot */
+  async #granted(take: () => boolean): Promise<void> {
+    // A later load would take the results that a retry has kept for places that the code has passed.
+    if (this.state.waitsFor === 'slot') await this.calls.load()
+    if (take()) await this.#admitted()
+  }
 
   /** Continues a run that has stopped waiting for its delay or for a slot. The first `ctx.now()` is then the current time. */
   async #admitted(): Promise<void> {
@@ -254,10 +269,21 @@ export class Run {
     this.retries.planRecovery(entries)
     if (error !== null) this.#block(error)
     else if (this.isActive) Object.assign(state, { block: null, status: state.error === null ? 'running' : 'undoing' })
-    if (error !== null && !this.calls.hasWork) this.admission.yieldSlot()
+    this.#adjustSlot(error !== null)
+    this.deadline.endTurn(entries)
     if (error === null && isNewCode) this.host.recheckBlocked()
     if (error !== null || !this.isActive) this.#answerPolls()
     return true
+  }
+
+  /** Gets the slot back for a child that can continue, or frees it if all work is blocked. */
+  #adjustSlot(isBlocked: boolean): void {
+    const { state, calls, admission } = this
+    const children = calls.yieldedChildren
+    if (children.has('ready')) {
+      if (state.hasYielded) admission.reclaimSlot()
+      if (!state.hasYielded) children.resumeReady(calls.history)
+    } else if ((isBlocked || children.has('blocked')) && !calls.hasWork) admission.yieldSlot()
   }
 
   #showFailing(open: readonly Entry[]): void {
@@ -329,7 +355,8 @@ export class Run {
     if (!calls.lacksSlot) return true
     const [next] = replay.fresh
     const canStart = next !== undefined && !calls.lacksWorkflow(next)
-    if (canStart || calls.hasWork || this.#obstacle(replay) === null) this.admission.reclaimSlot()
+    const isHeldUp = this.#obstacle(replay) !== null || calls.yieldedChildren.has('blocked')
+    if (canStart || calls.hasWork || !isHeldUp) this.admission.reclaimSlot()
     return !calls.lacksSlot
   }
 

@@ -15,14 +15,16 @@ const SHOWN_HOLDERS = 10
  * Cancels come in bursts, as from a loop or from a parent. The slots that they free rest until no cancel has arrived for this long, or
  * each would begin a run that is about to be cancelled.
  */
-const REST_MS = 250
+export const REST_MS = 250
 const MAX_REST_MS = 60_000
 
 interface SemaphoreState {
   held: number
   waiting: number
   nextChecked: string
-  resting?: { slots: number; untilMs: number; readonly sinceMs: number }
+  /** `ancestors` has the workflows above the runs that have freed these slots. */
+  resting?: { slots: number; untilMs: number; readonly sinceMs: number; ancestors: readonly string[] }
+  bulkCancels?: readonly { readonly id: string; readonly workflow: string; readonly untilMs: number }[]
 }
 
 /** @param group null for all runs */
@@ -65,17 +67,32 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
     return true
   }
 
+  function bulkCancels(): NonNullable<SemaphoreState['bulkCancels']> {
+    return state.bulkCancels?.filter(({ untilMs }) => untilMs > ctx.clock.wall()) ?? []
+  }
+
+  function restEndMs(): number {
+    const { untilMs, ancestors } = state.resting!
+    const causes = bulkCancels().filter(({ workflow }) => ancestors.includes(workflow))
+    return Math.max(untilMs, ...causes.map((cause) => cause.untilMs))
+  }
+
+  function forgetUnlessCancelling(): void {
+    const [first] = bulkCancels()
+    if (first === undefined) ctx.forget()
+    else ctx.alarm('$checkSlots', { at: first.untilMs })
+  }
+
   async function serve(): Promise<void> {
-    if (state.resting !== undefined && (state.waiting === 0 || state.resting.untilMs <= ctx.clock.wall()))
-      delete state.resting
+    if (state.resting !== undefined && (state.waiting === 0 || restEndMs() <= ctx.clock.wall())) delete state.resting
     const limit = Math.min(free(), state.waiting, MAX_GRANTS_PER_TURN)
     for (const { key, value } of limit > 0 ? await line.list({ limit }) : []) {
       leaveLine(value.ticket, key)
       grant(value)
     }
-    if (state.held + state.waiting === 0) return void ctx.forget()
+    if (state.held + state.waiting === 0) return void forgetUnlessCancelling()
     if (state.waiting === 0) return void ctx.cancel('$checkSlots')
-    if (state.resting !== undefined && free() <= 0) return void ctx.alarm('$checkSlots', { at: state.resting.untilMs })
+    if (state.resting !== undefined && free() <= 0) return void ctx.alarm('$checkSlots', { at: restEndMs() })
     const isSet = ctx.alarms().some(({ atMs }) => atMs > ctx.clock.wall())
     if (free() > 0 || !isSet) ctx.alarm('$checkSlots', { afterMs: free() > 0 ? 0 : CHECK_MS })
   }
@@ -93,14 +110,20 @@ export function semaphoreHandlers(ctx: EntityContext<RunMessages>, host: RunHost
       await remove(ticket)
       await serve()
     }),
-    $withdraw: finishing(async (ticket) => {
+    $withdraw: finishing(async ({ ticket, ancestors }) => {
       const nowMs = ctx.clock.wall()
       if (await remove(ticket)) {
-        state.resting ??= { slots: 0, sinceMs: nowMs, untilMs: nowMs }
+        state.resting ??= { slots: 0, sinceMs: nowMs, untilMs: nowMs, ancestors }
         state.resting.slots++
+        state.resting.ancestors = [...new Set([...state.resting.ancestors, ...ancestors])]
       }
       if (state.resting !== undefined)
         state.resting.untilMs = Math.min(nowMs + REST_MS, state.resting.sinceMs + MAX_REST_MS)
+      await serve()
+    }),
+    $bulkCancel: finishing(async ({ id, workflow, forMs }) => {
+      const untilMs = ctx.clock.wall() + forMs
+      state.bulkCancels = [...bulkCancels().filter((other) => other.id !== id), { id, workflow, untilMs }]
       await serve()
     }),
     $holders: query(async () => {

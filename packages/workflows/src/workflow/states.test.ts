@@ -155,3 +155,24 @@ test('ctx.now stays the same in each replay of a run that was blocked before its
   await stage.during(stage.run.signal('go'))
   t.is(await stage.result(), 0)
 })
+
+for (const waitMs of [5_000, 30_000])
+  test(`a run of 0.2.0 keeps the rest of its deadline through ${waitMs} ms in line (W11)`, async (t) => {
+    let isDown = true
+    const code = async (ctx) => {
+      await ctx.step('send', () => isDown && ctx.key === 'r' && fail('down'), ONCE)
+      await ctx.waitFor('go')
+    }
+    const stage = await Stage.start(code, { ...NEW, runConcurrency: 1 })
+    await stage.during(stage.runs.start('r', null, { deadlineMs: 20_000 }))
+    await stage.during(stage.runs.start('s', null))
+    await stage.world.advance(500)
+    await stage.editHistory((_, state) => delete state.deadline)
+    isDown = false
+    await stage.world.advance(waitMs)
+    await stage.during(stage.runs.get('s').signal('go'))
+    await stage.world.advance(21_000)
+    const { status, startedMs, endedMs } = await stage.status()
+    t.is(status, 'cancelled')
+    t.true(endedMs - startedMs >= 20_000 + waitMs)
+  })

@@ -30,6 +30,7 @@ import {
   timesOf,
 } from '../schedule.ts'
 import type { WorkflowsView } from '../views.ts'
+import { BulkCancel } from './bulk-cancel.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { RunHost } from './host.ts'
@@ -257,12 +258,13 @@ export class Workflows<P extends WorkflowShape> {
     const isLimited = this.#host.settings.runConcurrency !== Number.POSITIVE_INFINITY
     const holdsSlot = ({ endedMs, waitsFor, group }: RunInfo): boolean =>
       endedMs === null && waitsFor === undefined && (isLimited || group !== undefined)
-    return each(
-      this.#system,
-      this.list(filter),
-      ({ id }) => action(this.get(id)),
-      options,
-      (run) => Number(holdsSlot(run)),
+    const bulk = new BulkCancel(this.#host, options?.perSecond)
+    const act = ({ id }: RunInfo): unknown => {
+      bulk.renew()
+      return action(new WorkflowRun(this.#system, this.#runs.get(id), () => bulk.begin()))
+    }
+    return each(this.#system, this.list(filter), act, options, (run) => Number(holdsSlot(run))).finally(() =>
+      bulk.end(),
     )
   }
 
@@ -335,8 +337,10 @@ function planOf(options: StartOptions | undefined): {
 export class WorkflowRun<P extends WorkflowShape> {
   readonly #system: ActorSystem
   readonly #ref: EntityRef<RunMessages>
+  readonly #beforeCancel: (() => Promise<void>) | undefined
 
-  constructor(system: ActorSystem, ref: EntityRef<RunMessages>) {
+  constructor(system: ActorSystem, ref: EntityRef<RunMessages>, beforeCancel?: () => Promise<void>) {
+    this.#beforeCancel = beforeCancel
     this.#system = system
     this.#ref = ref
   }
@@ -414,12 +418,14 @@ export class WorkflowRun<P extends WorkflowShape> {
   /** Stops the run, and undoes its steps. @returns false if it does not exist, has ended or is already undoing */
   async cancel(reason = 'the run was cancelled', options?: AskOptions): Promise<boolean> {
     checkOptions('cancel', { reason }, { reason: is.string })
+    if (this.#beforeCancel !== undefined) await this.#beforeCancel()
     return this.#ref.ask('$cancel', reason, options)
   }
 
   /** Ends the run and its children immediately as `cancelled`, and undoes nothing. It cannot be retried. @returns false unless it was open */
   async terminate(reason = 'the run was terminated', options?: AskOptions): Promise<boolean> {
     checkOptions('terminate', { reason }, { reason: is.string })
+    if (this.#beforeCancel !== undefined) await this.#beforeCancel()
     return this.#ref.ask('$terminate', reason, options)
   }
 
