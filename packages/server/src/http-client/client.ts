@@ -190,7 +190,7 @@ function runAt(endpoint: Endpoint, path: string): object {
 function queueAt(endpoint: Endpoint, path: string): object {
   return {
     add: (payload: unknown, options?: HttpRequestOptions & HttpJobOptions) =>
-      endpoint.post(path + queryOf(options), payload, options, hasIsNew),
+      endpoint.post(path + queryOf(options, true), payload, options, hasIsNew),
     addMany(jobs: readonly { readonly id?: string }[], options?: HttpRequestOptions) {
       const keyed = jobs.map(({ id, ...job }) => ({ ...job, key: id }))
       return endpoint.post(
@@ -203,7 +203,7 @@ function queueAt(endpoint: Endpoint, path: string): object {
     async result(job: HttpJob, options?: HttpWaitOptions) {
       const { isNew, key, group } = job ?? {}
       if (key === undefined && isNew === undefined)
-        throw new TypeError('result takes the job that add has returned, or { key } with the "id" that add was given')
+        throw new TypeError('result takes the job that add has returned, or { key: id }')
       if (key === undefined) throw new TypeError('the job has no "key"; set the rule "result" in queueOf')
       return endpoint.result(path + pathOf(key, 'result') + queryOf({ group }), options)
     },
@@ -218,12 +218,28 @@ function hasStatus(answer: unknown): boolean {
   return typeof (answer as Partial<HttpRunInfo> | undefined)?.status === 'string'
 }
 
-/** The server refuses each option that it cannot apply. An unknown one travels without its value, which may be private. */
-function queryOf({ id, signal, timeoutMs, ...options }: HttpRequestOptions & HttpJobOptions = {}): string {
+/**
+ * The server refuses each option that it cannot apply, so one that asks for nothing is left out.
+ *
+ * @param isJob keeps values such as 0, which the server checks, and compares with those of a repeated key
+ */
+function queryOf(options?: object, isJob?: boolean): string {
   const query = new URLSearchParams()
-  for (const [name, value] of Object.entries<unknown>({ ...options, at: options.at && Number(options.at) }))
-    if (value !== undefined && value !== false)
-      query.set(name, /^(delayMs|at|priority|group)$/.test(name) ? `${value}` : '')
+  for (const name of [
+    'delayMs',
+    'debounceMs',
+    'deadlineMs',
+    'maxWaitMs',
+    'at',
+    'attempts',
+    'priority',
+    'group',
+    'replace',
+    'backoff',
+  ]) {
+    const value = (options as Readonly<Record<string, unknown>> | undefined)?.[name] ?? false
+    if (isJob ? value !== false : value) query.set(name, `${value && name === 'at' ? Number(value) : value}`)
+  }
   return `${query}` && `?${query}`
 }
 
@@ -231,6 +247,6 @@ function queryOf({ id, signal, timeoutMs, ...options }: HttpRequestOptions & Htt
 function pathOf(...segments: readonly string[]): string {
   for (const segment of segments)
     if (typeof segment !== 'string' || /^\.{0,2}$/.test(segment))
-      throw new TypeError(`${JSON.stringify(segment)} cannot be a key or a name over HTTP; use another`)
+      throw new TypeError(`${JSON.stringify(segment)} cannot be a key or a name over HTTP`)
   return segments.map((segment) => `/${encodeURIComponent(segment)}`).join('')
 }

@@ -261,7 +261,7 @@ export class Endpoint {
 
 /** @returns null unless the address can never work. The text omits the address, which may contain a password */
 function faultOf(url: string, hasOwnFetch: boolean): string | null {
-  if (!/^(https?:\/\/[^/]|\/)/i.test(url)) return 'must start with http:// or https:// and a host, or be a path'
+  if (!/^(https?:\/\/[^/]|\/)/i.test(url)) return 'must be an HTTP URL or a path'
   try {
     const { username, password } = new URL(url, 'http://page')
     // Another `fetch` may accept the rest.
@@ -274,7 +274,7 @@ function faultOf(url: string, hasOwnFetch: boolean): string | null {
 }
 
 function invalidAddress(fault: string): TypeError {
-  return new TypeError(`httpClient: the address ${fault}; pass one such as https://HOST/troupe`)
+  return new TypeError(`httpClient: the address ${fault}; use https://HOST/troupe`)
 }
 
 /** Ends if the first event refuses the caller, because middleware or a cookie may admit it only on the subscription's own path. */

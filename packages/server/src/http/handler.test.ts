@@ -995,6 +995,24 @@ slowTest('the clients refuse each option of a start or an add that they cannot p
   t.true(await during(calls[0]({ replace: false, delayMs: undefined, timeoutMs: 5_000, own: 1 })))
 })
 
+slowTest('the typed client accepts options that ask for nothing, and ignores foreign fields', async (t) => {
+  const { handler, post, during } = await setUp()
+  const urls = []
+  const http = httpClient(`${APP}/troupe`, {
+    token: 'ada',
+    fetch: (url, init) => urls.push(url) && handler.fetch(new Request(url, init)),
+  })
+  const payload = { to: 'bob' }
+  const unset = { group: null, at: null, backoff: null, replace: false, payload, own: 1 }
+  const options = { ...unset, delayMs: 0, priority: 0, debounceMs: 0 }
+  t.true(await during(http.workflows(Refund).start('ada-1', { cents: 1 }, options)))
+  t.like(await during(http.queue('mails').addMany([{ payload }], options)), [{ isNew: true }])
+  t.like(await during(http.queue('mails').add(payload, unset)), { isNew: true })
+  t.notRegex(urls.join(), /\?/)
+  t.like(await during(http.queue('mails').add(payload, { debounceMs: 0 })), { isNew: true })
+  t.like(await post('queues/mails?backoff=null', payload), { body: { isNew: true } })
+})
+
 slowTest('a caller has at most 256 waits for the jobs of a queue, and gets no reason of a cancellation', async (t) => {
   const { post, get, send, system, during, world } = await setUp({
     expose: [queueOf('sums', { add: true, result: true })],

@@ -26,8 +26,8 @@ const RUN_ACTIONS: ReadonlyMap<string | undefined, Action> = new Map([
 
 /** A client might expect a POST to read these from its query. */
 const NO_PARAMETERS = ['payload', 'replace', ...JOB_OPTIONS]
-/** The same for a start or an add. */
-const NO_WORK_PARAMETERS = ['payload', ...WORK_OPTIONS]
+/** A start or an add also refuses the other `WORK_OPTIONS`, except with these values, which ask for nothing. */
+const UNSET = ['', '0', 'false', 'null']
 
 const SHARED_ROUTE: Route = { collection: 'entities', type: '', key: '', name: '', method: 'POST', mode: 'shared' }
 
@@ -51,10 +51,13 @@ export function routeOf(prefix: string, method: string, url: string): Route {
 /** @returns the parameters that the route does not read, which may be meant for `admit`. @throws {Problem} for one that cannot be */
 export function unknownParameters(route: Route, url: string): string[] {
   const known = parametersOf(route)
-  const unknown = [...queryOf(url).keys()].filter((name) => !known.includes(name))
+  const query = queryOf(url)
+  const unknown = [...query.keys()].filter((name) => !known.includes(name))
   const isWork = route.collection === 'queues' || (route.collection === 'workflows' && route.name === 'start')
-  const refused = isWork ? NO_WORK_PARAMETERS : NO_PARAMETERS
-  const misplaced = route.method === 'POST' ? unknown.find((name) => refused.includes(name)) : undefined
+  const isRefused = (name: string): boolean =>
+    NO_PARAMETERS.includes(name) ||
+    (isWork && WORK_OPTIONS.some((one) => one === name) && !UNSET.includes(query.get(name)!))
+  const misplaced = route.method === 'POST' ? unknown.find(isRefused) : undefined
   if (misplaced === undefined) return unknown
   const wayOut = `send the payload as the body; only a POST of one job takes ${JOB_OPTIONS.join(', ')}, and only a node sets other options`
   throw new Problem('MALFORMED_REQUEST', `this POST has no parameter "${misplaced}"; ${wayOut}`)

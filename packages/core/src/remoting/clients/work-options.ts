@@ -15,11 +15,11 @@ export const WORK_OPTIONS = [
   'backoff',
 ] as const
 
-/** For a call that takes none of them. @throws {InvalidOptionError} */
+/** For a call that takes none of them. A value such as 0 or null asks for nothing, and passes. @throws {InvalidOptionError} */
 export function refuseWorkOptions(where: string, options: unknown): void {
   for (const name of WORK_OPTIONS) {
     const value = (options as Readonly<Record<string, unknown>> | undefined)?.[name]
-    if (value !== undefined && value !== false)
+    if (value)
       throw new InvalidOptionError(where, name, 'left out here; set it in a handler or a worker on a node', value)
   }
 }
