@@ -15,12 +15,15 @@ async function shopOf(names = ['a'], options: Omit<ShopOptions, 'engine'> = {}) 
   const log: string[] = []
   /** The name of the node for each read of the outbox. */
   const polls: string[] = []
+  /** A function that replaces the look-ups in the outbox. */
+  const faults = { lookUp: null }
   const database = (clock: Clock): MemoryEngine => {
     const created = memoryEngine(clock, { outbox: true })
     const connect = created.connect.bind(created)
     created.connect = (system) => {
       const { calls, ...others } = connect(system)
-      return { ...others, calls: (...values) => calls(...values).finally(() => polls.push(system.name)) }
+      const waitingCalls = (...values) => (faults.lookUp ?? others.waitingCalls)(...values)
+      return { ...others, waitingCalls, calls: (...values) => calls(...values).finally(() => polls.push(system.name)) }
     }
     return created
   }
@@ -43,7 +46,7 @@ async function shopOf(names = ['a'], options: Omit<ShopOptions, 'engine'> = {}) 
   const node = (): ShopNode => nodes.get([...world.nodes.keys()][0]!)!
   const during = <T>(work: Promise<T>): Promise<T> => world.during(work, 120_000)
   return {
-    ...{ world, engine, log, polls, nodes, node, during },
+    ...{ world, engine, log, polls, faults, nodes, node, during },
     commit: <T>(work: (outbox: Outbox) => Promise<T>) => during(engine.transaction(work)),
     items: (key = 'ada') => during(node().carts.get(key).ask('items', undefined, { timeoutMs: 60_000 })),
     backlog: async () => (await during(node().data.status())).outbox,
@@ -326,4 +329,40 @@ test('the outbox refuses each option that it cannot pass on', async (t) => {
     await refuses((outbox) => outbox.tell(Cart, 'a', 'add', 1, { [name]: 1 }))
     if (!passedOn.includes(name)) await refuses((outbox) => outbox.add('mails', 1, { [name]: 1 }))
   }
+})
+
+test('the outbox accepts options that ask for nothing', async (t) => {
+  const { commit, node, during } = await shopOf()
+  const options = { delayMs: 0, priority: 0, group: null, at: null, replace: false }
+  await commit((outbox) => outbox.start(Checkout, 'a', 'now', options))
+  await commit((outbox) => outbox.tell(Cart, 'a', 'add', 1, options))
+  t.deepEqual(await during(node().checkouts.get('a').result()), { paid: 'now' })
+})
+
+test('a read whose look-up fails holds up no add and no worker, and a change only until its timeout', async (t) => {
+  const { node, world, faults, work, during } = await shopOf(['a'], { queue: { keepMs: DAY_MS } })
+  const { mails } = node()
+  const done = work()
+  const job = { id: 'a', group: 'g' }
+  faults.lookUp = () => Promise.reject(new Error('the table is locked'))
+  const result = mails.result(job)
+  const added = mails.add(1, job)
+  await world.advance(500)
+  t.deepEqual(done, [1])
+  const other = { id: 'b', group: 'g' }
+  const failed = t.throwsAsync(mails.cancel(other), { message: /the table is locked/ })
+  await during(Promise.all([added, failed, mails.add(2, other)]))
+  faults.lookUp = null
+  await during(result)
+  await world.advance(500)
+  t.deepEqual(done, [1, 2])
+})
+
+test('an add stays behind the cancel of a committed job with its id', async (t) => {
+  const { node, engine, during } = await shopOf()
+  const { mails } = node()
+  const job = { id: 'a' }
+  const committed = engine.transaction((outbox) => outbox.add('mails', 'old', job))
+  const calls = committed.then(() => Promise.all([mails.cancel(job), mails.add('new', job), mails.get(job)]))
+  t.like(await during(calls), [true, { isNew: true }, { payload: 'new' }])
 })

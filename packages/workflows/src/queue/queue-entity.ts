@@ -37,6 +37,8 @@ const ABOUT_ONE_JOB: ReadonlySet<string> = new Set<keyof QueueMessages>(['get', 
 const CALLS: NonNullable<Entity<QueueMessages>['calls']> = {
   kind: 'job',
   idOf: (_key, name, job) => (ABOUT_ONE_JOB.has(name) ? (job as JobName).id : null),
+  // A purge begins with `list`.
+  ordered: new Set<keyof QueueMessages>(['add', 'cancel', 'remove', 'retry', 'list', 'purge', 'pause', 'pauseFor']),
   messageOf({ key: id, job }, value, wallMs) {
     const { isNamed, group, priority, atMs, attempts, replaces } = job!
     // The database has counted code points.

@@ -286,6 +286,8 @@ export interface Entity<P> {
     readonly kind: Exclude<CallKind, 'message'>
     /** The id of the run or job that a request is about, or null. The request waits for the committed calls with that id. */
     idOf(key: string, name: string, payload: unknown): string | null
+    /** The messages that must take effect in the order of their requests, although some wait for calls. */
+    readonly ordered?: ReadonlySet<string>
     /** Converts a call to a message. It throws if the call is invalid. */
     messageOf(
       call: Pick<Call, 'key' | 'job'>,

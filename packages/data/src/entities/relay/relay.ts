@@ -109,6 +109,7 @@ export class Relay {
     if (calls === undefined || type.isRehearsal) return
     type.router.barrier = new OutboxBarrier(type.system, {
       idOf: calls.idOf,
+      ordered: calls.ordered ?? new Set(),
       lookUp: (ids) => this.#lookUp(target, ids),
     })
   }

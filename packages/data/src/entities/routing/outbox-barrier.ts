@@ -5,11 +5,14 @@ import type { WaitingCalls } from '../../engine/outbox.ts'
 /** The delay between two look-ups for the same requests doubles within these limits. */
 const MIN_DELAY_MS = 10
 const MAX_DELAY_MS = 500
+const NO_CALL = -1
 
 /** The outbox of an engine, for one workflow or queue. */
 export interface CallSource {
   /** The id of the run or job that a message is about; null if it has none. */
   idOf(key: string, name: string, payload: unknown): string | null
+  /** The names of the messages that keep their order. */
+  readonly ordered: ReadonlySet<string>
   /** Finds the calls with these ids, and starts their delivery. */
   lookUp(ids: readonly string[]): Promise<readonly WaitingCalls[]>
 }
@@ -21,9 +24,10 @@ interface Held {
   readonly key: string
   /** Null if the request only keeps its place behind others. */
   readonly id: string | null
+  readonly isOrdered: boolean
   readonly waiter: Waiter
   readonly send: () => void
-  /** The number of the last call that it waits for; null before its first look-up. Later calls cannot starve it. */
+  /** The number of the last call that it waits for, or `NO_CALL`; null before its first look-up. Later calls cannot starve it. */
   last: number | null
 }
 
@@ -31,16 +35,17 @@ interface Held {
  * Holds a request about a run or a job until the committed calls with that id have left the outbox. Requests share their look-ups.
  *
  * Invariants:
- * - A request is released by a look-up that has started after its arrival.
- * - The requests to an entity keep their order, except that one which waits for a call holds up no other id. A full queue needs
- *   those others to make room for the call.
+ * - A request with an id is released by a look-up that has started after its arrival.
+ * - A request without an id waits only if it is ordered, and only for earlier ordered requests to its entity. So a read holds up no
+ *   add, and nothing holds up the workers, which make room for the calls to a full queue.
+ * - No request with an id passes one without.
  */
 export class OutboxBarrier {
   readonly #system: ActorSystem
   readonly #source: CallSource
-  #held: Held[] = []
-  /** The entities that have a request before its first look-up. */
-  #unchecked = new Set<string>()
+  readonly #held: Held[] = []
+  /** The entities that have an ordered request in `held`. */
+  readonly #orderedKeys = new Set<string>()
   /** Null unless it waits for the next look-up. */
   #timer: Cancellable | null = null
   #delayMs = MIN_DELAY_MS
@@ -57,10 +62,12 @@ export class OutboxBarrier {
   /** Calls `send` now or later, unless the waiter has given up by then. */
   pass(key: string, name: string, payload: unknown, waiter: Waiter, send: () => void): void {
     const id = this.#source.idOf(key, name, payload)
-    if (this.#isStopped || (id === null && !this.#unchecked.has(key))) return void send()
-    const held: Held = { key, id, waiter, send, last: null }
+    const isOrdered = this.#source.ordered.has(name)
+    const mustWait = id !== null || (isOrdered && this.#orderedKeys.has(key))
+    if (this.#isStopped || !mustWait) return void send()
+    const held: Held = { key, id, isOrdered, waiter, send, last: null }
     this.#held.push(held)
-    this.#unchecked.add(key)
+    if (isOrdered) this.#orderedKeys.add(key)
     waiter.explain(() => this.#failure ?? whyLate(held))
     this.wake()
   }
@@ -87,12 +94,12 @@ export class OutboxBarrier {
     await undefined
     const count = this.#held.length
     const waiting = await this.#lookUp()
-    if (waiting !== null) this.#release(count, waiting)
-    this.#held = this.#held.filter(({ waiter }) => !waiter.settled)
-    this.#unchecked = new Set(this.#held.filter(({ last }) => last === null).map(({ key }) => key))
+    if (waiting !== null)
+      for (const held of this.#held.slice(0, count)) held.last ??= waiting.get(held.id)?.last ?? NO_CALL
+    this.#release(waiting)
     this.#isLookingUp = false
     if (this.#held.length === 0) return
-    if (waiting !== null && this.#unchecked.size > 0) return void this.wake()
+    if (waiting !== null && this.#held.some(({ last }) => last === null)) return void this.wake()
     this.#timer = this.#system.after(this.#delayMs, () => void this.#round())
     this.#delayMs = backoffMs(this.#delayMs, MAX_DELAY_MS)
   }
@@ -110,25 +117,32 @@ export class OutboxBarrier {
     }
   }
 
-  /** @param count the number of requests that had arrived before the look-up */
-  #release(count: number, waiting: ReadonlyMap<string | null, WaitingCalls>): void {
-    const kept: Held[] = []
-    for (const held of this.#held.splice(0, count)) {
+  /** @param waiting null after a failed look-up */
+  #release(waiting: ReadonlyMap<string | null, WaitingCalls> | null): void {
+    /** The entities with a held request that has no id. */
+    const queued = new Set<string>()
+    const mustWait = ({ key, id, last }: Held): boolean => {
+      if (id === null) return this.#orderedKeys.has(key)
+      if (waiting === null || last === null || queued.has(key)) return true
+      return (waiting.get(id)?.first ?? Number.POSITIVE_INFINITY) <= last
+    }
+    this.#orderedKeys.clear()
+    for (const held of this.#held.splice(0)) {
       if (held.waiter.settled) continue
-      const calls = waiting.get(held.id)
-      if (calls !== undefined && calls.first <= (held.last ?? calls.last)) {
-        held.last ??= calls.last
-        kept.push(held)
+      if (mustWait(held)) {
+        this.#held.push(held)
+        if (held.isOrdered) this.#orderedKeys.add(held.key)
+        if (held.id === null) queued.add(held.key)
       } else {
         held.waiter.explain(() => null)
         held.send()
       }
     }
-    this.#held = kept.concat(this.#held)
   }
 }
 
 function whyLate({ id, last }: Held): string {
+  if (last === NO_CALL) return 'an earlier request waits for a call in the outbox'
   return last === null
     ? 'the database has not answered a look-up in the outbox'
     : `${JSON.stringify(id)} is committed, but still in the outbox; see its error in the table troupe_outbox`
