@@ -140,8 +140,24 @@ slowTest('committed work is found without a poll and ahead of a backlog, also in
     await rows(`DROP INDEX IF EXISTS ${schema}.troupe_outbox_key, ${schema}.troupe_outbox_lane`)
   }
   t.not((await rows(`DELETE FROM ${schema}.troupe_outbox RETURNING id`)).length, 0)
-  await rows(schemaSql({ schema, outbox: true }))
-  await t.notThrowsAsync(rows(`SELECT '${schema}.troupe_outbox_key'::regclass`))
+})
+
+slowTest('the script locks no outbox of 0.2.0, and names the statements that add its indexes', async (t) => {
+  const schema = newSchema()
+  const script = schemaSql({ schema, outbox: true })
+  const drop = `DROP INDEX ${schema}.troupe_outbox_key, ${schema}.troupe_outbox_lane`
+  await rows(script + drop)
+  const migration = await poolOf().connect()
+  t.teardown(() => migration.release())
+  const hints = []
+  migration.on('notice', ({ hint }) => hints.push(hint))
+  await transaction(admin, 'COMMIT', async (client) => {
+    await outbox(client, { schema }).add('mails', 1)
+    await t.notThrowsAsync(migration.query(`SET lock_timeout = '5s'; ${script}`))
+  })
+  for (const statement of hints[0].match(/CREATE INDEX CONCURRENTLY .*/g)) await rows(statement)
+  await migration.query(script + drop)
+  t.is(hints.length, 1)
 })
 
 slowTest('a shard that moves to a new node first lets its running steps end', async (t) => {

@@ -165,9 +165,9 @@ const CALL = `json_build_object(
 export const KEY_INDEX = 'troupe_outbox_key'
 
 /** Without these, `waitingCalls` and `laneCalls` read the backlog of their type. @param schema a quoted identifier */
-export const lookUpIndexes = (schema: string): string => `
-  CREATE INDEX ${KEY_INDEX} ON ${schema}.troupe_outbox (key, type, status);
-  CREATE INDEX troupe_outbox_lane ON ${schema}.troupe_outbox (lane, type, status, id);`
+export const lookUpIndexes = (schema: string, command = 'CREATE INDEX'): string => `
+  ${command} troupe_outbox_lane ON ${schema}.troupe_outbox (lane, type, status, id);
+  ${command} ${KEY_INDEX} ON ${schema}.troupe_outbox (key, type, status);`
 
 /**
  * This and `laneCalls` are statements, because a schema of 0.2.0 has no such functions. The keys are UTF-8 in hex, since the encoding of

@@ -51,6 +51,8 @@ export interface Part {
     readonly statements: string
     /** The script gives these objects to the owner of the part, because a view reads its tables with its owner's privileges. */
     readonly objects: readonly string[]
+    /** Set if `statements` would lock a table that is in use. For a part that exists, the script then only recommends these. */
+    readonly byHand?: string
   }
 }
 
@@ -89,7 +91,13 @@ export function partsOf(schema: string, features: Features): readonly Part[] {
   if (features.outbox === true)
     parts.push({
       ...optional(OUTBOX_FORMAT, outbox),
-      addition: { name: KEY_INDEX, lookUp: 'to_regclass', statements: lookUpIndexes(schema), objects: [] },
+      addition: {
+        name: KEY_INDEX,
+        lookUp: 'to_regclass',
+        statements: lookUpIndexes(schema),
+        objects: [],
+        byHand: lookUpIndexes(schema, 'CREATE INDEX CONCURRENTLY'),
+      },
     })
   // They are optional because a GRANT without argument types fails for an overloaded name.
   if (features.overloads === true) parts.push(optional('troupe_overloads_format', callOverloads(schema)))
@@ -121,18 +129,27 @@ export function scriptOf(schema: string, features: Features): string {
   const unless = (exists: string, statements: string, afterwards = ''): string =>
     `IF ${exists} IS NULL THEN EXECUTE ${dollarQuoted('step', `${statements}\n`)};${afterwards} END IF;`
   const named = (name: string): string => dollarQuoted('name', `${schema}.${name}`)
-  const sections = partsOf(schema, features).flatMap(({ table, steps, addition }) => {
+  const sections = partsOf(schema, features).flatMap((part) => {
+    const { table, steps, addition } = part
     const section = steps.map((step, i) => {
       const exists =
         i === 0 ? `to_regclass(${named(table)})` : `(SELECT 1 FROM ${schema}.${table} WHERE version > ${i} LIMIT 1)`
-      return `-- ${table} ${i + 1}\n${unless(exists, step)}`
+      return `-- ${table} ${i + 1}\n${unless(exists, addition?.byHand === undefined ? step : stepOf(part, i))}`
     })
     if (addition === undefined) return section
+    const found = `${addition.lookUp}(${named(addition.name)})`
+    if (addition.byHand !== undefined) {
+      const hint = dollarQuoted('hint', `Run each statement outside a transaction:${addition.byHand}`)
+      return [
+        ...section,
+        `IF ${found} IS NULL THEN RAISE WARNING '${addition.name} is missing' USING HINT = ${hint}; END IF;`,
+      ]
+    }
     const owner = `(SELECT relowner::regrole FROM pg_catalog.pg_class WHERE oid = to_regclass(${named(table)}))`
     const transfers = addition.objects.map(
       (object) => `\n  EXECUTE ${dollarQuoted('name', `ALTER ${object} OWNER TO `)} || ${owner};`,
     )
-    return [...section, unless(`${addition.lookUp}(${named(addition.name)})`, addition.statements, transfers.join(''))]
+    return [...section, unless(found, addition.statements, transfers.join(''))]
   })
   const created = unless(`to_regnamespace(${dollarQuoted('name', schema)})`, `CREATE SCHEMA ${schema}`)
   const body = `BEGIN FOR attempt IN 1 .. ${MAX_SCRIPT_ATTEMPTS} LOOP BEGIN
