@@ -32,7 +32,11 @@ export interface WorkflowContext<P> {
   /** Adds a value of at most 16 KiB to the run's `output`, and makes it the run's `progress`. A replay does not add it again. */
   publish(value: unknown): void
   /** Runs `work` at least once, and saves its result once. @returns a copy of the result; rejects with a `WorkflowError` */
-  step<T>(name: string, work: (step: StepFields) => T, options?: StepOptions<Awaited<T>>): Promise<Awaited<T>>
+  step<T, Fake extends FakedWork<T> = (step: StepFields) => T>(
+    name: string,
+    work: ((step: StepFields) => T) & NoInfer<Fake>,
+    options?: StepOptions<Awaited<T>>,
+  ): Promise<Awaited<T>>
   /** Waits for a number of ms, or until a date. The run leaves memory meanwhile. */
   sleep(name: string, time: number | Date, options?: CallOptions): Promise<void>
   /**
@@ -89,6 +93,12 @@ export interface StepFields {
 
 /** The argument of a step. A unit test that makes one by hand may leave out `publish`, and a step still calls it without `?.`. */
 export type StepContext = Omissible<StepFields, 'publish'>
+
+/**
+ * The function of a step, as a test's fake of `ctx.step` sees it: the fake may leave out `publish`. An implementation gets the constraint of
+ * the type parameter `Fake`, and a caller gets its default. That default meets the constraint only as a method, which is bivariant.
+ */
+type FakedWork<T> = { work(step: StepContext): T }['work']
 
 export interface StepOptions<T> extends CallOptions {
   /** The step blocks its run, or fails without `blockOnErrors`, after this many failed attempts. It may be `Infinity`. Default 5. */

@@ -1,6 +1,6 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import type { Outbox } from '@troupe/data'
-import { type StepContext, type WorkflowOptions, workflow, workflows } from '../index.ts'
+import { type StepContext, type WorkflowContext, type WorkflowOptions, workflow, workflows } from '../index.ts'
 
 declare const system: ActorSystem
 const Pack = protocol<{ run: (tea: string) => number }>('pack')
@@ -76,3 +76,11 @@ workflow(Reported, (ctx) => ctx.step('report', ({ publish }) => publish(1).catch
 handMade.publish(1) satisfies string
 const progress = (step: { publish(value: unknown): Promise<void> }): Promise<void> => step.publish(1)
 workflow(Reported, (ctx) => ctx.step('report', progress))
+workflow(Reported, (ctx) => ctx.step('report', (step) => progress(step)))
+
+// A fake of `ctx.step` needs no publish either, with inferred or declared parameters.
+type Step = WorkflowContext<unknown>['step']
+export const inferred: Step = (_, work) => Promise.resolve(work({ id: 'a', attempt: 1, signal: handMade.signal }))
+export const declared: Step = <T>(_: string, work: (step: StepContext) => T) => Promise.resolve(work(handMade))
+export const wrapped: Step = (name, work, options) => inferred(name, work, options)
+inferred<number>('explicit', ({ attempt }) => attempt) satisfies Promise<number>
