@@ -91,6 +91,7 @@ test('the command pauses a queue, retries its dead letters, and purges it [real 
   t.regex(await troupe('queues mails pause'), /^0 /)
   t.regex(await troupe('status'), /queue mails: 0 waiting, 0 delayed, 0 active, 1 dead, paused/)
   t.regex(await troupe('queues mails list --status dead'), /\nx +- +dead .* down$/)
+  t.regex(await troupe('queues mails cancel --all --yes'), /^0 .*\ncancel changes only a job that .* or active\.$/)
   t.regex(await troupe('queues mails get x'), /"payload": "ada"/)
   t.regex(await troupe('queues mails retry --status dead', 'y'), /^0 retry 1 dead jobs .*\nretry: 1 changed/)
   t.regex(await troupe('queues mails purge', 'yes'), /^0 purge 1 waiting and delayed jobs .*\npurge: 1 changed/)
@@ -128,6 +129,27 @@ test('the command retries a group in order, lists the newest first, and cancels 
     /^0 cancel "slow" .*aborted.*\ncancel: 1 changed/,
   )
   await t.throwsAsync(mails.result({ id: 'slow' }), { message: /is cancelled: wrong$/ })
+})
+
+test('the status warns of dead letters and of a missing worker, and exits with 0 [real time]', async (t) => {
+  t.timeout(120_000)
+  const { system, troupe } = await site(t)
+  await queue(system, 'idle', { shards: 1 }).add('ada')
+  const mails = queue(system, 'mails', { shards: 1, attempts: 1 })
+  await new Promise((onFailed) => mails.work(() => Promise.reject(new Error('down')), { onFailed }) && mails.add('ada'))
+
+  let status = ''
+  for (; !status.includes('no worker'); status = await troupe('status')) await sleep(1_000)
+  t.regex(status, /^0 /)
+  t.regex(status, /queue idle has 1 waiting job and no worker.*\n +\[warning\]/)
+  t.regex(status, /queue mails has 1 dead letter.*\n +\[warning\]/)
+})
+
+test('the status shows a timed pause [real time]', async (t) => {
+  const { system, troupe } = await site(t)
+  await queue(system, 'mails', { shards: 1 }).pause({ forMs: 600_000 })
+
+  t.regex(await troupe('status'), /^queue mails: .* 0 dead, paused until \d{4}-\S+Z$/m)
 })
 
 test('a console without allowActions changes no queue [real time]', async (t) => {

@@ -68,7 +68,9 @@ async function queueLinesOf(client: ConsoleClient, view: ClusterView): Promise<r
     if (status === null) return []
     const { waiting, delayed, active, dead } = status.counts
     const counts = `${waiting} waiting, ${delayed} delayed, ${active} active, ${dead} dead`
-    return [`queue ${plain(name)}: ${counts}${status.isPaused ? ', paused' : ''}`]
+    const { isPaused, pausedUntilMs } = status
+    const timedPause = pausedUntilMs === undefined ? '' : `, paused until ${new Date(pausedUntilMs).toISOString()}`
+    return [`queue ${plain(name)}: ${counts}${isPaused ? ', paused' : timedPause}`]
   })
   return (await Promise.all(lines)).flat()
 }

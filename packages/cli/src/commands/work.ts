@@ -50,6 +50,7 @@ const DESTRUCTIVE: Readonly<Record<string, string>> = {
   remove: 'They cannot be restored, and their ids no longer prevent duplicates.',
   purge: 'They cannot be restored.',
 }
+const WITH_GROUP = ', with its --group if it has one'
 /** The items that an action changes. */
 const TARGETS: Readonly<Record<string, string>> = {
   'workflows retry': 'a run that is failed, failing, blocked or cancelled, but not terminated or undone by its parent',
@@ -60,9 +61,9 @@ const TARGETS: Readonly<Record<string, string>> = {
   'workflows resume-schedule': 'a paused schedule',
   'queue pause-schedule': 'a schedule that is not paused',
   'queue resume-schedule': 'a paused schedule',
-  'queue retry': 'a dead letter, with its --group if it has one',
-  'queue cancel': 'a job that is waiting, delayed or active, with its --group if it has one',
-  'queue remove': 'a job that is not active, with its --group if it has one',
+  'queue retry': `a dead letter${WITH_GROUP}`,
+  'queue cancel': `a job that is waiting, delayed or active${WITH_GROUP}`,
+  'queue remove': `a job that is not active${WITH_GROUP}`,
 }
 /** The actions that use an option. */
 const USERS = {
@@ -140,6 +141,8 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
     terminal.err(
       `${action} needs the id of ${target}. See its status with "${SCHEDULE_ACTIONS.includes(action) ? 'schedules' : 'get'}".`,
     )
+  if (id === undefined && progress.done > 0 && progress.changed + progress.failed === 0 && target !== undefined)
+    terminal.err(`${action} changes only ${target.replace(WITH_GROUP, '')}.`)
   return progress.failed > 0 || (id !== undefined && progress.changed === 0) ? FAILED : DONE
 }
 
