@@ -20,6 +20,8 @@ export interface Defaults {
   readonly deadlineIncludesLine: boolean
   /** Whether a cancel, and the ids of signals, also apply to the run that replaces their run. */
   readonly guardsReplacements: boolean
+  /** Whether `purge` deletes a job that waits to replace an active one. */
+  readonly purgesReplacements: boolean
   /** For an option of `ctx.child` that has no effect. */
   readonly unusedChildOptions: 'logged' | 'refused'
   readonly minMembers: 'one' | 'majority-of-seeds'
@@ -35,6 +37,7 @@ const ORIGINAL: Defaults = {
   blockedRuns: 'wait',
   deadlineIncludesLine: true,
   guardsReplacements: false,
+  purgesReplacements: false,
   unusedChildOptions: 'logged',
   minMembers: 'one',
   memoryInProduction: 'allowed',
@@ -49,6 +52,7 @@ const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = {
     blockedRuns: 'resume',
     deadlineIncludesLine: false,
     guardsReplacements: true,
+    purgesReplacements: true,
     unusedChildOptions: 'refused',
     minMembers: 'majority-of-seeds',
     memoryInProduction: 'refused',

@@ -6,9 +6,9 @@ import { queue } from '../index.ts'
 
 const range = (count) => Array.from({ length: count }, (_, i) => i)
 
-async function start(options = {}) {
+async function start(options = {}, settings = {}) {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'a', runtime, log: false })
+  const system = await createSystem({ name: 'a', runtime, log: false, ...settings })
   const jobs = queue(system, 'jobs', { shards: 1, ...options })
   const done = (work) => within(runtime, work)
   const sleep = (ms) => new Promise((resolve) => system.after(ms, resolve))
@@ -286,3 +286,22 @@ slowTest('the key of a client stays used for keepIdsMs after its job is deleted 
   await runtime.advance(3_500)
   t.is(await countNew(), 150)
 })
+
+for (const defaults of ['0.3', undefined])
+  slowTest(`purge ${defaults ? 'deletes' : 'without defaults keeps'} the replacement of an active job`, async (t) => {
+    const { runtime, jobs, done, sleep } = await start({ keepMs: 60_000 }, { defaults })
+    const started = []
+    jobs.work((payload) => started.push(payload) && sleep(1_000).then(() => payload), { concurrency: 2 })
+    const put = (id, payload) => jobs.add(payload, { id, replace: true })
+    for (const payload of ['first', 'second']) {
+      await done(Promise.all([put('a', payload), put('b', payload)]))
+      await runtime.advance(100)
+    }
+    const [purged] = await done(Promise.all([jobs.purge(), put('b', 'after the call')]))
+    await runtime.advance(3_000)
+
+    t.is(purged.changed, defaults ? 1 : 0)
+    t.is(started.includes('second'), !defaults)
+    t.true(started.includes('after the call'))
+    t.is(await done(jobs.result({ id: 'a' })), defaults ? 'first' : 'second')
+  })

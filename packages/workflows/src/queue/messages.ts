@@ -156,6 +156,8 @@ export interface Page {
   readonly jobs: readonly JobInfo[]
   /** For each job, the position at which it was added. Absent for completed jobs. */
   readonly places?: readonly number[]
+  /** The active jobs that have a replacement. Absent in 0.2.0. */
+  readonly replaced?: readonly JobName[]
   readonly next: Cursor | null
 }
 
@@ -267,8 +269,8 @@ export interface PartitionMessages {
   result: (request: JobName & { readonly hasKeepMs: boolean }) => Ending | 'not-found' | 'not-kept' | null
   pause: (isPaused: boolean) => void
   pauseFor: (forMs: number) => void
-  /** Removes those of the jobs that are waiting or delayed. @returns their number */
-  purge: (jobs: readonly JobName[]) => number
+  /** Removes those of the jobs that are waiting or delayed, and with `orReplacement` the replacement of an active one. @returns their number */
+  purge: (jobs: readonly (JobName & { readonly orReplacement?: boolean })[]) => number
   /** With `inAnyGroup`, it returns the first job with that id. `withWait` adds the `JobWait`. */
   get: (job: JobName & { readonly inAnyGroup?: true; readonly withWait?: true }) => FoundJob | null
   /** With `isSorted`, the jobs of a status come from its index, each with its `JobWait`. Such a listing may miss or repeat a job that changes meanwhile. */

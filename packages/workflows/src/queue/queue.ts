@@ -500,9 +500,10 @@ export class Queue<T> {
   /** @param size the maximum number of jobs in each */
   async *#removals(size: number, spared: ReadonlySet<string>): AsyncGenerator<BulkAction> {
     const timeoutMs = this.#timeoutMs
+    const orReplacement = internalsOf(this.#local.system).defaults.purgesReplacements
     function* removalsOf(lane: Lane, jobs: readonly JobName[]): Generator<BulkAction> {
       for (let start = 0; start < jobs.length; start += size) {
-        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group }))
+        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group, orReplacement }))
         const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
         yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
       }
@@ -510,10 +511,10 @@ export class Queue<T> {
     for (const lane of this.#lanes) {
       // The removal of these jobs would start the next ones of their groups.
       const last: JobName[] = []
-      for await (const { jobs } of lane.pages({})) {
+      for await (const { jobs, replaced = [] } of lane.pages({})) {
         const others = jobs.filter((job) => isBacklog(job) && !holdsGroup(job))
         last.push(...jobs.filter(holdsGroup))
-        yield* removalsOf(lane, others)
+        yield* removalsOf(lane, orReplacement ? [...replaced, ...others] : others)
       }
       yield* removalsOf(lane, last)
     }

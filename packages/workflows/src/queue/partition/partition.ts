@@ -9,7 +9,6 @@ import {
   type Exchange,
   type Exchanged,
   isBacklog,
-  type JobName,
   keyOf,
   type NewJob,
   NO_JOB,
@@ -177,12 +176,22 @@ export class Partition {
     return wasKept || job !== undefined
   }
 
-  async #purge(names: readonly JobName[]): Promise<number> {
+  async #purge(names: Parameters<PartitionMessages['purge']>[0]): Promise<number> {
     const parts = this.#parts
     const found = await Promise.all(names.map((name) => parts.jobs.get(keyOf(name))))
     const backlog = found.filter((job) => job !== undefined).filter((job) => isBacklog(infoOf(parts, job)))
     await this.#removeAll(backlog, REMOVED)
-    return backlog.length
+    const replaced = names.filter((name) => name.orReplacement && parts.leases.of(keyOf(name))?.job.isReplaced)
+    for (const name of replaced) this.#removeReplacement(parts.leases.of(keyOf(name))!.job)
+    return backlog.length + replaced.length
+  }
+
+  #removeReplacement(leased: StoredJob): void {
+    const { jobs, history } = this.#parts
+    jobs.dropReplacement(leased)
+    jobs.save(leased)
+    // Requests for the result now wait for the active job, and a cancelled one has none.
+    if (leased.extras?.cancelled !== undefined) history.announce(leased, REMOVED)
   }
 
   async #removeAll(removed: readonly StoredJob[], ending: Ending): Promise<void> {

@@ -37,7 +37,8 @@ export async function list(parts: Parts, filter: JobFilter, from: Cursor | null,
   const { jobs, next } = await examined(parts, filter, from ?? undefined, isSorted)
   const found = jobs.map((job) => ({ job, info: infoOf(parts, job) })).filter(({ info }) => matches(info, filter))
   const places = found.map(({ job }) => job.extras?.place ?? job.turn)
-  if (!isSorted) return { jobs: found.map(({ info }) => info), places, next }
+  const replaced = found.filter(({ job }) => job.isReplaced).map(({ job: { id, group } }) => ({ id, group }))
+  if (!isSorted) return { jobs: found.map(({ info }) => info), places, replaced, next }
   const firsts: Firsts = new Map()
   const explained = found.map(async ({ job, info }) => ({ ...info, ...(await waitOf(parts, job, firsts)) }))
   return { jobs: await Promise.all(explained), places, next }
