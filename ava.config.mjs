@@ -19,7 +19,7 @@ const ORDER = [
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/sim|suites\/strategies|scripts\/(docs|guides))\./,
-  /\/(examples|demo|cli|server|console|socket\.io|bench)\//,
+  /\/(examples|files|cli|server|console|socket\.io|bench)\//,
   /\/suites\//,
 ]
 const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(file))

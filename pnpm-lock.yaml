@@ -531,7 +531,7 @@ importers:
         specifier: ~3.5.9
         version: 3.5.9
 
-  packages/demo:
+  packages/files:
     dependencies:
       '@troupe/cli':
         specifier: workspace:^
@@ -545,6 +545,9 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../data
+      '@troupe/server':
+        specifier: workspace:^
+        version: link:../server
       '@troupe/strategies':
         specifier: workspace:^
         version: link:../strategies
@@ -561,6 +564,9 @@ importers:
       '@troupe/test-tools':
         specifier: workspace:^
         version: link:../test-tools
+      '@troupe/testkit':
+        specifier: workspace:^
+        version: link:../testkit
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1

@@ -30,9 +30,17 @@ const FOLDERS = new Map(
     .filter(([folder]) => existsSync(join(root, folder))),
 )
 /** These have no bundles, because they find their programs and pages by relative paths. They import the bundles of the others. */
-const PROGRAMS = ['cli', 'demo']
-/** The demonstration reads its page from a copy of this. */
-const DEMO_PAGE = join('packages', 'demo', 'src', 'page')
+const PROGRAMS = ['cli', 'files']
+/** Scripts of users may start the programs at their paths of 0.2.0, in dist/demo. */
+const FORMER_PROGRAMS = new Map([
+  ['command.js', "#!/usr/bin/env node\nimport '../files/command.js'\n"],
+  [
+    'main.js',
+    "import { main } from '../files/main.js'\nprocess.exit(await main(process.argv.slice(2), process.stdout, process.stderr))\n",
+  ],
+])
+/** The gateway reads its page from a copy of this. */
+const FOLDER_PAGE = join('packages', 'files', 'src', 'page')
 const CONSOLE_PAGE = join('packages', 'console', 'page')
 /** Projects begin as copies of these. */
 const TEMPLATES = join('packages', 'cli', 'templates')
@@ -66,7 +74,9 @@ async function build() {
     await bundlePackage(exports, modules, dist)
     cpSync(join(root, TEMPLATES), join(dist, 'templates'), { recursive: true })
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
-    cpSync(join(root, DEMO_PAGE), join(dist, 'demo', 'page'), withoutTypes)
+    cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'page'), withoutTypes)
+    mkdirSync(join(dist, 'demo'))
+    for (const [name, code] of FORMER_PROGRAMS) writeFileSync(join(dist, 'demo', name), code, { mode: 0o755 })
     for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)
     chmodSync(program, 0o755)
   } finally {
@@ -96,7 +106,7 @@ function lastChangeMs() {
 function entries() {
   const modules = Object.values(exports).flatMap((entry) => entry['@troupe/source'] ?? [])
   const programs = [
-    ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `packages/demo/src/${name}.ts`),
+    ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `packages/files/src/${name}.ts`),
     'packages/cli/src/simulation/run-scenario.ts',
     'packages/cli/src/dev/standby.ts',
   ]

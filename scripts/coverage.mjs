@@ -28,7 +28,7 @@ const options = [
   '--reporter=json-summary',
   '--reporter=html',
   '--include=packages/*/src/**',
-  '--exclude=packages/demo/**',
+  '--exclude=packages/files/**',
   '--exclude=**/*.test.ts',
   ...typesAlone.map((file) => `--exclude=packages/${file}`),
 ]

@@ -253,7 +253,7 @@ test('every error class has a brand, by which instanceof knows errors of other c
 /** Omits the demonstration, which is an application with errors of its own. */
 function librarySources(): string[] {
   return readdirSync(join(root, 'packages'))
-    .filter((name) => name !== 'demo' && name !== 'test-tools')
+    .filter((name) => name !== 'files' && name !== 'test-tools')
     .flatMap((name) => sources(join(root, 'packages', name, 'src')))
 }
 

@@ -33,7 +33,7 @@ export async function checkContents(project, entries) {
 
   checkFiles(home, files)
   const forNode = textsOf(/^dist\/node\/.*\.js$/).join('\n')
-  const forPages = textsOf(/^dist\/(?!node|cli|demo|templates).*\.js$/).join('\n')
+  const forPages = textsOf(/^dist\/(?!node|cli|files|templates).*\.js$/).join('\n')
   const types = textsOf(/^dist\/(?!templates).*\.d\.ts$/).join('\n')
   checkClassesOnce([forNode, forPages, types])
   assert.ok(/\*\/\ndeclare function createSystem\b/.test(types), 'the types have lost their comments')

@@ -82,9 +82,9 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
       ),
     wayOut: 'server imports @troupe/core, console, data and transport-ws, aws4fetch, saxes and node: only',
   },
-  demo: {
+  files: {
     allowed: (specifier) => !specifier.endsWith('/internal'),
-    wayOut: 'the demonstration uses only the public API, like any application',
+    wayOut: 'the file system uses only the public API, like any application',
   },
   cli: {
     allowed: (specifier) =>
@@ -298,7 +298,7 @@ export function ambient(sources: readonly Source[]): string[] {
     path.startsWith('packages/console/') ||
     path.startsWith('packages/cli/') ||
     path.startsWith('packages/server/') ||
-    path.startsWith('packages/demo/') ||
+    path.startsWith('packages/files/') ||
     ADAPTERS.has(path) ||
     NODE_FILES.has(path) ||
     isThreads(path) ||

@@ -10,10 +10,10 @@ import { raftGroup } from '@troupe/strategies/consensus'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { hostProtocol } from '../../packages/data/src/embedded/host/protocol.ts'
 import { groupName } from '../../packages/data/src/shards/shard-map.ts'
-import { GatewayClient } from '../../packages/demo/src/http/gateway-client.ts'
-import type { Manifest } from '../../packages/demo/src/names/manifest.ts'
-import { fileKey, folderKey, newFolder } from '../../packages/demo/src/names/rows.ts'
-import type { Cluster } from '../../packages/demo/src/nodes/cluster.ts'
+import { GatewayClient } from '../../packages/files/src/http/gateway-client.ts'
+import type { Manifest } from '../../packages/files/src/names/manifest.ts'
+import { fileKey, folderKey, newFolder } from '../../packages/files/src/names/rows.ts'
+import type { Cluster } from '../../packages/files/src/nodes/cluster.ts'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
 import { answerOf, killAll } from '../replication/processes.ts'
 
@@ -42,7 +42,7 @@ interface Times {
 /** The cluster of `npm run serve`, beside plain copies and a plain server of files. */
 export const fileSystem: Bench = {
   name: 'file-system',
-  about: 'packages/demo: a large file up and down beside plain copies, a long folder, a restart with many names',
+  about: 'packages/files: a large file up and down beside plain copies, a long folder, a restart with many names',
   rounds: 3,
   extra: { mib: /^[1-9]\d*$/, names: /^\d+$/ },
   async run({ rounds, quick, extra }: RunOptions): Promise<Report> {
@@ -50,13 +50,13 @@ export const fileSystem: Bench = {
     const names = Number(extra.names ?? (quick ? 1_000 : 100_000))
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-system-'))
     const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
-    const nodes = here('../../packages/demo/src/nodes/')
+    const nodes = here('../../packages/files/src/nodes/')
     const programs = await bundlePrograms([
       ...['process-cluster.ts', 'storage-process.ts', 'gateway-process.ts'].map((file) => join(nodes, file)),
       here('file-server.ts'),
     ])
     const server = fork(programs.path('file-server.ts'), [folder], { execArgv: [] })
-    const { startProcessCluster }: typeof import('../../packages/demo/src/nodes/process-cluster.ts') = await import(
+    const { startProcessCluster }: typeof import('../../packages/files/src/nodes/process-cluster.ts') = await import(
       programs.path('process-cluster.ts')
     )
     let cluster: Cluster | null = null
