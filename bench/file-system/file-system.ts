@@ -139,12 +139,12 @@ async function drain(url: string, mib: number): Promise<void> {
 }
 
 /** Puts many names into one folder, in large steps. They all stand for one file. */
-async function store({ files, names }: Cluster, count: number): Promise<void> {
+async function store({ files, names, observer }: Cluster, count: number): Promise<void> {
   async function* content(): AsyncGenerator<Uint8Array> {
     yield Buffer.from('content')
   }
   const { name, revision, properties, ...manifest } = await files.put('one', content(), 'text/plain')
-  const folder = newFolder()
+  const folder = newFolder(observer)
   await names.put(folderKey('root', 'many'), { ...folder, isLasting: true })
   for (let first = 0; first < count; first += BATCH) {
     const rows = Array.from({ length: Math.min(BATCH, count - first) }, (_, i) => ({

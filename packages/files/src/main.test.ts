@@ -240,17 +240,18 @@ test('a PUT that replaces a file is answered with 200, but with 201 on a folder 
     t.deepEqual([await put(), await put()], [201, status])
     await stop()
     await release()
+    t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), '{"format":4,"size":3}\n')
   }
 })
 
 test('a data folder of another cluster or version, or with a damaged file, is rejected with the way out', async (t) => {
-  for (const text of ['{"format":1,"size":3}', '{"format":4,"size":5}', '{', '']) {
+  for (const text of ['{"format":1,"size":3}', '{"format":5,"size":5}', '{', '']) {
     const folder = await scratch(t)
     await writeFile(join(folder, 'cluster.json'), text)
 
     const error = await t.throwsAsync(openDataFolder(folder, 5), { name: 'DataFolderError' })
     t.regex(error!.message, /another folder with --data/)
-    t.is(error!.message.includes('written by a newer version'), text.includes('"format":4'))
+    t.is(error!.message.includes('written by a newer version'), text.includes('"format":5'))
     t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), text)
   }
 })

@@ -64,7 +64,7 @@ async function collect(
   // Names of an earlier version may still be missing.
   if ((await names.get(COMPLETE)) === undefined) return 0
   const startedMs = Date.now()
-  await deleteDetached(names)
+  await deleteDetached(system, names)
   const reports = await Promise.all(stores.nodes.map((node) => stores.ref(node).ask('report')))
   const copies = reports.reduce((sum, { blocks }) => sum + blocks, 0)
   const needed = BlockFilter.for((2 * copies) / COPIES, turn)

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
 import { asFileSystemError } from '../storage-failure.ts'
@@ -27,14 +28,16 @@ const TIMEOUT_MS = 8_000
  * given.
  */
 export class Locks {
+  readonly #system: ActorSystem
   readonly #rows: Keyspace<NameRow>
 
-  constructor(rows: Keyspace<NameRow>) {
+  constructor(system: ActorSystem, rows: Keyspace<NameRow>) {
+    this.#system = system
     this.#rows = rows
   }
 
   async all(): Promise<readonly Lock[]> {
-    const row = await told(whileMajority(this.#rows, this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })))
+    const row = await told(whileMajority(this.#system, this.#rows, this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })))
     return active(row?.value)
   }
 
@@ -91,7 +94,7 @@ export class Locks {
       const locks = change(active(row))
       return locks.length === 0 ? undefined : { locks }
     }
-    await told(whileMajority(this.#rows, this.#rows.update(LOCKS, update, { timeoutMs: TIMEOUT_MS })))
+    await told(whileMajority(this.#system, this.#rows, this.#rows.update(LOCKS, update, { timeoutMs: TIMEOUT_MS })))
   }
 }
 

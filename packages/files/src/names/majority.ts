@@ -1,3 +1,4 @@
+import { type ActorSystem, type Cancellable, extension } from '@troupe/core'
 import type { Keyspace, KeyspaceStatus } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
 import type { NameRow } from './rows.ts'
@@ -6,39 +7,43 @@ import type { NameRow } from './rows.ts'
 const POLL_MS = 200
 
 /** The status that all pending requests share for one interval. */
-const statuses = new WeakMap<Keyspace<NameRow>, Promise<KeyspaceStatus>>()
+const recent = extension('files-status', (): { status: Promise<KeyspaceStatus> | null; atMs: number } => ({
+  status: null,
+  atMs: 0,
+}))
 
 /**
  * Waits for a request about names, but fails early if a quorum is known to be lost. The request itself would wait for its timeout.
  *
  * @throws {FileSystemError} UNAVAILABLE
  */
-export async function whileMajority<T>(rows: Keyspace<NameRow>, request: Promise<T>): Promise<T> {
-  let timer: ReturnType<typeof setTimeout> | undefined
-  const lost = new Promise<never>((_, reject) => {
+export function whileMajority<T>(system: ActorSystem, rows: Keyspace<NameRow>, request: Promise<T>): Promise<T> {
+  let timer: Cancellable | null = null
+  return new Promise<T>((resolve, reject) => {
     const poll = async (): Promise<void> => {
-      const { withoutMajority, nodes } = await recentStatus(rows)
-      if (withoutMajority > 0) return reject(tooFew(nodes.filter(({ copies }) => copies > 0)))
-      timer?.refresh()
+      const { withoutMajority, nodes } = await recentStatus(system, rows)
+      if (withoutMajority > 0) reject(tooFew(nodes.filter(({ copies }) => copies > 0)))
+      else if (timer !== null) pollLater()
     }
-    // Without a status, the request ends by its own timeout.
-    timer = setTimeout(() => void poll().catch(() => {}), POLL_MS)
+    const pollLater = (): void => {
+      // Without a status, the request ends by its own timeout.
+      timer = system.after(POLL_MS, () => void poll().catch(() => {}))
+    }
+    request.then(resolve, reject)
+    pollLater()
+  }).finally(() => {
+    timer?.cancel()
+    timer = null
   })
-  try {
-    return await Promise.race([request, lost])
-  } finally {
-    clearTimeout(timer)
-    timer = undefined
-  }
 }
 
-function recentStatus(rows: Keyspace<NameRow>): Promise<KeyspaceStatus> {
-  const known = statuses.get(rows)
-  if (known !== undefined) return known
-  const status = rows.status()
-  statuses.set(rows, status)
-  setTimeout(() => statuses.delete(rows), POLL_MS).unref()
-  return status
+function recentStatus(system: ActorSystem, rows: Keyspace<NameRow>): Promise<KeyspaceStatus> {
+  const known = system.extension(recent)
+  if (known.status === null || system.clock.now() - known.atMs >= POLL_MS) {
+    known.status = rows.status()
+    known.atMs = system.clock.now()
+  }
+  return known.status
 }
 
 function tooFew(holders: readonly { readonly name: string | null }[]): FileSystemError {

@@ -14,7 +14,7 @@ async function setUp(t: ExecutionContext) {
   t.teardown(() => system.stop())
   const rows = joinNames(system, { disk: null, rows: null })
   await rows.get('')
-  const names = new Names(rows)
+  const names = new Names(system, rows)
   const put = (...all: string[]) => Promise.all(all.map((name) => names.put(name, fileOf(name))))
   /** All files and folders, as a tree of names. */
   const tree = async (folder = ''): Promise<string[]> => {
@@ -25,7 +25,7 @@ async function setUp(t: ExecutionContext) {
   const refused = async (code: FileSystemErrorCode, work: Promise<unknown>): Promise<void> => {
     t.is((await t.throwsAsync(work, { instanceOf: FileSystemError }))?.code, code)
   }
-  return { rows, names, put, tree, refused }
+  return { system, rows, names, put, tree, refused }
 }
 
 function fileOf(text: string): Manifest {
@@ -48,8 +48,8 @@ test('a folder is listed in pages, folders first, and without what is in them', 
 })
 
 test('a file is found by its present name, although others have moved its folders since they were met', async (t) => {
-  const { rows, names, put, refused } = await setUp(t)
-  const others = new Names(rows)
+  const { system, rows, names, put, refused } = await setUp(t)
+  const others = new Names(system, rows)
   await put('a/b/c/file', 'a/b/kept')
   t.is((await names.file('a/b/c/file')).sha256, 'a/b/c/file')
 
@@ -176,13 +176,13 @@ test('properties of files and folders have any name, last over a new content, an
 })
 
 test('the rows of removed and replaced folders are deleted later', async (t) => {
-  const { rows, names, put, refused } = await setUp(t)
+  const { system, rows, names, put, refused } = await setUp(t)
   await put('a/b/c', 'a/d', 'e/f', 'kept/g')
   await names.removeFolder('a/')
   await names.move('kept/', 'e/')
   await refused('BAD_REQUEST', names.removeFolder(''))
 
-  await deleteDetached(rows)
+  await deleteDetached(system, rows)
 
   const left: string[] = []
   for await (const { key } of rows.list()) if (!/^(closed:|moves)/.test(key)) left.push(key)

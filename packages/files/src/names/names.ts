@@ -1,4 +1,4 @@
-import { TroupeError } from '@troupe/core'
+import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
 import { whileMajority } from './majority.ts'
@@ -15,6 +15,7 @@ import {
   lengthOf,
   type NameRow,
   newFolder,
+  newId,
   type Properties,
   ROOT,
 } from './rows.ts'
@@ -43,6 +44,7 @@ export interface Folder {
 export interface Listing {
   /** In the order of their names, before all files. */
   readonly folders: readonly Folder[]
+  /** They lack the content of small files, so a read needs `stat`. */
   readonly files: readonly Entry[]
   /** The last name of this page, to go on after it; null if nothing follows. */
   readonly next: string | null
@@ -56,6 +58,8 @@ export interface ChangeOptions {
    * does so in a folder that was made by itself: who makes one such folder makes all of them.
    */
   readonly makeFolders?: boolean | 'implied' | undefined
+  /** The time of the new file or folder. Default: now. */
+  readonly modifiedMs?: number | undefined
 }
 
 export interface MoveOptions {
@@ -85,10 +89,12 @@ const MOVES = 'moves'
  * moved or deleted by one change, whatever is in it.
  */
 export class Names {
+  readonly #system: ActorSystem
   readonly #rows: Keyspace<NameRow>
   readonly #paths = new Paths((key) => this.#get(key))
 
-  constructor(rows: Keyspace<NameRow>) {
+  constructor(system: ActorSystem, rows: Keyspace<NameRow>) {
+    this.#system = system
     this.#rows = rows
   }
 
@@ -117,7 +123,7 @@ export class Names {
     const { parent, part } = split(name)
     return this.#attempt(async (closed) => {
       const { path, file: now } = await this.#paths.walkToFile(name)
-      const { id, changes } = opened(path, parent, closed, options.makeFolders)
+      const { id, changes } = opened(this.#system, path, parent, closed, options.makeFolders)
       const key = fileKey(id, part)
       judge(name, now && entryOf(name, now.value, now.revision), options.only)
       const properties = now?.value.properties
@@ -153,20 +159,21 @@ export class Names {
       const { id, key, revision } = lastOf(path)
       if (path.missing.length > 0) throw notFound(name)
       if (id === ROOT) throw badRequest('the root cannot be removed', 'Remove the folders in it.')
-      await this.#batch([{ key, revision }, ...detachment(id)])
+      await this.#batch([{ key, revision }, ...detachment(id, this.#system.clock.wall())])
     })
     await this.#closeEmpty(split(name).parent)
   }
 
   /** Makes a folder that stays without files. @throws {FileSystemError} ALREADY_EXISTS, also for a file of that name */
-  makeFolder(name: string, { makeFolders = true }: Pick<ChangeOptions, 'makeFolders'> = {}): Promise<Folder> {
+  makeFolder(name: string, options: Omit<ChangeOptions, 'only'> = {}): Promise<Folder> {
+    const { makeFolders = true, modifiedMs = this.#system.clock.wall() } = options
     const { parent, part } = split(name)
     return this.#attempt(async (closed) => {
       const { id, changes } = await this.#folderFor(parent, closed, makeFolders)
       const key = folderKey(id, part)
       const file = fileKey(id, part)
       if ((await this.#get(key)) !== undefined || (await this.#get(file)) !== undefined) throw alreadyExists(name)
-      const row: FolderRow = { ...newFolder(), isLasting: true }
+      const row: FolderRow = { id: newId(this.#system), modifiedMs, isLasting: true }
       return folderOf(
         name,
         row,
@@ -176,10 +183,10 @@ export class Names {
   }
 
   /** Sets or, with null, removes properties of a file or a folder. */
-  setProperties(name: string, change: Readonly<Record<string, string | null>>): Promise<Entry | Folder> {
+  setProperties(name: string, change: Readonly<Record<string, string | null>>, modifiedMs?: number): Promise<Entry | Folder> {
     return this.#attempt(async () => {
       const { key, value, revision } = await this.#source(name)
-      const next = { ...value, properties: changed(value.properties, change) }
+      const next = { ...value, modifiedMs: modifiedMs ?? value.modifiedMs, properties: changed(value.properties, change) }
       const later = await this.#batch([{ key, value: next, revision }])
       return 'id' in next ? folderOf(name, next, later) : entryOf(name, next, later)
     })
@@ -194,7 +201,7 @@ export class Names {
       const source = await this.#source(from)
       const target = await this.#target(to, closed, options)
       const changes: Change[] = [{ key: source.key, revision: source.revision }, ...target.changes(source.value)]
-      if (isFolder(from)) changes.push({ key: MOVES, value: { closedMs: Date.now() }, revision: moves?.revision ?? 0 })
+      if (isFolder(from)) changes.push({ key: MOVES, value: { closedMs: this.#system.clock.wall() }, revision: moves?.revision ?? 0 })
       await this.#batch(changes)
     })
     await this.#closeEmpty(split(from).parent)
@@ -204,11 +211,11 @@ export class Names {
   async copy(from: string, to: string, options: MoveOptions = {}): Promise<void> {
     checkTarget(from, to)
     const source = isFolder(from) ? await this.#source(from) : undefined
-    const copied = source && 'id' in source.value ? await copyTree(this.#rows, source.value.id) : undefined
+    const copied = source && 'id' in source.value ? await copyTree(this.#system, this.#rows, source.value.id) : undefined
     await this.#attempt(async (closed) => {
       const { value } = source ?? (await this.#source(from))
       const target = await this.#target(to, closed, options)
-      const now = { ...value, ...(copied && { id: copied.id }), modifiedMs: Date.now() }
+      const now = { ...value, ...(copied && { id: copied.id }), modifiedMs: this.#system.clock.wall() }
       const attached = copied === undefined ? [] : [{ key: DETACHED + copied.id, revision: copied.revision }]
       await this.#batch([...target.changes(now), ...attached])
     })
@@ -230,7 +237,7 @@ export class Names {
       const part = key.slice(id.length + 2)
       next = 'id' in value ? `${folder}${part}/` : `${folder}${part}`
       if ('id' in value) folders.push(folderOf(next, value, revision))
-      else files.push(entryOf(next, value as FileRow, revision))
+      else files.push(entryOf(next, withoutContent(value as FileRow), revision))
     }
     return { folders, files, next: null }
   }
@@ -253,11 +260,11 @@ export class Names {
 
   #get<R extends NameRow>(key: string): Promise<{ readonly value: R; readonly revision: number } | undefined> {
     const found = this.#rows.get(key, { timeoutMs: TIMEOUT_MS })
-    return whileMajority(this.#rows, found) as Promise<{ value: R; revision: number } | undefined>
+    return whileMajority(this.#system, this.#rows, found) as Promise<{ value: R; revision: number } | undefined>
   }
 
   #batch(changes: readonly Change[]): Promise<number> {
-    return whileMajority(this.#rows, this.#rows.batch(changes, { timeoutMs: TIMEOUT_MS }))
+    return whileMajority(this.#system, this.#rows, this.#rows.batch(changes, { timeoutMs: TIMEOUT_MS }))
   }
 
   /** The row of a file or a folder. @throws {FileSystemError} NOT_FOUND */
@@ -279,7 +286,7 @@ export class Names {
     closed: ReadonlyMap<string, number>,
     makeFolders?: boolean | 'implied',
   ): Promise<Opened> {
-    return opened(await this.#paths.walk(name), name, closed, makeFolders)
+    return opened(this.#system, await this.#paths.walk(name), name, closed, makeFolders)
   }
 
   /** The place of a moved or copied file or folder. What has its name now is replaced, whichever of the two it is. */
@@ -301,7 +308,7 @@ export class Names {
       changes: (value) => [
         { key, value, revision: now?.revision ?? 0 },
         { key: other, revision: removed?.revision ?? 0 },
-        ...(folder === undefined ? [] : detachment(folder.value.id)),
+        ...(folder === undefined ? [] : detachment(folder.value.id, this.#system.clock.wall())),
         ...changes,
       ],
     }
@@ -315,7 +322,7 @@ export class Names {
         const { id, key, revision, row } = lastOf(path)
         if (path.missing.length > 0 || row.isLasting || !(await this.#isEmpty(id))) return
         // From now on nobody adds an entry without noticing.
-        const mark = { key: closedKey(id), value: { closedMs: Date.now() }, ttlMs: CLOSED_MS }
+        const mark = { key: closedKey(id), value: { closedMs: this.#system.clock.wall() }, ttlMs: CLOSED_MS }
         const closed = await this.#batch([{ ...mark, revision: 0 }])
         if (!(await this.#isEmpty(id))) return void (await this.#batch([{ key: mark.key, revision: closed }]))
         await this.#batch([
@@ -343,6 +350,7 @@ interface Opened {
 
 /** The last folder of a path, and what a batch needs so that it is there. @throws {FileSystemError} NO_PARENT */
 function opened(
+  system: ActorSystem,
   path: Path,
   name: string,
   closed: ReadonlyMap<string, number>,
@@ -354,7 +362,7 @@ function opened(
   const key = closedKey(id)
   const changes: Change[] = id === ROOT ? [] : [{ key, revision: closed.get(key) ?? 0 }]
   for (const part of path.missing) {
-    const row = newFolder()
+    const row = newFolder(system)
     changes.push({ key: folderKey(id, part), value: row, revision: 0 })
     id = row.id
   }
@@ -362,15 +370,19 @@ function opened(
 }
 
 /** Takes no more entries from now on, and is deleted later with those that it has. */
-function detachment(id: string): readonly Change[] {
+function detachment(id: string, closedMs: number): readonly Change[] {
   return [
-    { key: closedKey(id), value: { closedMs: Date.now() }, ttlMs: CLOSED_MS },
+    { key: closedKey(id), value: { closedMs }, ttlMs: CLOSED_MS },
     { key: DETACHED + id, value: { detachedMs: 0 } },
   ]
 }
 
 function entryOf(name: string, { properties, ...manifest }: FileRow, revision: number): Entry {
   return { ...manifest, name, revision, properties: Object.fromEntries(properties ?? []) }
+}
+
+function withoutContent({ content, ...row }: FileRow): FileRow {
+  return row
 }
 
 function folderOf(name: string, { modifiedMs, properties }: FolderRow, revision: number): Folder {

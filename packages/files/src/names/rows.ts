@@ -1,5 +1,5 @@
-import { randomBytes } from 'node:crypto'
-import type { ActorSystem, Disk } from '@troupe/core'
+import { createHash } from 'node:crypto'
+import { type ActorSystem, type Disk, extension } from '@troupe/core'
 import { consensus, type Keyspace, keyspace, type Partition, type RowStore } from '@troupe/data'
 import type { Manifest } from './manifest.ts'
 
@@ -24,8 +24,16 @@ export interface FolderRow {
   readonly properties?: Properties
 }
 
-export function newFolder(): FolderRow {
-  return { id: randomBytes(12).toString('base64url'), modifiedMs: Date.now() }
+export function newFolder(system: ActorSystem): FolderRow {
+  return { id: newId(system), modifiedMs: system.clock.wall() }
+}
+
+const ids = extension('files-ids', () => ({ count: 0 }))
+
+/** Each run of a node has a uid of its own. The hash gives all ids one length and one alphabet. */
+export function newId(system: ActorSystem): string {
+  const unique = `${system.uid} ${++system.extension(ids).count}`
+  return createHash('sha256').update(unique).digest('base64url').slice(0, 16)
 }
 
 /** Says that a folder takes no entries: it is gone, or about to go because it is empty. */

@@ -1,3 +1,4 @@
+import type { ActorSystem } from '@troupe/core'
 import { type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import {
   closedKey,
@@ -8,7 +9,7 @@ import {
   type FolderRow,
   lengthOf,
   type NameRow,
-  newFolder,
+  newId,
 } from './rows.ts'
 
 /** Rows of a batch, and the bytes at which it ends earlier: one may have 2 MiB. */
@@ -26,9 +27,9 @@ export interface Copied {
 }
 
 /** Copies what is in a folder, page by page. If that is cut short, {@link deleteDetached} deletes the copy. */
-export async function copyTree(rows: Keyspace<NameRow>, source: string): Promise<Copied> {
-  const { id } = newFolder()
-  const detached = { key: DETACHED + id, value: { detachedMs: Date.now() } }
+export async function copyTree(system: ActorSystem, rows: Keyspace<NameRow>, source: string): Promise<Copied> {
+  const id = newId(system)
+  const detached = { key: DETACHED + id, value: { detachedMs: system.clock.wall() } }
   let revision = await rows.put(detached.key, detached.value, { revision: 0, ...ASK })
   const copy = async (from: string, to: string): Promise<void> => {
     const below: [from: string, to: string][] = []
@@ -37,14 +38,14 @@ export async function copyTree(rows: Keyspace<NameRow>, source: string): Promise
     const flush = async (): Promise<void> => {
       if (batch.length === 0) return
       // It also says that the copy grows. Rejects if others have begun to delete it.
-      const growing = { key: detached.key, value: { detachedMs: Date.now() }, revision }
+      const growing = { key: detached.key, value: { detachedMs: system.clock.wall() }, revision }
       revision = await rows.batch([growing, ...batch], ASK)
       batch = []
       bytes = 0
     }
     for await (const { key, value } of rows.list({ start: `${from}/`, end: endOf(from), ...ASK })) {
       const row = value as FileRow | FolderRow
-      const copied = 'id' in row ? { ...row, id: newFolder().id } : row
+      const copied = 'id' in row ? { ...row, id: newId(system) } : row
       if ('id' in row && 'id' in copied) below.push([row.id, copied.id])
       batch.push({ key: to + key.slice(from.length), value: copied })
       bytes += sizeOf(row)
@@ -58,18 +59,18 @@ export async function copyTree(rows: Keyspace<NameRow>, source: string): Promise
 }
 
 function sizeOf(row: FileRow | FolderRow): number {
-  return 3 * lengthOf(row.properties) + ('id' in row ? 0 : row.blocks.length)
+  return 3 * lengthOf(row.properties) + ('id' in row ? 0 : row.blocks.length + (row.content?.length ?? 0))
 }
 
 /** Deletes the folders that no name leads to any more. Several nodes may do so at once. */
-export async function deleteDetached(rows: Keyspace<NameRow>): Promise<void> {
+export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow>): Promise<void> {
   for await (const { key, value, revision } of rows.list({ start: DETACHED, end: `${DETACHED}\uffff`, ...ASK })) {
     const { detachedMs } = value as DetachedRow
-    if (detachedMs > Date.now() - ABANDONED_MS) continue
+    if (detachedMs > system.clock.wall() - ABANDONED_MS) continue
     try {
       // A writer that still fills it notices.
       const taken = await rows.put(key, { detachedMs: 0 }, { revision, ...ASK })
-      await deleteTree(rows, key.slice(DETACHED.length))
+      await deleteTree(system, rows, key.slice(DETACHED.length))
       await rows.delete(key, { revision: taken, ...ASK })
     } catch (error) {
       if (!(error instanceof RevisionConflictError)) throw error
@@ -77,12 +78,12 @@ export async function deleteDetached(rows: Keyspace<NameRow>): Promise<void> {
   }
 }
 
-async function deleteTree(rows: Keyspace<NameRow>, id: string): Promise<void> {
-  await rows.put(closedKey(id), { closedMs: Date.now() }, { ttlMs: CLOSED_MS, ...ASK })
+async function deleteTree(system: ActorSystem, rows: Keyspace<NameRow>, id: string): Promise<void> {
+  await rows.put(closedKey(id), { closedMs: system.clock.wall() }, { ttlMs: CLOSED_MS, ...ASK })
   for (;;) {
     const keys: string[] = []
     for await (const { key, value } of rows.list({ start: `${id}/`, end: endOf(id), limit: BATCH_ROWS, ...ASK })) {
-      if ('id' in value) await deleteTree(rows, value.id)
+      if ('id' in value) await deleteTree(system, rows, value.id)
       keys.push(key)
     }
     if (keys.length === 0) return

@@ -1,9 +1,9 @@
-import { randomBytes } from 'node:crypto'
+import type { ActorSystem, Cancellable } from '@troupe/core'
 import type { DeleteRequest, Keyspace } from '@troupe/data'
 import type { BlockId } from '../blocks/block.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import type { Manifest } from './manifest.ts'
-import { type NameRow, uploadKey } from './rows.ts'
+import { type NameRow, newId, uploadKey } from './rows.ts'
 
 /** Nobody deletes a block that was stored less than so long ago, in ms. */
 export const UNUSED_MS = 60_000
@@ -20,31 +20,40 @@ const TTL_MS = 600_000
 export class Upload {
   /** The blocks that are stored, in order. */
   readonly ids: BlockId[] = []
+  readonly #system: ActorSystem
   readonly #names: Keyspace<NameRow>
   readonly #list: (ids: readonly BlockId[]) => Promise<Pick<Manifest, 'blocks' | 'isIndexed'>>
-  readonly #key: string = uploadKey(randomBytes(12).toString('base64url'))
-  readonly #timer: NodeJS.Timeout
-  #protectedMs: number = Date.now()
+  readonly #key: string
+  #timer: Cancellable
+  #protectedMs: number
   #revision: number | null = null
   #writing: Promise<void> | null = null
 
   /** @param list makes a list of blocks for a row */
   constructor(
+    system: ActorSystem,
     names: Keyspace<NameRow>,
     list: (ids: readonly BlockId[]) => Promise<Pick<Manifest, 'blocks' | 'isIndexed'>>,
   ) {
     this.#names = names
     this.#list = list
-    this.#timer = setInterval(() => {
+    this.#system = system
+    this.#key = uploadKey(newId(system))
+    this.#protectedMs = system.clock.wall()
+    this.#timer = this.#protectLater()
+  }
+
+  #protectLater(): Cancellable {
+    return this.#system.after(PROTECT_MS, () => {
+      this.#timer = this.#protectLater()
       this.#writing ??= this.#protect().finally(() => {
         this.#writing = null
       })
-    }, PROTECT_MS)
-    this.#timer.unref()
+    })
   }
 
   async #protect(): Promise<void> {
-    const nowMs = Date.now()
+    const nowMs = this.#system.clock.wall()
     try {
       const row = { sizeBytes: 0, sha256: '', type: '', modifiedMs: nowMs, ...(await this.#list([...this.ids])) }
       const revision = this.#revision ?? 0
@@ -57,14 +66,14 @@ export class Upload {
 
   /** Returns the changes to make together with the name of the file. @throws {FileSystemError} UNAVAILABLE if blocks may be gone */
   async end(): Promise<DeleteRequest | undefined> {
-    clearInterval(this.#timer)
+    this.#timer.cancel()
     await this.#writing
-    if (Date.now() - this.#protectedMs > SAFE_MS) throw interrupted()
+    if (this.#system.clock.wall() - this.#protectedMs > SAFE_MS) throw interrupted()
     return this.#revision === null ? undefined : { key: this.#key, revision: this.#revision }
   }
 
   close(): void {
-    clearInterval(this.#timer)
+    this.#timer.cancel()
   }
 }
 
