@@ -567,6 +567,12 @@ importers:
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
+      '@types/pg':
+        specifier: 8.15.6
+        version: 8.15.6
+      pg:
+        specifier: 8.23.1
+        version: 8.23.1
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1

@@ -119,7 +119,7 @@ function compile(files, staging) {
     rootDir: root,
     outDir: staging,
     noCheck: true,
-    // `npm run build` enforces this for the packages. The demonstration needs no declarations.
+    // `npm run build` enforces this for the packages that are also published alone.
     isolatedDeclarations: false,
     composite: false,
     declarationMap: false,

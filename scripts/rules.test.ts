@@ -136,7 +136,7 @@ test('the package troupe has each entry, dependency and optional peer of its pac
           {
             '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
             types: target.types!.replace('./dist/', `./dist/${name}/`),
-            ...(name !== 'cli' && { node: bundle }),
+            ...(name !== 'cli' && name !== 'files' && { node: bundle }),
             default: target.default!.replace('./dist/', `./dist/${name}/`),
           },
         ]

@@ -11,6 +11,8 @@ import {
   TroupeError,
 } from '@troupe/core'
 import { checkSystem, nodeOf } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal'
+import type { Fault } from './health/fault.ts'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -143,6 +145,17 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
 export function appearInConsole(system: ActorSystem): void {
   checkSystem('appearInConsole', system)
   system.extension(nodeAgent)
+}
+
+/**
+ * Adds the faults that a part of the program finds to the cluster's list, and makes the node {@link appearInConsole}.
+ *
+ * @param read is called for each status and each scrape, so it should return a stored result. While it fails, the status lists the
+ * node as not ready
+ */
+export function reportFaults(system: ActorSystem, name: string, read: () => readonly Fault[] | Promise<readonly Fault[]>): void {
+  appearInConsole(system)
+  system.extension(statusParts).add({ kind: 'faults', name, read: async () => ({ faults: await read() }) })
 }
 
 function isLoopback(host: string): boolean {

@@ -1,7 +1,7 @@
 export type { KeyspaceNode, KeyspaceView } from '@troupe/data/internal'
 export type { JobInfo, Progress, QueueTotals, RunRow, RunView, Schedule } from '@troupe/workflows/internal'
 export { type ClusterView, faultsOf } from './cluster-view.ts'
-export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
+export { appearInConsole, type Console, type ConsoleOptions, reportFaults, serveConsole } from './console.ts'
 export type { Fault, FaultKind, Severity } from './health/fault.ts'
 export { type Explanation, explain } from './manual.ts'
 export type { CertificateView, PartRow } from './parts.ts'

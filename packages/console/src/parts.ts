@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts } from '@troupe/core/internal'
 import type { BackupsView, DroppedView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
 import type { QueueOverview, QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
+import type { Fault } from './health/fault.ts'
 import { troubleOf } from './health/work-faults.ts'
 import { within } from './time-limit.ts'
 
@@ -22,6 +23,7 @@ interface Views {
   readonly dropped: DroppedView
   readonly outbox: OutboxView
   readonly certificate: CertificateView
+  readonly faults: { readonly faults: readonly Fault[] }
 }
 
 /** A part of a kind that the console can show. */

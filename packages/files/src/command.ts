@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 // The program `troupe` of the package of that name: the command, and the demonstration that `npm start` shows in a checkout.
 import { main } from '@troupe/cli'
+import { cli } from './cli.ts'
 import { DEMO_OPTIONS, demo, statusOf } from './main.ts'
 
 const USAGE = `usage: npx troupe demo [--in-process] [--generate-mib N] [--folder FOLDER]
@@ -23,4 +24,17 @@ const demonstration = {
       return 0
     }),
 }
-await main([demonstration])
+const files = {
+  name: 'files',
+  about: 'run a node of the replicated file system, or store and fetch files',
+  run: (args: readonly string[]): Promise<number> => (args[0] === 'serve' ? serve(args.slice(1)) : cli(args, process.stdout, process.stderr)),
+}
+await main([demonstration, files])
+
+/** The modules of a server would slow down the start of all other commands. */
+async function serve(args: readonly string[]): Promise<number> {
+  const { SERVE_USAGE, serveHost } = await import('./commands/serve-host.ts')
+  if (!args.includes('--help')) return statusOf(SERVE_USAGE, process.stderr, () => serveHost(args, process.stdout))
+  process.stdout.write(SERVE_USAGE)
+  return 0
+}

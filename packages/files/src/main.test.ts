@@ -14,7 +14,7 @@ import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { BLOCK_BYTES, blockIdOf, cut } from './blocks/block.ts'
-import { BlockDisk, CorruptBlockError } from './blocks/block-disk.ts'
+import { BlockDisk } from './blocks/block-disk.ts'
 import { BlockFilter } from './blocks/block-filter.ts'
 import { PackedSet, unpackIds } from './blocks/packed-ids.ts'
 import { main } from './main.ts'
@@ -283,18 +283,20 @@ test('a written block is there after a restart, and writing it again does nothin
   t.deepEqual(await readdir(join(folder, ID.slice(0, 2))), [ID])
 })
 
-test('a damaged block is deleted when it is read, and a new write replaces it', async (t) => {
+test('a damaged block is set aside when it is read, and a new write replaces it', async (t) => {
   const folder = await scratch(t)
   const path = join(folder, ID.slice(0, 2), ID)
   const disk = await BlockDisk.open(folder)
   await disk.write(ID, BYTES)
 
   await writeFile(path, 'something else')
-  await t.throwsAsync(disk.read(ID), { instanceOf: CorruptBlockError })
   t.is(await disk.read(ID), undefined)
   t.is(disk.ids.size, 0)
+  t.is(await readFile(`${path}.corrupt`, 'utf8'), 'something else')
+  t.deepEqual([...(await BlockDisk.open(folder)).setAside], [ID])
 
   await disk.write(ID, BYTES)
+  t.false(existsSync(`${path}.corrupt`))
   await writeFile(path, 'something else')
   t.true(await disk.write(ID, BYTES))
   t.deepEqual(await disk.read(ID), new Uint8Array(BYTES))

@@ -44,6 +44,8 @@ export type FaultKind =
   | 'type-dropped'
   | 'outbox-stuck'
   | 'mixed-rehearsal'
+  | 'files-lost'
+  | 'files-endangered'
 
 /** The most severe first. */
 export const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'notice']

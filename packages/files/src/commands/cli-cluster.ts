@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ScrubReport } from '../blocks/block-store.ts'
-import type { FileSystemStatus } from '../nodes/status.ts'
+import type { AffectedFiles } from '../blocks/auditor.ts'
+import { visible } from './format.ts'
+import type { FileSystemStatus, ScrubResult } from '../nodes/status.ts'
 import type { CommandContext } from './command-context.ts'
 import { UsageError } from './usage-error.ts'
 
@@ -13,28 +14,49 @@ export async function status(args: readonly string[], { client, out, isJson }: C
   out.write(isJson ? `${JSON.stringify(found, null, 2)}\n` : table(found))
 }
 
-function table({ isWhole, nodes, missingNames }: FileSystemStatus): string {
-  const rows = nodes.map(({ node, blocks, damaged, isDraining }) => {
-    const notes = [...(isDraining ? ['draining'] : []), ...(damaged > 0 ? [`${damaged} damaged, replaced`] : [])]
-    return `${node.padEnd(6)}${String(blocks).padStart(8)} blocks  ${notes.join(', ')}`.trimEnd()
+function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: FileSystemStatus): string {
+  const width = Math.max(6, ...nodes.map(({ node }) => node.length))
+  const rows = nodes.map(({ node, blocks, damaged, setAside, isDraining, isDrained }) => {
+    const notes = [
+      isDraining && (isDrained ? 'drained' : 'draining'),
+      damaged > 0 && `${damaged} found damaged`,
+      setAside > 0 && `${setAside} set aside`,
+      foreign.includes(node) && 'stored under other names',
+    ]
+    return visible(`${node.padEnd(width)}${String(blocks).padStart(8)} blocks  ${notes.filter(Boolean).join(', ')}`.trimEnd())
   })
   const names = missingNames === 0 ? '' : `; ${missingNames} copies of the names are missing or on their way`
-  return `${rows.join('\n')}\n${isWhole ? 'all copies are there' : `copies are being made${names}`}\n`
+  const trouble = lost.count + foreign.length > 0 ? LOSS : `copies are being made${names}`
+  const files = [...lines('lost', lost), ...lines('endangered', { ...endangered, paths: endangered.paths.slice(0, 10) })]
+  return `${[...rows, ...files, isWhole ? 'all copies are there' : trouble].join('\n')}\n`
 }
 
-/** Reads all copies of all blocks. */
+const LOSS = 'files are lost, unless a node that is down has them; `troupe status` has the remedy'
+
+function lines(label: string, { count, paths }: AffectedFiles): readonly string[] {
+  const more = count > paths.length ? [`and ${count - paths.length} more`] : []
+  return [...paths, ...more].map((path) => `${label}: ${visible(path)}`)
+}
+
+/** Reads all copies of all blocks. @throws if files are lost */
 export async function scrub(args: readonly string[], { client, out, isJson }: CommandContext): Promise<void> {
   if (args.length > 0) throw new UsageError('scrub takes no arguments')
-  const report = await client.command<ScrubReport>({ scrub: true })
-  if (isJson) return void out.write(`${JSON.stringify(report)}\n`)
-  out.write(`checked ${report.checked} copies of blocks, replaced ${report.damaged} damaged ones\n`)
+  const report = await client.command<ScrubResult>({ scrub: true })
+  const { checked, damaged, lost } = report
+  const summary = `checked ${checked} copies of blocks, ${lost.count > 0 ? 'found' : 'replaced'} ${damaged} damaged ones`
+  out.write(`${isJson ? JSON.stringify(report) : [summary, ...lines('lost', lost)].join('\n')}\n`)
+  if (lost.count > 0) throw new Error(LOSS)
 }
 
-/** Moves all that a node has to the others, and waits until it is gone. */
+/** Moves all that a node has to the others, and waits until it has nothing left. */
 export async function drain(args: readonly string[], context: CommandContext): Promise<void> {
   const node = nodeIn(args, 'drain')
-  await context.client.command({ drain: node })
-  await untilGone(node, context)
+  const { keepsRunning } = await context.client.command<{ keepsRunning?: true }>({ drain: node })
+  await untilDrained(node, context, keepsRunning)
+}
+
+export async function undrain(args: readonly string[], { client }: CommandContext): Promise<void> {
+  await client.command({ undrain: nodeIn(args, 'undrain') })
 }
 
 /** Has a new node take the place of another one. */
@@ -42,7 +64,7 @@ export async function replace(args: readonly string[], context: CommandContext):
   const node = nodeIn(args, 'replace')
   const { added } = await context.client.command<{ added: string }>({ replace: node })
   context.out.write(`added ${added}\n`)
-  await untilGone(node, context)
+  await untilDrained(node, context)
 }
 
 function nodeIn([node, extra]: readonly string[], command: string): string {
@@ -50,9 +72,11 @@ function nodeIn([node, extra]: readonly string[], command: string): string {
   return node
 }
 
-async function untilGone(node: string, { client, out, err }: CommandContext): Promise<void> {
+async function untilDrained(node: string, { client, out, err }: CommandContext, keepsRunning = false): Promise<void> {
   for (let before = ''; ; await sleep(LOOK_MS)) {
     const found = (await client.status()).nodes.find((one) => one.node === node)
+    if (keepsRunning && found?.isDrained) return void out.write(`${node} is drained; you may stop it\n`)
+    if (keepsRunning && !found?.isDraining) throw new Error(`${node} has stopped draining, or does not answer; keep its folder, and drain it again`)
     if (found === undefined) break
     const now = `${node} has ${found.blocks} blocks left\n`
     if (now !== before) err.write(now)

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { type ActorSystem, type Disk, extension } from '@troupe/core'
-import { consensus, type Keyspace, keyspace, type Partition, type RowStore } from '@troupe/data'
+import { type ActorSystem, type Disk, extension, InvalidOptionError } from '@troupe/core'
+import { consensus, type Keyspace, keyspace, type Partition, RevisionConflictError, type RowStore } from '@troupe/data'
 import type { Manifest } from './manifest.ts'
 
 /** Short texts that users attach to a file or a folder, by name: pairs, because any text may be a name. */
@@ -91,7 +91,7 @@ export function closedKey(id: string): string {
 }
 
 export const DETACHED = 'detached:'
-/** Its row says that no names of an earlier version are missing. */
+/** Its row says that no names of an earlier version are missing. Its time tells these names from any others. */
 export const COMPLETE = 'complete'
 /** Comes after all other keys. */
 export const LAST_KEY = '~'
@@ -126,4 +126,30 @@ export function joinNames(system: ActorSystem, disk: NamesDisk | null): Keyspace
     ...(disk?.disk && { disk: disk.disk }),
     ...(disk?.rows && { rows: disk.rows }),
   })
+}
+
+/** Joins names that lie in the node's `store`, like its other data. */
+export function joinStoredNames(system: ActorSystem, holdsCopies: boolean): Keyspace<NameRow> {
+  const options = { partition: TOGETHER, shards: 1, holdsCopies }
+  try {
+    return keyspace<NameRow>(system, 'files', { ...options, maxShardBytes: Number.MAX_SAFE_INTEGER })
+  } catch (error) {
+    // An engine splits no keyspace, and refuses that option. Any other cause fails this call too.
+    if (error instanceof InvalidOptionError) return keyspace<NameRow>(system, 'files', options)
+    throw error
+  }
+}
+
+/** @returns null before the first block is stored */
+export async function createdMsOf(names: Keyspace<NameRow>): Promise<number | null> {
+  const row = await names.get(COMPLETE)
+  return row === undefined ? null : (row.value as ClosedRow).closedMs
+}
+
+/** The start of a node must not call it, because a restore needs an empty keyspace. @returns the creation time of the names */
+export async function markCreated(system: ActorSystem, names: Keyspace<NameRow>): Promise<number> {
+  await names.put(COMPLETE, { closedMs: system.clock.wall() }, { revision: 0 }).catch((error: unknown) => {
+    if (!(error instanceof RevisionConflictError)) throw error
+  })
+  return (await createdMsOf(names))!
 }

@@ -10,6 +10,7 @@ import {
   lengthOf,
   type NameRow,
   newId,
+  ROOT,
 } from './rows.ts'
 
 /** Rows of a batch, and the bytes at which it ends earlier: one may have 2 MiB. */
@@ -18,6 +19,19 @@ const BATCH_BYTES = 512 * 1024
 /** A copy that has not grown for so long was given up, in ms. */
 const ABANDONED_MS = 3_600_000
 const ASK = { timeoutMs: 8_000 }
+
+/** Yields all files below the root. One that is moved meanwhile may be left out, or come twice. */
+export async function* allFiles(rows: Keyspace<NameRow>): AsyncGenerator<{ readonly path: string; readonly row: FileRow }> {
+  const folders = [{ id: ROOT, path: '' }]
+  while (folders.length > 0) {
+    const folder = folders.pop()!
+    for await (const { key, value } of rows.list({ start: `${folder.id}/`, end: endOf(folder.id), ...ASK })) {
+      const path = folder.path + key.slice(folder.id.length + 2)
+      if ('id' in value) folders.push({ id: value.id, path: `${path}/` })
+      else yield { path, row: value as FileRow }
+    }
+  }
+}
 
 /** A copy of a folder that has no name yet. */
 export interface Copied {

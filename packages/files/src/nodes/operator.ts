@@ -1,4 +1,4 @@
-import { type Actor, type ActorSystem, actor, type Protocol, protocol } from '@troupe/core'
+import { type Actor, actor, type Protocol, protocol } from '@troupe/core'
 import { COPIES } from '../blocks/block.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import type { Cluster } from './cluster.ts'
@@ -126,15 +126,9 @@ async function moveAway(cluster: Cluster, node: string, sleep: (ms: number) => P
     // The others make copies of what a node had that is gone. Its folder stays: nobody knows whether they have everything.
     if (!isUp) return cluster.remove(node, false)
     const copies = nodes.find(({ name }) => name === node)?.copies ?? 0
-    if (stores.isDraining(node) && copies + (await blocksOf(observer, node)) === 0) return cluster.remove(node, true)
+    const report = await stores.ref(node).ask('report').catch(() => null)
+    // A corrupt replica may be the last one, so its folder stays.
+    if (stores.isDraining(node) && copies === 0 && report?.blocks === 0) return cluster.remove(node, report.setAside === 0)
     await sleep(LOOK_MS)
   }
-}
-
-async function blocksOf(system: ActorSystem, node: string): Promise<number> {
-  const report = await LivingStores.of(system)
-    .ref(node)
-    .ask('report')
-    .catch(() => null)
-  return report?.blocks ?? Number.POSITIVE_INFINITY
 }

@@ -1,17 +1,19 @@
-import { type ActorSystem, AskError } from '@troupe/core'
+import { type ActorSystem, AskError, type Ref } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import type { ScrubReport } from '../blocks/block-store.ts'
+import { type Audit, Auditor, NO_FINDINGS } from '../blocks/auditor.ts'
+import { nodeOf } from '../blocks/block-store.ts'
 import { Healer } from '../blocks/healer.ts'
-import { partsOf } from '../blocks/healing-rounds.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
-import { NAME_COPIES, type NameRow } from '../names/rows.ts'
+import type { ScrubReport } from '../blocks/scrubber.ts'
+import { FileSystemError } from '../file-system-error.ts'
+import type { NameRow } from '../names/rows.ts'
 
-/** The storage nodes and their data, as the cluster itself says. */
-export interface FileSystemStatus {
-  /** Whether all blocks and names have all their copies. */
+/** The storage nodes, and the files that lack replicas. */
+export interface FileSystemStatus extends Audit {
+  /** True only if all blocks and names are known to have all their replicas. */
   readonly isWhole: boolean
   readonly nodes: readonly StorageStatus[]
-  /** Copies of the names that are missing, or on their way to another node. */
+  /** Replicas of the names that are missing, or on their way to another node. */
   readonly missingNames: number
 }
 
@@ -19,60 +21,85 @@ export interface StorageStatus {
   readonly node: string
   /** Number of blocks. */
   readonly blocks: number
-  /** Blocks that were found damaged since the start of the node, and replaced. */
+  /** Replicas that were found corrupt or missing since the start of the node. */
   readonly damaged: number
+  /** Corrupt replicas that the node keeps, because no intact one has replaced them. */
+  readonly setAside: number
   readonly isDraining: boolean
+  /** Whether it drains, and has neither blocks nor names left. */
+  readonly isDrained: boolean
 }
+
+/** A status waits this long for a current audit, in ms. Then it shows the last one, and is not whole. */
+const AUDIT_MS = 5_000
 
 export async function statusOf(system: ActorSystem, names: Keyspace<NameRow>): Promise<FileSystemStatus> {
   const stores = LivingStores.of(system)
+  const auditors = activeAuditors(system)
   // A node may have stopped a moment ago, and is still listed here.
-  const [reports, healers, { isReady, missing, moving }] = await Promise.all([
+  const [reports, healers, [audit], keyspace] = await Promise.all([
     answersOf(stores.nodes.map((node) => stores.ref(node).ask('report'))),
     answersOf(system.findAll(Healer).map((healer) => healer.ask('report'))),
+    answersOf(auditors.map((auditor) => auditor.ask('audit', undefined, { timeoutMs: AUDIT_MS }))),
     names.status(),
   ])
+  const [shown = NO_FINDINGS] = audit ? [audit] : await answersOf(auditors.map((auditor) => auditor.ask('latest')))
+  const missingNames = keyspace.missing + keyspace.moving
+  const hasNames = (node: string): boolean =>
+    keyspace.moving > 0 || keyspace.nodes.some(({ name, copies }) => name === node && copies > 0)
   const nodes = reports
-    .map(({ node, blocks, corrupted }) => ({ node, blocks, damaged: corrupted, isDraining: stores.isDraining(node) }))
-    .sort((a, b) => Number(a.node.slice(1)) - Number(b.node.slice(1)))
-  // A small cluster has as many copies as nodes.
-  const usable = nodes.filter(({ isDraining }) => !isDraining).length
-  const missingNames = Math.max(0, missing - Math.max(0, NAME_COPIES - usable)) + moving
+    .map(({ node, blocks, losses, setAside, isDraining }) => {
+      const isDrained = isDraining && blocks === 0 && !hasNames(node)
+      return { node, blocks, damaged: losses, setAside, isDraining, isDrained }
+    })
+    .sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }))
   const allAnswer = nodes.length === stores.size && healers.length === stores.size
-  const isWhole = allAnswer && isReady && missingNames === 0 && healers.every(({ isSettled }) => isSettled)
-  return { isWhole, nodes, missingNames }
+  const isClean = audit !== undefined && audit.lost.count + audit.endangered.count + audit.foreign.length === 0
+  const isWhole =
+    allAnswer && isClean && keyspace.isReady && missingNames === 0 && healers.every(({ isSettled }) => isSettled)
+  return { isWhole, nodes, missingNames, ...shown }
 }
 
-/** The answers of all nodes that give one: others are about to stop, or out of reach. */
+/** That of the first storage node, if there is one. */
+function activeAuditors(system: ActorSystem): readonly Ref<Auditor>[] {
+  const { first } = LivingStores.of(system)
+  return system
+    .findAll(Auditor)
+    .filter((auditor) => nodeOf(auditor) === first)
+    .slice(-1)
+}
+
+/** The answers of all nodes that give one. A status that lacks one is not whole. */
 async function answersOf<T>(asks: readonly Promise<T>[]): Promise<readonly T[]> {
   const answers = asks.map((answer) =>
     answer.catch((error: unknown) => {
-      if (error instanceof AskError && error.outcome !== 'failed') return null
+      if (error instanceof AskError) return null
       throw error
     }),
   )
   return (await Promise.all(answers)).filter((answer) => answer !== null)
 }
 
-/** How long a node may take to read a part of its blocks, in ms. */
-const SCRUB_MS = 3_600_000
+export type ScrubResult = ScrubReport & Pick<Audit, 'lost'>
 
-/** Reads all copies of all blocks. Damaged ones are replaced by sound ones. */
-export async function scrub(system: ActorSystem): Promise<ScrubReport> {
+/** How long a node may take to read one of the parts of its blocks, in ms. */
+const SCRUB_MS = 3_600_000
+const SCRUB_PARTS = 64
+
+/** Reads all replicas of all blocks. The healers then replace the corrupt and the missing ones. */
+export async function scrub(system: ActorSystem): Promise<ScrubResult> {
   const stores = LivingStores.of(system)
-  const parts = await partsOf(stores)
-  const reports = stores.nodes.map(async (node) => {
-    const sum = { checked: 0, damaged: 0 }
-    for (const shelves of parts) {
-      const { checked, damaged } = await stores.ref(node).ask('scrub', shelves, { timeoutMs: SCRUB_MS })
-      sum.checked += checked
-      sum.damaged += damaged
+  const sum = { checked: 0, damaged: 0 }
+  const scrubs = stores.nodes.map(async (node) => {
+    for (let part = 0; part < SCRUB_PARTS; part++) {
+      const report = await stores.ref(node).ask('scrub', { part, of: SCRUB_PARTS }, { timeoutMs: SCRUB_MS })
+      sum.checked += report.checked
+      sum.damaged += report.damaged
     }
-    return sum
   })
-  const all = await Promise.all(reports)
-  return {
-    checked: all.reduce((sum, { checked }) => sum + checked, 0),
-    damaged: all.reduce((sum, { damaged }) => sum + damaged, 0),
-  }
+  await Promise.all(scrubs)
+  const [auditor] = activeAuditors(system)
+  if (auditor === undefined) throw new FileSystemError('UNAVAILABLE', 'no storage node is up', 'Start them.')
+  const { lost } = await auditor.ask('audit', undefined, { timeoutMs: SCRUB_MS })
+  return { ...sum, lost }
 }

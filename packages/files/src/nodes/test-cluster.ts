@@ -7,7 +7,7 @@ import { GatewayClient } from '../http/gateway-client.ts'
 import type { Cluster } from './cluster.ts'
 import { ClusterView } from './cluster-view.ts'
 import { startMemoryCluster } from './memory-cluster.ts'
-import type { HealingTiming } from './storage-node.ts'
+import type { HealingTiming } from '../blocks/storage.ts'
 
 /** A folder that is gone after the test. */
 export async function scratch(t: ExecutionContext): Promise<string> {

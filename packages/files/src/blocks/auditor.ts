@@ -1,0 +1,197 @@
+import { type Actor, type ActorSystem, actor, type Deferred, type Protocol, protocol } from '@troupe/core'
+import type { Keyspace } from '@troupe/data'
+import { FileSystemError } from '../file-system-error.ts'
+import { createdMsOf, type FileRow, type NameRow } from '../names/rows.ts'
+import { allFiles } from '../names/trees.ts'
+import { type BlockId, COPIES } from './block.ts'
+import { blocksOf } from './block-list.ts'
+import { BlockReader } from './block-reader.ts'
+import { BlockStore } from './block-store.ts'
+import { LivingStores } from './living-stores.ts'
+import { packIds, unpackIds } from './packed-ids.ts'
+
+export interface AffectedFiles {
+  readonly count: number
+  /** The first 1,000. */
+  readonly paths: readonly string[]
+}
+
+/** The result of comparing all files with the replicas of the running nodes. */
+export interface Audit {
+  /** The files with a block of which no running node has an intact replica. */
+  readonly lost: AffectedFiles
+  /** The other files with a block that lacks a replica. */
+  readonly endangered: AffectedFiles
+  /** The nodes whose blocks were stored under other names, as after the loss of the names. */
+  readonly foreign: readonly string[]
+}
+
+export const NO_FINDINGS: Audit = { lost: { count: 0, paths: [] }, endangered: { count: 0, paths: [] }, foreign: [] }
+
+export interface Auditor {
+  /** Answers with an audit that has seen every loss that was noticed before the request. */
+  audit: () => Audit
+  /** The last audit, which may be outdated. */
+  latest: () => Audit
+  changed: () => void
+  check: () => void
+  checked: (audit: Audit) => void
+  failed: (error: Error) => void
+}
+
+export const Auditor: Protocol<Auditor> = protocol<Auditor>('file-system.auditor')
+
+export interface AuditorOptions {
+  readonly node: string
+  readonly system: ActorSystem
+  readonly names: Keyspace<NameRow>
+  readonly minCopies: number
+  readonly periodMs: number
+  readonly settleMs: number
+}
+
+const MAX_PATHS = 1_000
+/** The blocks that one request to each node asks for. */
+const BATCH = 5_000
+/** A file that is moved during an audit can escape it. So an audit without findings is repeated after this time, in ms. */
+const VALID_MS = 600_000
+/** Background audits take at most one part in so many of the time. */
+const REST = 10
+
+/** Finds lost and endangered files. Each storage node has one, and only that of the first node works. */
+export function auditor(options: AuditorOptions): Actor<Auditor> {
+  return actor(Auditor, (ctx) => {
+    ctx.register(Auditor)
+    ctx.subscribe(BlockStore, 'changed')
+    ctx.every(options.periodMs, 'check')
+    const audits = new Audits(options)
+    let latest = NO_FINDINGS
+    /** The requests that the running audit answers; null between audits. */
+    let served: readonly Deferred<Audit>[] | null = null
+    let waiting: Deferred<Audit>[] = []
+    let isCheckDue = false
+
+    const start = (): void => {
+      if (served !== null) return
+      served = waiting
+      waiting = []
+      ctx.pipe(audits.current(), 'checked', 'failed')
+    }
+    const finish = (answer: (reply: Deferred<Audit>) => void): void => {
+      for (const reply of served ?? []) answer(reply)
+      served = null
+      if (waiting.length > 0) start()
+    }
+    return {
+      audit: () => {
+        const reply = ctx.reply<Audit>()
+        waiting.push(reply)
+        start()
+        return reply
+      },
+      latest: () => latest,
+      changed: () => {
+        if (!isCheckDue) ctx.after(options.settleMs, 'check')
+        isCheckDue = true
+      },
+      check: () => {
+        isCheckDue = false
+        if (LivingStores.of(options.system).first !== options.node) latest = NO_FINDINGS
+        else if (ctx.clock.now() >= audits.restsUntilMs) start()
+      },
+      checked: (audit) => {
+        latest = audit
+        finish((reply) => reply.resolve(audit))
+      },
+      failed: (error) => {
+        // The faults of the nodes or of the names tell the cause.
+        ctx.log.debug('the audit of the files was cut short', error)
+        finish((reply) => reply.reject(error))
+      },
+    }
+  })
+}
+
+/** Reads all names only if a replica or a node was lost, because a new file has all its replicas. */
+class Audits {
+  restsUntilMs = 0
+  readonly #options: AuditorOptions
+  /** The nodes and their losses before the last audit, if that had no findings. */
+  #clean: { readonly state: string; readonly untilMs: number } | null = null
+
+  constructor(options: AuditorOptions) {
+    this.#options = options
+  }
+
+  async current(): Promise<Audit> {
+    const { system, names, minCopies } = this.#options
+    const stores = LivingStores.of(system)
+    const reports = await stores.reports()
+    const createdMs = await createdMsOf(names)
+    const foreign = reports
+      .filter(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs !== createdMs)
+      .map(({ node }) => node)
+    const state = [createdMs, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
+    const startMs = system.clock.now()
+    if (this.#clean?.state === state && startMs < this.#clean.untilMs) return { ...NO_FINDINGS, foreign }
+
+    const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
+    const lost = { count: 0, paths: [] as string[] }
+    const endangered = { count: 0, paths: [] as string[] }
+    for await (const { path, replicas } of countReplicas(this.#options, stores)) {
+      if (replicas >= wanted) continue
+      const affected = replicas === 0 ? lost : endangered
+      if (++affected.count <= MAX_PATHS) affected.paths.push(path)
+    }
+    const restMs = REST * (system.clock.now() - startMs)
+    this.restsUntilMs = startMs + restMs
+    const isClean = lost.count + endangered.count === 0
+    this.#clean = isClean ? { state, untilMs: startMs + Math.max(VALID_MS, REST * restMs) } : null
+    return { lost, endangered, foreign }
+  }
+}
+
+interface CountedFile {
+  readonly path: string
+  /** Those of its worst block. */
+  replicas: number
+}
+
+/** Yields each file that has blocks. The nodes are asked after its name was read, so an upload never looks like a loss. */
+async function* countReplicas({ system, names }: AuditorOptions, stores: LivingStores): AsyncGenerator<CountedFile> {
+  const reader = new BlockReader(system)
+  let blocks: { readonly id: BlockId; readonly file: CountedFile }[] = []
+  const finished: CountedFile[] = []
+  const count = async (): Promise<void> => {
+    const ids = packIds(blocks.map(({ id }) => id))
+    const answers = await Promise.all(stores.nodes.map((node) => stores.ref(node).ask('has', ids)))
+    for (const [i, { file }] of blocks.entries())
+      file.replicas = Math.min(file.replicas, answers.filter((has) => has[i] === 1).length)
+    blocks = []
+  }
+  for await (const { path, row } of allFiles(names)) {
+    if (row.blocks.length === 0) continue
+    const file = { path, replicas: COPIES }
+    for await (const id of idsOf(row, reader)) {
+      if (id === null) file.replicas = 0
+      else blocks.push({ id, file })
+      if (blocks.length < BATCH) continue
+      await count()
+      yield* finished.splice(0)
+    }
+    finished.push(file)
+  }
+  await count()
+  yield* finished
+}
+
+/** The blocks of a file, with those that list its blocks. It ends with null if such a list cannot be read. */
+async function* idsOf(row: FileRow, reader: BlockReader): AsyncGenerator<BlockId | null> {
+  if (row.isIndexed) yield* unpackIds(row.blocks)
+  try {
+    yield* blocksOf(row, (id) => reader.get(id))
+  } catch (error) {
+    if (!(error instanceof FileSystemError)) throw error
+    yield null
+  }
+}

@@ -1,0 +1,81 @@
+import type { Clock } from '@troupe/core'
+import type { BlockId } from './block.ts'
+import { PackedSet } from './packed-ids.ts'
+
+/** The facts that a node stores beside its blocks. */
+export interface Label {
+  /** The creation time of the names that refer to these blocks; null until the node has learnt it. */
+  readonly namesCreatedMs: number | null
+  readonly isDraining: boolean
+}
+
+export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }
+
+/** The replicas of one node, on shelves by the first byte of their ids. */
+export interface Blocks {
+  /** The replicas that count as intact. */
+  readonly ids: Omit<PackedSet, 'add' | 'delete'>
+  /** The corrupt replicas. Each stays until an intact one replaces it, or no file needs it. */
+  readonly setAside: ReadonlySet<BlockId>
+  readonly label: Label
+  /** Called when a replica turns out to be corrupt or missing. */
+  onLoss: (id: BlockId, how: 'corrupt' | 'missing') => void
+  relabel(change: Partial<Label>): Promise<void>
+  /** Resolves when the block is durable. @returns false if an intact replica was there already */
+  write(id: BlockId, bytes: Uint8Array): Promise<boolean>
+  /** @param isUse whether a user reads it, which delays its `discard` @returns undefined without an intact replica */
+  read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined>
+  remove(id: BlockId): Promise<void>
+  /** Deletes a block that no file needs, unless it was used since `beforeMs` of the wall clock. @returns whether it is still here */
+  discard(id: BlockId, beforeMs: number): Promise<boolean>
+  /** Finds the replicas of a shelf that have vanished or appeared. */
+  relist(shelf: number): Promise<void>
+}
+
+/** Blocks for tests and simulations. They end with their process. */
+export class MemoryBlocks implements Blocks {
+  readonly ids: PackedSet = new PackedSet()
+  readonly setAside: ReadonlySet<BlockId> = new Set()
+  label: Label = NEW_LABEL
+  onLoss: Blocks['onLoss'] = () => {}
+  readonly #clock: Clock
+  readonly #blocks = new Map<BlockId, { readonly bytes: Uint8Array; usedMs: number; isMarked: boolean }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  async relabel(change: Partial<Label>): Promise<void> {
+    this.label = { ...this.label, ...change }
+  }
+
+  async write(id: BlockId, bytes: Uint8Array): Promise<boolean> {
+    const isNew = !this.#blocks.has(id)
+    this.#blocks.set(id, { bytes, usedMs: this.#clock.wall(), isMarked: false })
+    this.ids.add(id)
+    return isNew
+  }
+
+  async read(id: BlockId, isUse: boolean = true): Promise<Uint8Array | undefined> {
+    const block = this.#blocks.get(id)
+    if (block !== undefined && isUse) block.isMarked = false
+    return block?.bytes
+  }
+
+  async remove(id: BlockId): Promise<void> {
+    this.#blocks.delete(id)
+    this.ids.delete(id)
+  }
+
+  async discard(id: BlockId, beforeMs: number): Promise<boolean> {
+    const block = this.#blocks.get(id)
+    if (block === undefined) return false
+    if (block.usedMs >= beforeMs) return true
+    if (block.isMarked) await this.remove(id)
+    block.isMarked = true
+    block.usedMs = this.#clock.wall()
+    return this.#blocks.has(id)
+  }
+
+  async relist(): Promise<void> {}
+}

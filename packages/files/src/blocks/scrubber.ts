@@ -1,0 +1,72 @@
+import type { Blocks } from './blocks.ts'
+import { SHELVES, unpackIds } from './packed-ids.ts'
+
+export interface ScrubReport {
+  /** The number of replicas that were read. */
+  readonly checked: number
+  /** The number of replicas that were corrupt or missing. */
+  readonly damaged: number
+}
+
+/** The background scrub reads each replica once in this time, in ms. */
+const PASS_MS = 7 * 24 * 3_600_000
+/** One step compares shelves with their folders until it has seen so many replicas, or so many shelves. */
+const STEP_BLOCKS = 2_000
+const STEP_SHELVES = 8
+
+/** Checks the replicas of one node. `Blocks` reports each loss. */
+export class Scrubber {
+  readonly #blocks: Blocks
+  #listedShelf = 0
+  #readShelf: number | null = null
+
+  constructor(blocks: Blocks) {
+    this.#blocks = blocks
+  }
+
+  /** Reads the replicas of the shelves from `first` to before `end`. */
+  async scrub(first: number, end: number): Promise<ScrubReport> {
+    let checked = 0
+    let damaged = 0
+    for (let shelf = first; shelf < end; shelf++) {
+      const listed = this.#idsOn(shelf)
+      await this.#blocks.relist(shelf)
+      damaged += listed.filter((id) => !this.#blocks.ids.has(id)).length
+      for (const id of this.#idsOn(shelf)) {
+        const bytes = await this.#blocks.read(id, false)
+        checked++
+        if (bytes === undefined && this.#blocks.setAside.has(id)) damaged++
+      }
+    }
+    return { checked, damaged }
+  }
+
+  /** One step of the background scrub. The wall clock chooses the shelf to read, so a restart does not begin the pass again. */
+  async step(wallMs: number): Promise<void> {
+    await this.#relistSome()
+    const shelf = Math.floor(wallMs / (PASS_MS / SHELVES)) % SHELVES
+    if (shelf === this.#readShelf) return
+    this.#readShelf = shelf
+    await this.scrub(shelf, shelf + 1)
+  }
+
+  /** Lists all shelves once a replica is missing, because whole folders are usually lost together. */
+  async #relistSome(): Promise<void> {
+    let blocks = 0
+    let shelves = 0
+    let hasLoss = false
+    for (let i = 0; i < SHELVES && (hasLoss || (blocks < STEP_BLOCKS && shelves < STEP_SHELVES)); i++) {
+      this.#listedShelf = (this.#listedShelf + 1) % SHELVES
+      const listed = this.#idsOn(this.#listedShelf)
+      if (listed.length === 0) continue
+      await this.#blocks.relist(this.#listedShelf)
+      hasLoss ||= listed.some((id) => !this.#blocks.ids.has(id))
+      blocks += listed.length
+      shelves++
+    }
+  }
+
+  #idsOn(shelf: number): readonly string[] {
+    return unpackIds(this.#blocks.ids.packed(shelf, shelf + 1))
+  }
+}

@@ -1,0 +1,87 @@
+import { type Fault, reportFaults } from '@troupe/console'
+import { type ActorSystem, alwaysRestart } from '@troupe/core'
+import type { Keyspace } from '@troupe/data'
+import type { NameRow } from '../names/rows.ts'
+import { UNUSED_MS } from '../names/upload.ts'
+import { type AffectedFiles, type Audit, Auditor, auditor } from './auditor.ts'
+import { COPIES } from './block.ts'
+import { LABEL_FILE } from './block-disk.ts'
+import { actorName, blockStore } from './block-store.ts'
+import type { Blocks } from './blocks.ts'
+import { collector } from './collector.ts'
+import { Healer, healer } from './healer.ts'
+import { LivingStores } from './living-stores.ts'
+
+/** How fast lost replicas and unused blocks are found, in ms. */
+export interface HealingTiming {
+  readonly settleMs: number
+  readonly periodMs: number
+  /** How long a block must have been left alone before it is deleted. */
+  readonly unusedMs: number
+}
+
+export interface StorageOptions {
+  readonly names: Keyspace<NameRow>
+  readonly blocks: Blocks
+  /** Default: the host name in the node's address. */
+  readonly zone?: string | undefined
+  readonly minCopies?: number | undefined
+  readonly timing?: Partial<HealingTiming> | undefined
+}
+
+const TIMING: HealingTiming = { settleMs: 300, periodMs: 30_000, unusedMs: UNUSED_MS }
+/** The number of paths in a fault. */
+const SHOWN = 5
+
+/** Makes a system a storage node: it starts the store of its blocks, and the actors that look after them. */
+export function startStorage(system: ActorSystem, options: StorageOptions): void {
+  const { names, blocks, zone = hostOf(system.address), minCopies = COPIES } = options
+  const node = system.name
+  const common = { node, system, names, minCopies, ...TIMING, ...options.timing }
+  const as = (role: string) => ({ name: actorName(role, node, zone), supervise: alwaysRestart })
+  const onLoss = (): void => {
+    for (const ref of system.findAll(Healer)) ref.tell('changed')
+    for (const ref of system.findAll(Auditor)) ref.tell('changed')
+  }
+  const store = system.spawn(blockStore(blocks, { periodMs: common.periodMs, onLoss }), as('blocks'))
+  system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
+  system.spawn(collector(common), as('collector'))
+  const audits = system.spawn(auditor(common), as('auditor'))
+  reportFaults(system, 'files', async () => faultsIn(await audits.ask('latest')))
+}
+
+function hostOf(address: string): string {
+  return URL.canParse(address) ? new URL(address).hostname : address
+}
+
+function faultsIn({ lost, endangered, foreign }: Audit): readonly Fault[] {
+  const faults: Fault[] = foreign.map((node) => ({
+    severity: 'critical',
+    kind: 'files-lost',
+    subject: node,
+    cause: `the blocks of ${node} were stored under other names than this cluster has, so no block is deleted`,
+    remedy: `restore the names, or correct the database; to give these blocks up, delete their ${LABEL_FILE} and restart the node`,
+  }))
+  if (lost.count > 0)
+    faults.push({
+      severity: 'critical',
+      kind: 'files-lost',
+      subject: 'files',
+      cause: `no running node has an intact replica of a block of ${listed(lost)}`,
+      remedy: 'start the storage nodes that are down; otherwise store these files again, or delete them',
+    })
+  if (endangered.count > 0)
+    faults.push({
+      severity: 'warning',
+      kind: 'files-endangered',
+      subject: 'files',
+      cause: `replicas are missing for ${listed(endangered)}`,
+      remedy: 'stop no storage node; if this lasts, add one, or make room on their disks',
+    })
+  return faults
+}
+
+function listed({ count, paths }: AffectedFiles): string {
+  const shown = paths.slice(0, SHOWN).map((path) => JSON.stringify(path))
+  return `${count} ${count === 1 ? 'file' : 'files'}: ${shown.join(', ')}${count > SHOWN ? ', …' : ''}`
+}

@@ -1,0 +1,142 @@
+import { type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import type { FileSystem } from './file-system.ts'
+import { FileSystemError } from './file-system-error.ts'
+import { mediaTypeOf } from './http/media-type.ts'
+import { isFolderName, nameFromPath, pathOfName } from './names/file-name.ts'
+import type { Entry } from './names/names.ts'
+import { type FileSystemOptions, joinFileSystem } from './nodes/join.ts'
+import type { FileSystemStatus } from './nodes/status.ts'
+
+export type { AffectedFiles, Audit } from './blocks/auditor.ts'
+export { FileSystemError, type FileSystemErrorCode } from './file-system-error.ts'
+export type { StorageStatus } from './nodes/status.ts'
+export type { FileSystemOptions, FileSystemStatus }
+
+/**
+ * Joins the replicated file system of a cluster. Call it once on each node that stores or uses files.
+ *
+ * ```ts
+ * const files = await fileSystem(system, { folder: 'data/blocks' })
+ * await files.write('photos/cat.jpg', createReadStream('cat.jpg'))
+ * await pipeline(files.read('photos/cat.jpg'), response)
+ * ```
+ * @returns rejects with `InvalidOptionError`, `UnknownOptionError` or `FileInUseError`
+ */
+export async function fileSystem(system: ActorSystem, options: FileSystemOptions = {}): Promise<Files> {
+  return filesOf(await joinFileSystem(system, options))
+}
+
+/** A path such as `docs/a.txt` names a file, and `docs/` a folder. Each method fails with a {@link FileSystemError}. */
+export interface Files {
+  /** Stores a file, and creates its folders. Readers see the old file until it resolves, and also if the content fails. */
+  write(path: string, content: FileContent, options?: WriteOptions): Promise<FileInfo>
+  /** Yields the bytes of one version of a file, from `start` to before `end`. */
+  read(path: string, range?: { readonly start?: number; readonly end?: number }): AsyncIterable<Uint8Array>
+  stat(path: string): Promise<FileInfo>
+  /** Yields the folders and then the files in a folder, each in the order of their names. Default: the root. */
+  list(folder?: string): AsyncIterable<FileInfo | FolderInfo>
+  /** Renames a file or a folder atomically. It replaces the target only with `overwrite`. */
+  move(from: string, to: string, options?: { readonly overwrite?: boolean }): Promise<void>
+  /** Deletes a file, or a folder with its contents, atomically. */
+  delete(path: string): Promise<void>
+  status(): Promise<FileSystemStatus>
+}
+
+/** A stream of Node or of the web is such an iterable. */
+export type FileContent = string | Uint8Array | AsyncIterable<Uint8Array | string>
+
+export interface WriteOptions {
+  /** The media type. Default: by the extension of the path. */
+  readonly type?: string
+  /** Default true. With false, an existing file fails the write with `PRECONDITION_FAILED`. */
+  readonly overwrite?: boolean
+}
+
+export interface FileInfo {
+  readonly kind: 'file'
+  readonly path: string
+  readonly sizeBytes: number
+  /** In hex. */
+  readonly sha256: string
+  readonly type: string
+  readonly modifiedMs: number
+}
+
+export interface FolderInfo {
+  readonly kind: 'folder'
+  /** It ends with a slash. */
+  readonly path: string
+  readonly modifiedMs: number
+}
+
+const PAGE = 500
+
+function filesOf(files: FileSystem): Files {
+  return {
+    async write(path, content, options = {}) {
+      checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean })
+      const name = fileNameOf(path)
+      const { type = mediaTypeOf(name), overwrite = true } = options
+      return infoOf(await files.put(name, chunksOf(content), type, { only: (now) => overwrite || now === undefined }))
+    },
+    async *read(path, range = {}) {
+      checkOptions('files.read', range, { start: is.integer(0), end: is.integer(0) })
+      const file = await files.stat(fileNameOf(path))
+      const { start = 0, end = file.sizeBytes } = range
+      // The caller may change a chunk, and the cache has the original.
+      for await (const chunk of files.read(file, start, Math.min(end, file.sizeBytes))) yield new Uint8Array(chunk)
+    },
+    stat: async (path) => infoOf(await files.stat(fileNameOf(path))),
+    async *list(path = '') {
+      const name = nameOf(path)
+      let after: string | undefined
+      do {
+        const page = await files.list(isFolderName(name) ? name : `${name}/`, { after, limit: PAGE })
+        for (const { name, modifiedMs } of page.folders) yield { kind: 'folder', path: name, modifiedMs }
+        yield* page.files.map(infoOf)
+        after = page.next ?? undefined
+      } while (after !== undefined)
+    },
+    async move(from, to, options = {}) {
+      checkOptions('files.move', options, { overwrite: is.boolean })
+      await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false })
+    },
+    async delete(path) {
+      const name = nameOf(path)
+      await (isFolderName(name) ? files.removeFolder(name) : files.remove(name))
+    },
+    status: () => files.status(),
+  }
+}
+
+function infoOf({ name, sizeBytes, sha256, type, modifiedMs }: Entry): FileInfo {
+  return { kind: 'file', path: name, sizeBytes, sha256, type, modifiedMs }
+}
+
+/** The rules are those of the gateway, so that it can serve each file. */
+function nameOf(path: string): string {
+  if (typeof path === 'string' && !/\p{Surrogate}/u.test(path)) return nameFromPath(pathOfName(path.replace(/^\//, '')))
+  throw new FileSystemError('BAD_NAME', 'the path is no well-formed string', 'Use a path such as folder/file.txt.')
+}
+
+function fileNameOf(path: string): string {
+  const name = nameOf(path)
+  if (!isFolderName(name)) return name
+  throw new FileSystemError('BAD_NAME', `${JSON.stringify(path)} is a folder`, 'Name a file, without a slash at the end.')
+}
+
+/** The gateway sends it as a header. */
+function isMediaType(value: unknown): string | null {
+  const isValid = typeof value === 'string' && value.length <= 255 && /^[\w.+-]+\/[\w.+-]+(; ?[\w-]+=[\w.+-]+)*$/.test(value)
+  return isValid ? null : 'a media type, such as text/plain; charset=utf-8'
+}
+
+async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
+  const isStream = Symbol.asyncIterator in Object(content)
+  for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
+    if (typeof chunk === 'string') yield Buffer.from(chunk)
+    // A stream may fill the same buffer again before its block is complete.
+    else if (chunk instanceof Uint8Array) yield isStream ? new Uint8Array(chunk) : chunk
+    else throw new InvalidOptionError('files.write', 'content', 'a string, bytes, or a stream of those', typeof chunk)
+  }
+}

@@ -1,0 +1,154 @@
+// [slow]
+import { randomBytes } from 'node:crypto'
+import { Readable } from 'node:stream'
+import { faultsOf } from '@troupe/console'
+import { createSystem, SeededRandom } from '@troupe/core'
+import { memoryEngine, store } from '@troupe/data'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { BLOCK_BYTES } from './blocks/block.ts'
+import { fileSystem } from './index.ts'
+import { MAX_INLINE_BYTES } from './names/manifest.ts'
+
+async function alone(t) {
+  const system = await createSystem({ name: 'alone', log: false })
+  t.teardown(() => system.stop())
+  return fileSystem(system, { inMemory: true })
+}
+
+async function all(items) {
+  const found = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+const bytesOf = async (chunks) => Buffer.concat(await all(chunks))
+
+test('a stream reads back whole and in ranges, and only a file above the inline limit has blocks', async (t) => {
+  const files = await alone(t)
+  for (const size of [0, 1, MAX_INLINE_BYTES, MAX_INLINE_BYTES + 1, BLOCK_BYTES + 1]) {
+    const bytes = randomBytes(size)
+    t.like(await files.write('/a.png', Readable.from([bytes.subarray(0, 3), bytes.subarray(3)])), { path: 'a.png', sizeBytes: size, type: 'image/png' })
+    for await (const chunk of files.read('a.png')) chunk.fill(0)
+
+    t.true(bytes.equals(await bytesOf(files.read('a.png'))))
+    t.true(bytes.subarray(1).equals(await bytesOf(files.read('a.png', { start: 1, end: 2 * size }))))
+    t.is((await files.status()).nodes[0].blocks > 0, size > MAX_INLINE_BYTES)
+  }
+})
+
+test('a stream may reuse its buffer, and one that fails leaves the old file', async (t) => {
+  const files = await alone(t)
+  async function* letters(fails) {
+    const buffer = Buffer.alloc(1)
+    for (const letter of fails ? 'xyz' : 'abc') yield buffer.fill(letter)
+    if (fails) throw new Error('cut')
+  }
+  await files.write('a', letters(false))
+  await t.throwsAsync(files.write('a', letters(true)), { message: 'cut' })
+  t.is(String(await bytesOf(files.read('a'))), 'abc')
+})
+
+test('list yields all pages; move and delete take files and folders', async (t) => {
+  const files = await alone(t)
+  await files.write('d/sub/x', 'x')
+  await Promise.all(Array.from({ length: 501 }, (_, i) => files.write(`d/${i}`, '')))
+  await files.move('d/', 'e/')
+  await files.delete('e/0')
+
+  const listed = await all(files.list('e'))
+  t.is(new Set(listed.map(({ path }) => path)).size, 501)
+  t.like(listed[0], { kind: 'folder', path: 'e/sub/' })
+  await t.throwsAsync(files.move('e/1', 'e/2'), { code: 'PRECONDITION_FAILED' })
+  await t.throwsAsync(files.write('e/1', '', { overwrite: false }), { code: 'PRECONDITION_FAILED' })
+  await files.delete('e/')
+  t.deepEqual(await all(files.list()), [])
+})
+
+test('bad paths, contents and options are refused, and store nothing', async (t) => {
+  const files = await alone(t)
+  for (const path of ['', 'a/', '../a', 'a//b', 'a\0', '\ud800', 'x'.repeat(256), 7])
+    await t.throwsAsync(files.write(path, ''), { code: 'BAD_NAME' })
+  await t.throwsAsync(files.write('a', { a: 1 }), { message: /content/ })
+  await t.throwsAsync(files.write('a', '', { type: 'text/html\r\nX: y' }), { message: /media type/ })
+  t.deepEqual(await all(files.list()), [])
+
+  const system = await createSystem({ name: 'diskless', log: false })
+  t.teardown(() => system.stop())
+  await t.throwsAsync(fileSystem(system), { message: /inMemory/ })
+  await t.throwsAsync(fileSystem(system, { folder: 'never-created' }), { message: /names would be lost/ })
+})
+
+/** Simulated nodes, whose zone is the first letter of their name. A crash loses their blocks. */
+async function simulated(names, { seed = 1, hasEngine = false } = {}) {
+  const world = new World({ seed })
+  const opened = new Map()
+  for (const name of names)
+    world.add(name, async (node) => {
+      const engine = hasEngine ? node.outside(memoryEngine) : null
+      const system = await node.createSystem(engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 3 } })
+      store(system, engine ? { engine } : { disk: node.disk, zone: name[0] })
+      opened.set(name, await fileSystem(system, { inMemory: true, zone: name[0] }))
+    })
+  await world.start()
+  await world.advance(10_000)
+  return { world, on: (name) => opened.get(name) }
+}
+
+const contentOf = (number) => Buffer.alloc(number % 2 === 0 ? 100 : MAX_INLINE_BYTES + 1, `${number} `)
+
+test.serial('each zone holds one replica of each block, and deleted files free theirs', async (t) => {
+  const { world, on } = await simulated(['a1', 'a2', 'a3', 'b', 'c'])
+  const blocks = async () => (await world.during(on('b').status())).nodes.map(({ blocks }) => blocks)
+  for (let i = 0; i < 40; i++) await world.during(on('b').write(`d/${i}`, contentOf(i)))
+  await world.advance(70_000)
+  t.deepEqual((await blocks()).slice(3), [20, 20])
+
+  await world.during(on('c').delete('d/'))
+  await world.advance(150_000)
+  t.deepEqual(await blocks(), [0, 0, 0, 0, 0])
+})
+
+test.serial('a file is endangered while a third node is missing, and the fault ends with its return', async (t) => {
+  const { world, on } = await simulated(['a', 'b', 'c'])
+  const faults = async () => (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
+  await world.during(on('c').write('d/large', contentOf(1)))
+  world.crash('a')
+  await world.advance(60_000)
+  t.like(await faults(), { length: 1, 0: { kind: 'files-endangered', cause: 'replicas are missing for 1 file: "d/large"' } })
+  await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), { code: 'UNAVAILABLE' })
+
+  void world.boot('a')
+  await world.advance(60_000)
+  t.deepEqual(await faults(), [])
+})
+
+for (const hasEngine of [false, true])
+  test.serial(`acknowledged files survive crashes and partitions, with names ${hasEngine ? 'in an engine' : 'on disks'}`, async (t) => {
+    const seed = 1
+    const random = new SeededRandom(seed)
+    const victims = ['a', 'b', 'c', 'd']
+    const { world, on } = await simulated([...victims, 'e'], { seed, hasEngine })
+    const acknowledged = []
+    let written = 0
+    const request = async () => {
+      const number = written++
+      await on('e').write(`new/${number}`, contentOf(number))
+      await on('e').move(`new/${number}`, `kept/${number}`)
+      acknowledged.push(number)
+    }
+    for (let round = 0; round < 4; round++) {
+      const victim = victims[random.next() % victims.length]
+      const isCrash = round % 2 === 0
+      world.at(world.nowMs + 2_001 + (random.next() % 10), () => (isCrash ? world.crash(victim) : world.network.partition([[victim], [...victims, 'e'].filter((other) => other !== victim)])))
+      await world.offer({ perSecond: 1, forMs: 3_000 + (random.next() % 30_000), request })
+      if (isCrash) void world.boot(victim)
+      else world.network.heal()
+      await world.advance(40_000)
+    }
+    await world.advance(60_000)
+
+    t.true(acknowledged.length > written / 2)
+    for (const number of acknowledged) t.true(contentOf(number).equals(await world.during(bytesOf(on('a').read(`kept/${number}`)))))
+    t.like(await world.during(on('a').status()), { isWhole: true, lost: { count: 0 } })
+  })
