@@ -17,7 +17,7 @@ import { KEEP_MS, Promises } from './blocks/promises.ts'
 import { cli } from './cli.ts'
 import { walk } from './commands/file-tree.ts'
 import { Progress } from './commands/progress.ts'
-import { parseRange } from './http/byte-range.ts'
+import { parseRange } from './http/file-requests.ts'
 import { GatewayError } from './http/gateway-client.ts'
 import { startMemoryCluster } from './nodes/memory-cluster.ts'
 import {

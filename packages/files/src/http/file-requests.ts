@@ -4,19 +4,18 @@ import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { isFolderName, pathOfName } from '../names/file-name.ts'
 import type { Manifest } from '../names/manifest.ts'
-import { type ByteRange, parseRange } from './byte-range.ts'
-import { badRequest, checkConditions, drained, type Exchange, find, findOrNone, isNotFound } from './exchange.ts'
+import { badRequest, bodyOf, checkConditions, drained, type Exchange, find, isNotFound } from './exchange.ts'
 import { mediaTypeOf } from './media-type.ts'
 import { conditionsOf, isSameVersion, judgeConditions, preconditionFailed, type Validators } from './preconditions.ts'
-import { bodyOf } from './request-body.ts'
-import { checkIfAndLocks } from './webdav/if-header.ts'
+import { checkIfAndLocks, touchedByWrite } from './webdav/if-header.ts'
+import { modifiedMsOf, sha1Of, verified } from './webdav/owncloud.ts'
 import { depthOf } from './webdav/xml.ts'
 
 /**
  * Types that browsers show in a viewer which fails in a sandbox. All other files get one: a stored page or SVG image must not run
- * scripts, which could read and delete every file.
+ * scripts, which could read and delete every file. A type that ends with `+xml`, or is a list, can be shown as a page.
  */
-const HAS_VIEWER = /^(?:application\/pdf$|audio\/|video\/)/
+const HAS_VIEWER = /^(?:application\/pdf|(?:audio|video)\/[\w.-]+)$/
 
 /** Sends a file or a part of it, as fast as the client reads. */
 export async function answerGet({ files, name, request, response }: Exchange): Promise<void> {
@@ -32,6 +31,7 @@ export async function answerGet({ files, name, request, response }: Exchange): P
   if (verdict === 'failed') throw preconditionFailed()
   response.setHeader('ETag', validators.etag)
   response.setHeader('Last-Modified', new Date(manifest.modifiedMs).toUTCString())
+  response.setHeader('X-OC-Mtime', manifest.modifiedMs / 1000)
   response.setHeader('Accept-Ranges', 'bytes')
   if (!HAS_VIEWER.test(manifest.type)) response.setHeader('Content-Security-Policy', 'sandbox')
   if (verdict === 'unmodified') return void response.writeHead(304).end()
@@ -50,6 +50,8 @@ export async function answerGet({ files, name, request, response }: Exchange): P
 export async function answerPut(exchange: Exchange): Promise<void> {
   const { files, name, query, request, response } = exchange
   checkContent(request)
+  const modifiedMs = modifiedMsOf(request)
+  const sha1 = sha1Of(request)
   const isMet = await conditionsOn(exchange)
   let isNew = true
   // The last call sees the version that the write replaces.
@@ -57,18 +59,19 @@ export async function answerPut(exchange: Exchange): Promise<void> {
     isNew = now === undefined || exchange.isPutAlways201
     return isMet?.(now) ?? true
   }
-  const checkLocks = (): Promise<void> =>
-    checkIfAndLocks(exchange, async () => [{ name, isMember: (await findOrNone(exchange)) === undefined }])
+  const checkLocks = (): Promise<void> => checkIfAndLocks(exchange, () => touchedByWrite(exchange))
   await checkLocks()
-  const content = followedBy(bodyOf(request, response), checkLocks)
+  const sent = bodyOf(request, response)
+  const content = followedBy(sha1 === undefined ? sent : verified(sent, sha1), checkLocks)
   const makeFolders = query.has('parents') || 'implied'
-  const manifest = await files.put(name, content, mediaTypeOf(name), { only, makeFolders })
+  const manifest = await files.put(name, content, mediaTypeOf(name), { only, makeFolders, modifiedMs, sha1 })
   const body = visible(JSON.stringify({ name, sizeBytes: manifest.sizeBytes, sha256: manifest.sha256 }))
   // RFC 9110, section 9.3.4.
   response.writeHead(isNew ? 201 : 200, {
     'Content-Type': 'application/json',
     'Content-Length': Buffer.byteLength(body) + 1,
     ETag: validatorsOf(manifest).etag,
+    ...(modifiedMs !== undefined && { 'X-OC-Mtime': 'accepted' }),
     ...(isNew && { Location: pathOfName(name) }),
   })
   response.end(`${body}\n`)
@@ -172,4 +175,33 @@ async function isFolder(files: FileSystem, name: string, error: unknown): Promis
 function redirect({ url = '' }: IncomingMessage, response: ServerResponse, location: string): void {
   const query = url.includes('?') ? url.slice(url.indexOf('?')) : ''
   response.writeHead(302, { Location: location + query }).end()
+}
+
+/** Part of a file: the last byte is not included. */
+export interface ByteRange {
+  readonly start: number
+  readonly end: number
+}
+
+/**
+ * Parses a Range header.
+ *
+ * @returns null when the whole file is to be sent: no header, another unit, several ranges or a malformed one;
+ *   `unsatisfiable` when the file has none of those bytes
+ * @see RFC 9110, section 14
+ */
+export function parseRange(header: string | undefined, sizeBytes: number): ByteRange | 'unsatisfiable' | null {
+  const found = /^bytes=(\d*)-(\d*)$/i.exec(header?.trim() ?? '')
+  if (found === null) return null
+  const [, first = '', last = ''] = found
+  if (first === '' && last === '') return null
+  if (first === '') {
+    if (Number(last) === 0) return 'unsatisfiable'
+    // The end of an empty file is all of it, and 206 could not say where that lies.
+    return sizeBytes === 0 ? null : { start: Math.max(0, sizeBytes - Number(last)), end: sizeBytes }
+  }
+  const start = Number(first)
+  if (last !== '' && Number(last) < start) return null
+  if (start >= sizeBytes) return 'unsatisfiable'
+  return { start, end: last === '' ? sizeBytes : Math.min(Number(last) + 1, sizeBytes) }
 }

@@ -45,7 +45,16 @@ export async function answerFolderPage(exchange: Exchange): Promise<void> {
 ${page.entries.length === 0 ? '<p class="empty">Nothing here yet. Drop files anywhere on this page to store them.</p>' : table(page)}
 ${pages(page)}
 </main>
-<footer>From a terminal: <code>curl -T FILE ${escapeHtml(`http://${request.headers.host}${pathOfName(folder)}`)}</code></footer>
+<footer>From a terminal: <code>curl ${request.headers.authorization === undefined ? '' : '-u files '}-T FILE <span id="origin">http://${escapeHtml(request.headers.host ?? '')}</span>${escapeHtml(pathOfName(folder))}</code></footer>
+<dialog id="change" aria-labelledby="question">
+<form id="form">
+<p id="question"></p>
+<input id="name" aria-label="New name" autocomplete="off">
+<p id="refusal" role="alert"></p>
+<button type="button" id="cancel">Cancel</button>
+<button class="button" id="confirm"></button>
+</form>
+</dialog>
 <section id="uploads" aria-live="polite" hidden>
 <p id="summary"></p>
 <progress id="bar"></progress>
@@ -123,18 +132,20 @@ function table({ entries, column, isDescending }: Page): string {
     return `<th${sorted}><a href="${escapeHtml(queryOf(name, isSorted && !isDescending))}">${title}</a></th>`
   }
   return `<table>
-<thead><tr>${head('name', 'Name')}${head('size', 'Size')}${head('modified', 'Changed')}</tr></thead>
+<thead><tr>${head('name', 'Name')}${head('size', 'Size')}${head('modified', 'Changed')}<th aria-label="Actions"></th></tr></thead>
 <tbody>
 ${entries.map(row).join('\n')}
 </tbody>
 </table>`
 }
 
+const ACTIONS = '<td class="actions"><button value="MOVE">Rename</button><button value="DELETE">Delete</button></td>'
+
 function row({ name, path, kind, sizeBytes, modified }: EntryJson): string {
   const size = sizeBytes === undefined ? '' : formatBytes(sizeBytes)
   const time =
     modified === undefined ? '' : `<time datetime="${modified}">${modified.slice(0, 16).replace('T', ' ')}</time>`
-  return `<tr><td class="${kind}"><a href="${escapeHtml(path)}">${escapeHtml(name)}</a></td><td>${size}</td><td>${time}</td></tr>`
+  return `<tr><td class="${kind}"><a href="${escapeHtml(path)}">${escapeHtml(name)}</a></td><td>${size}</td><td>${time}</td>${ACTIONS}</tr>`
 }
 
 function pages({ next, isFirst, isTooLarge, column, isDescending }: Page): string {
@@ -163,7 +174,7 @@ function assets(): Promise<Assets> {
   loaded ??= Promise.all([read('folder.js'), read('folder.css')]).then(([script, style]) => ({
     script,
     style,
-    policy: `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; base-uri 'none'; frame-ancestors 'none'`,
+    policy: `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
   }))
   return loaded
 }

@@ -110,6 +110,10 @@ slowTest('a stored file that could run scripts is served in a sandbox', async (t
   }
   for (const name of ['a.html', 'a.HTM', 'a.svg', 'a.xml', 'a']) t.is(await policyOf(name), 'sandbox', name)
   t.is(await policyOf('a.pdf'), undefined)
+  for (const type of ['video/a+xml', 'audio/a, text/html']) {
+    await shared.cluster.files.put('sandbox/typed', [], type)
+    t.is((await ask('GET', '/sandbox/typed')).headers['content-security-policy'], 'sandbox', type)
+  }
 })
 
 slowTest(
@@ -475,4 +479,65 @@ test('an upload that began before a lock of somebody else does not replace the f
 
   t.is(response.statusCode, 423)
   t.is((await ask('GET', '/late/a')).body, 'old')
+})
+
+slowTest('an overwriting COPY or MOVE ends the locks of deleted children (RFC 4918, section 9.6)', async (t) => {
+  for (const method of ['COPY', 'MOVE']) {
+    const to = `/over/${method}/`
+    for (const path of ['/over/from/a', `${to}a`]) await ask('PUT', path, {}, 'x')
+    const child = (await ask('LOCK', `${to}a`, {}, LOCKINFO)).headers['lock-token']
+    const own = (await ask('LOCK', to, { Depth: 0 }, LOCKINFO)).headers['lock-token']
+
+    t.is(
+      (await ask(method, '/over/from/', { Destination: to, If: `<${to}a> (${child}) <${to}> (${own})` })).status,
+      204,
+    )
+    t.is((await ask('PUT', `${to}a`, {}, 'x')).status, 200)
+    for (const added of ['b', 'sub/b']) t.is((await ask('PUT', to + added, {}, 'x')).status, 423)
+    t.is((await ask('LOCK', to, { Depth: 1, If: `(${own})` })).status, 200)
+  }
+})
+
+slowTest('a refusal of WebDAV names its precondition (RFC 4918, section 16)', async (t) => {
+  await ask('LOCK', '/named', {}, LOCKINFO)
+  const move = { Destination: '/renamed' }
+
+  t.regex((await ask('PROPFIND', '/')).body, /<D:error xmlns:D="DAV:"><D:propfind-finite-depth\/>/)
+  t.regex((await ask('LOCK', '/named', {}, LOCKINFO)).body, /<D:no-conflicting-lock><D:href>\/named</)
+  t.regex((await ask('MOVE', '/named', move)).body, /<D:lock-token-submitted><D:href>\/named</)
+  t.regex((await ask('UNLOCK', '/named', { 'Lock-Token': '<a:b>' })).body, /lock-token-matches-request-uri/)
+  t.regex((await ask('MOVE', '/named', { ...move, Accept: 'application/json' })).body, /"LOCKED"/)
+  t.regex((await ask('PUT', '/named', {}, 'x')).body, /"LOCKED"/)
+  t.regex((await ask('MKCOL', '/')).headers.allow, /PROPPATCH, COPY/)
+  for (const method of ['GET', 'PROPFIND']) t.is((await ask(method, '/named', { If: '(["other"])' })).status, 412)
+})
+
+slowTest('a bad destination, flag, time or checksum is refused, and changes nothing', async (t) => {
+  for (const name of ['a', 'b']) await ask('PUT', `/bad/sub/${name}`, {}, name)
+  const before = await shared.client.list('bad/sub/')
+  for (const [method, path, headers] of [
+    ['COPY', '/bad/sub/', { Destination: '/bad/', Depth: 0 }],
+    ['MOVE', '/bad/sub/a', { Destination: '/bad/sub/b', Overwrite: 'false' }],
+    ['MOVE', '/bad/sub/a', { Destination: '/bad/../../a' }],
+    ['MOVE', '/bad/sub/a', { Destination: '/%C3%BC%C3%BC'.repeat(1_500) }],
+    ['PUT', '/bad/sub/a', { 'X-OC-Mtime': '1e99' }],
+    ['PUT', '/bad/sub/a', { 'OC-Checksum': `SHA1:${'1'.repeat(40)}` }],
+  ])
+    t.is((await ask(method, path, headers, method === 'PUT' ? 'new' : undefined)).status, 400, JSON.stringify(headers))
+  t.deepEqual(await shared.client.list('bad/sub/'), before)
+})
+
+slowTest('a destination may have the name under which a proxy was reached', async (t) => {
+  await ask('PUT', '/proxied/a', {}, 'a')
+  await ask('PUT', '/proxied/b', {}, 'b')
+  for (const [headers, status] of [
+    [{ Host: 'files.example' }, 204],
+    [{ 'X-Forwarded-Host': 'files.example:8443, inner' }, 204],
+    [{ Forwarded: 'proto=https;host="files.example:8443"' }, 204],
+    [{ Host: 'files.example:9000' }, 502],
+    [{ 'X-Forwarded-Host': 'other.example', 'X-Forwarded-For': '127.0.0.1' }, 502],
+  ]) {
+    const answer = await ask('COPY', '/proxied/a', { ...headers, Destination: 'https://files.example:8443/proxied/b' })
+    t.is(answer.status, status, JSON.stringify(headers))
+  }
 })

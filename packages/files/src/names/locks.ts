@@ -48,7 +48,7 @@ export class Locks {
     const lock = { ...wanted, token, expiresAtMs: Date.now() + wanted.timeoutMs }
     await this.#change((locks) => {
       const rival = locks.find((other) => (other.isExclusive || lock.isExclusive) && overlaps(other, lock))
-      if (rival !== undefined) throw locked(rival)
+      if (rival !== undefined) throw locked(rival, 'no-conflicting-lock')
       const next = [...locks, lock]
       if (Buffer.byteLength(JSON.stringify(next)) <= MAX_BYTES) return next
       throw new FileSystemError('UNAVAILABLE', 'the limit of locks is reached', 'Try again when some have expired.')
@@ -83,9 +83,17 @@ export class Locks {
   }
 
   /** Removes the locks of a path that is gone, and of all below it. */
-  async removeBelow(name: string): Promise<void> {
-    if ((await this.all()).some((lock) => isWithin(lock.name, name)))
-      await this.#change((locks) => locks.filter((lock) => !isWithin(lock.name, name)))
+  removeBelow(name: string): Promise<void> {
+    return this.#removeAll((lock) => isWithin(lock.name, name))
+  }
+
+  /** Removes the locks within a folder that was replaced. Its own lock covers the replacement: RFC 4918, section 7.6. */
+  removeInside(name: string): Promise<void> {
+    return this.#removeAll((lock) => lock.name.startsWith(`${plain(name)}/`))
+  }
+
+  async #removeAll(isGone: (lock: Lock) => boolean): Promise<void> {
+    if ((await this.all()).some(isGone)) await this.#change((locks) => locks.filter((lock) => !isGone(lock)))
   }
 
   /** @param change may be called several times */
@@ -109,7 +117,7 @@ export function checkLocks(locks: readonly Lock[], tokens: readonly string[], to
   const sent = new Set(tokens)
   const unlocked = new Set(inTheWay.filter(({ token }) => sent.has(token)).map(({ name }) => name))
   const other = inTheWay.find(({ name }) => !unlocked.has(name))
-  if (other !== undefined) throw locked(other)
+  if (other !== undefined) throw locked(other, 'lock-token-submitted')
 }
 
 /** Whether a lock is on this name, itself or by a folder around it. */
@@ -148,9 +156,9 @@ function active(row: NameRow | undefined): readonly Lock[] {
   return row !== undefined && 'locks' in row ? row.locks.filter(({ expiresAtMs }) => expiresAtMs > now) : []
 }
 
-function locked({ name }: Lock): FileSystemError {
+function locked({ name }: Lock, element: string): FileSystemError {
   const advice = 'Wait until the lock expires, or send its token in the If header.'
-  return new FileSystemError('LOCKED', `${JSON.stringify(name)} is locked`, advice)
+  return new FileSystemError('LOCKED', `${JSON.stringify(name)} is locked`, advice, { precondition: { element, name } })
 }
 
 async function told<T>(work: Promise<T>): Promise<T> {

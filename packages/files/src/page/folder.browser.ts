@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
+import { startGateway } from '../http/gateway.ts'
 import { read, type TestCluster, testCluster } from '../nodes/test-cluster.ts'
 
 /** How long a page may take over anything, on a machine that does much else. */
@@ -70,4 +71,45 @@ test.serial('on a phone the page is as wide as the screen, shows the state of th
   await page.locator('th a:text-is("Size")').click(PATIENCE)
   await page.locator('th[aria-sort="descending"]').waitFor(PATIENCE)
   t.true((await page.locator('td a').first().textContent())!.startsWith('long'))
+
+  await page.route(/\?cluster$/, (route) => route.fulfill({ json: { nodes: [{}], lost: { count: 2 } } }))
+  await page.reload(PATIENCE)
+  await page.locator('#health.damaged:text("Lost files: 2")').waitFor(PATIENCE)
+})
+
+test.serial('the page renames and deletes behind a password, replaces nothing, and shows names as text', async (t) => {
+  const odd = '<img src=x> "#?%.txt'
+  const { page, client, cluster } = await stage(t, ['a', 'sub/b'], 1_000)
+  const gateway = await startGateway(cluster.files, { port: 0, password: 'secret' })
+  t.teardown(() => gateway.close())
+  await page.goto(`${gateway.url.replace('//', '//me:secret@')}/docs/`, PATIENCE)
+  const choose = (row: number, action: string) => page.locator(`td button:text-is("${action}")`).nth(row).click()
+  const confirm = () => Promise.all([page.waitForEvent('load', PATIENCE), page.click('#confirm')])
+  const names = () => page.locator('td a').allTextContents()
+
+  await choose(1, 'Rename')
+  await page.fill('#name', 'sub')
+  await page.click('#confirm')
+  await page.locator('#refusal:text("already exists")').waitFor(PATIENCE)
+  await page.fill('#name', odd)
+  await confirm()
+  await choose(0, 'Rename')
+  await page.fill('#name', 'other')
+  await confirm()
+  t.deepEqual(await names(), ['other/', odd])
+
+  await choose(1, 'Delete')
+  t.is(await page.textContent('#question'), `Delete “${odd}”?`)
+  await page.click('#cancel')
+  await choose(0, 'Delete')
+  await confirm()
+  t.deepEqual(await names(), [odd])
+  await choose(0, 'Delete')
+  await confirm()
+  t.is(new URL(page.url()).pathname, '/')
+
+  await client.put('a.html', [Buffer.from('<script>fetch("/a.html", { method: "DELETE" })</script>')], null)
+  await page.goto(`${gateway.url}/a.html`, PATIENCE)
+  t.deepEqual(await page.evaluate('[document.scripts.length, origin]'), [1, 'null'])
+  await t.notThrowsAsync(client.head('a.html'))
 })

@@ -1,4 +1,5 @@
-// What the page of a folder does besides showing it: it stores files that are dropped or chosen.
+// What the page of a folder does besides showing it: it stores files that are dropped or chosen, renames and deletes.
+// Requests name the origin, because `fetch` refuses a path on a page whose URL has a password.
 
 /** @typedef {{ readonly path: string, readonly file: File }} Upload */
 
@@ -18,20 +19,64 @@ let isBusy = false
 for (const time of document.querySelectorAll('time'))
   time.textContent = new Date(time.dateTime).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' })
 
+byId('origin').textContent = location.origin
 void showHealth()
 
 /** Says whether all files have all their replicas. */
 async function showHealth() {
-  const answer = await fetch('/?cluster').catch(() => null)
-  const { nodes, isWhole } = answer?.ok ? await answer.json() : { nodes: [], isWhole: false }
+  const answer = await fetch(`${location.origin}/?cluster`).catch(() => null)
+  const { nodes = [], isWhole, lost } = answer?.ok ? await answer.json() : {}
   const health = byId('health')
   const up = `${nodes.length} storage ${nodes.length === 1 ? 'node' : 'nodes'}`
   if (nodes.length === 0) health.textContent = 'The storage nodes do not answer'
-  else if (isWhole) health.textContent = `Each file has three replicas, on ${up}`
-  else health.textContent = `Missing replicas are being rebuilt, on ${up}`
+  else if (lost.count > 0) health.textContent = `Lost files: ${lost.count}. "npx troupe files status" names them`
+  else if (isWhole) health.textContent = `Each file has all its replicas, on ${up}`
+  else health.textContent = `Some replicas may be missing, on ${up}`
   health.classList.toggle('damaged', !isWhole)
   health.hidden = false
   if (!isWhole) setTimeout(showHealth, 3_000)
+}
+
+const dialog = /** @type {HTMLDialogElement} */ (byId('change'))
+const newName = /** @type {HTMLInputElement} */ (byId('name'))
+const confirmation = /** @type {HTMLButtonElement} */ (byId('confirm'))
+
+byId('cancel').addEventListener('click', () => dialog.close())
+document.querySelector('tbody')?.addEventListener('click', ({ target }) => {
+  if (!(target instanceof HTMLButtonElement)) return
+  const link = /** @type {HTMLAnchorElement} */ (target.closest('tr')?.querySelector('a'))
+  const isMove = target.value === 'MOVE'
+  const contents = !isMove && link.pathname.endsWith('/') ? ' with all that is in it' : ''
+  byId('question').textContent = `${target.textContent} “${link.textContent}”${contents}${isMove ? ' to:' : '?'}`
+  byId('refusal').textContent = ''
+  confirmation.textContent = target.textContent
+  newName.hidden = !isMove
+  newName.value = decodeURIComponent(link.pathname.split('/').filter(Boolean).pop() ?? '')
+  byId('form').onsubmit = async (event) => {
+    event.preventDefault()
+    confirmation.disabled = true
+    byId('refusal').textContent = await change(target.value, link.pathname)
+    confirmation.disabled = false
+  }
+  dialog.showModal()
+  if (isMove) newName.select()
+})
+
+/** Renames or deletes an entry. @returns {Promise<string>} the reason of a refusal */
+async function change(/** @type {string} */ method, /** @type {string} */ path) {
+  if (newName.value === '') return 'Enter a name.'
+  const move = { Destination: location.pathname + encodeURIComponent(newName.value), Overwrite: 'F' }
+  const headers = { Accept: 'application/json', ...(method === 'MOVE' && move) }
+  const answer = await fetch(location.origin + path, { method, headers }).catch(() => null)
+  if (answer?.status === 412) return 'This name already exists.'
+  if (!answer?.ok) return `That failed: ${reasonIn((await answer?.text()) ?? '')}`
+  // A folder may disappear with its last entry.
+  let folder = new URL(location.pathname, location.origin)
+  while (folder.pathname !== '/' && (await fetch(`${folder}?json&limit=1`).catch(() => null))?.status === 404)
+    folder = new URL('..', folder)
+  if (folder.pathname === location.pathname) location.reload()
+  else location.replace(folder)
+  return ''
 }
 
 chooser.addEventListener('change', () => {

@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http'
 import type { FileSystemError } from '../../file-system-error.ts'
 import { checkLocks, covers, type Touched } from '../../names/locks.ts'
-import { badRequest, type Exchange, findOrNone } from '../exchange.ts'
+import { split } from '../../names/paths.ts'
+import { badRequest, type Exchange, findOrNone, nameOfUrl } from '../exchange.ts'
 import { preconditionFailed } from '../preconditions.ts'
-import { nameOfUrl } from '../request-target.ts'
 
 /**
  * Judges the header If, and the locks on what a request is about to change.
@@ -30,6 +30,19 @@ export async function checkIfAndLocks(exchange: Exchange, touched: () => Promise
   )
   if (!isMet) throw preconditionFailed()
   checkLocks(locks, tokensOf(exchange.request), await touched())
+}
+
+/** Judges the header If of a request that changes nothing. @throws {FileSystemError} PRECONDITION_FAILED */
+export async function checkIf(exchange: Exchange): Promise<void> {
+  if (exchange.request.headers.if !== undefined) await checkIfAndLocks(exchange, async () => [])
+}
+
+/** A write touches its name, and each missing folder that it creates. */
+export async function touchedByWrite({ files, name }: Pick<Exchange, 'files' | 'name'>): Promise<readonly Touched[]> {
+  const touched: Touched[] = [{ name }]
+  for (let at = name; at !== '' && (await findOrNone({ files, name: at })) === undefined; at = split(at).parent)
+    touched.push({ name: at, isMember: true })
+  return touched
 }
 
 /** All that a request has sent, whatever it says of them. */

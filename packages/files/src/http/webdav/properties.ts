@@ -3,6 +3,7 @@ import { pathOfName } from '../../names/file-name.ts'
 import { covers } from '../../names/locks.ts'
 import type { Entry, Folder } from '../../names/names.ts'
 import type { Lock } from '../../names/rows.ts'
+import { CHECKSUMS, LAST_MODIFIED, parseTime } from './owncloud.ts'
 import { DAV, type Element, emptyElement, escapeXml } from './xml.ts'
 
 /** A property by its namespace and name. */
@@ -19,7 +20,10 @@ const LIVE: ReadonlyMap<string, LiveProperty> = new Map<string, LiveProperty>([
   ['getcontentlength', (entry) => ('sha256' in entry ? String(entry.sizeBytes) : undefined)],
   ['getcontenttype', (entry) => ('sha256' in entry ? escapeXml(entry.type) : undefined)],
   ['getetag', (entry) => ('sha256' in entry ? `"${entry.sha256}"` : undefined)],
-  ['getlastmodified', ({ modifiedMs }) => (modifiedMs > 0 ? new Date(modifiedMs).toUTCString() : undefined)],
+  [
+    'getlastmodified',
+    ({ name, modifiedMs }) => (name !== '' || modifiedMs > 0 ? new Date(modifiedMs).toUTCString() : undefined),
+  ],
   [
     'lockdiscovery',
     ({ name }, locks) =>
@@ -51,6 +55,11 @@ export function wantedOf(request: Element | undefined): Wanted {
   }
   const advice = 'Send <propfind xmlns="DAV:"> with allprop, propname or prop in it.'
   throw new FileSystemError('BAD_REQUEST', 'the body is not a valid propfind element', advice)
+}
+
+/** Checksums may need a read of the file, so `allprop` leaves them out. */
+export function wantsChecksums(wanted: Wanted): boolean {
+  return wanted !== 'names' && wanted.properties.some((property) => keyOf(property) === CHECKSUMS)
 }
 
 /** Properties that one request may name. The answer repeats them, with their namespaces, for each entry of a folder. */
@@ -97,7 +106,11 @@ export function describe(entry: Entry | Folder, wanted: Wanted, locks: readonly 
       else missing.push(emptyElement(namespace, name))
     }
   }
-  const groups = [propstat(found, '200 OK'), missing.length === 0 ? '' : propstat(missing, '404 Not Found')]
+  // `include` may name a property that `allprop` has too.
+  const groups = [
+    propstat([...new Set(found)], '200 OK'),
+    missing.length === 0 ? '' : propstat(missing, '404 Not Found'),
+  ]
   return responseOf(entry.name, groups.join(''))
 }
 
@@ -105,6 +118,7 @@ export function describe(entry: Entry | Folder, wanted: Wanted, locks: readonly 
 export interface PropertyUpdate {
   /** Null removes a property. Undefined if the change is refused as a whole. */
   readonly change: Readonly<Record<string, string | null>> | undefined
+  readonly modifiedMs?: number | undefined
   answer(name: string): string
 }
 
@@ -116,20 +130,30 @@ export function updateOf(request: Element | undefined): PropertyUpdate {
   }
   const change = new Map<string, string | null>()
   const names: Name[] = []
+  let modifiedMs: number | undefined
   for (const { namespace, name, children } of request.children) {
     if (namespace !== DAV || (name !== 'set' && name !== 'remove')) continue
-    for (const property of children.flatMap((prop) => prop.children)) {
+    const props = children.filter((child) => child.namespace === DAV && child.name === 'prop')
+    for (const property of props.flatMap((prop) => prop.children)) {
       checkCount(names.push(property))
-      change.set(keyOf(property), name === 'set' ? property.xml : null)
+      const key = keyOf(property)
+      if (key === LAST_MODIFIED && name === 'set') modifiedMs = parseTime(property.xml.replace(/<[^<>]*>/g, '').trim())
+      // rclone repeats the checksum with a new time. A stored one would outlive the content.
+      else if (key !== CHECKSUMS) change.set(key, name === 'set' ? property.xml : null)
     }
   }
   const isProtected = ({ namespace, name }: Name): boolean => namespace === DAV && LIVE.has(name)
   const listed = (some: readonly Name[]): string[] => some.map(({ namespace, name }) => emptyElement(namespace, name))
   const refused = names.filter(isProtected)
   if (refused.length === 0)
-    return { change: Object.fromEntries(change), answer: (name) => responseOf(name, propstat(listed(names), '200 OK')) }
+    return {
+      change: Object.fromEntries(change),
+      modifiedMs,
+      answer: (name) => responseOf(name, propstat(listed(names), '200 OK')),
+    }
   const others = names.filter((name) => !isProtected(name))
-  const groups = [propstat(listed(refused), '403 Forbidden'), propstat(listed(others), '424 Failed Dependency')]
+  const reason = '<D:error><D:cannot-modify-protected-property/></D:error>'
+  const groups = [propstat(listed(refused), '403 Forbidden', reason), propstat(listed(others), '424 Failed Dependency')]
   return { change: undefined, answer: (name) => responseOf(name, groups.join('')) }
 }
 
@@ -150,9 +174,9 @@ function href(url: string): string {
   return `<D:href>${escapeXml(url)}</D:href>`
 }
 
-function propstat(properties: readonly string[], status: string): string {
+function propstat(properties: readonly string[], status: string, error = ''): string {
   if (properties.length === 0 && status !== '200 OK') return ''
-  return `<D:propstat><D:prop>${properties.join('')}</D:prop><D:status>HTTP/1.1 ${status}</D:status></D:propstat>`
+  return `<D:propstat><D:prop>${properties.join('')}</D:prop><D:status>HTTP/1.1 ${status}</D:status>${error}</D:propstat>`
 }
 
 /** The name of a property in the file system: `{namespace}name`. */

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { FileSystemError } from '../../file-system-error.ts'
-import { badRequest } from '../exchange.ts'
-import { bodyOf } from '../request-body.ts'
+import { pathOfName } from '../../names/file-name.ts'
+import { badRequest, bodyOf } from '../exchange.ts'
 
 /** An element that a client sent. */
 export interface Element {
@@ -148,6 +148,17 @@ export const XML_TYPE = 'application/xml; charset=utf-8'
 export function answerXml(response: ServerResponse, status: number, content: string): void {
   const body = `${XML_START}${content}\n`
   response.writeHead(status, { 'Content-Type': XML_TYPE, 'Content-Length': Buffer.byteLength(body) }).end(body)
+}
+
+/** The body for an error that WebDAV has an element for. @see RFC 4918, section 16 */
+export function errorXml({ precondition }: FileSystemError): string | undefined {
+  if (precondition === undefined) return undefined
+  const { element, name } = precondition
+  const content =
+    name === undefined
+      ? emptyElement(DAV, element)
+      : `<D:${element}><D:href>${pathOfName(name)}</D:href></D:${element}>`
+  return `${XML_START}<D:error xmlns:D="DAV:">${content}</D:error>\n`
 }
 
 type Depth = 0 | 1 | 'infinity'
