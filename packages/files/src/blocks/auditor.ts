@@ -7,7 +7,7 @@ import { type BlockId, COPIES } from './block.ts'
 import { blocksOf } from './block-list.ts'
 import { BlockReader } from './block-reader.ts'
 import { BlockStore } from './block-store.ts'
-import { LivingStores } from './living-stores.ts'
+import { LivingStores, stateOf } from './living-stores.ts'
 import { packIds, unpackIds } from './packed-ids.ts'
 
 export interface AffectedFiles {
@@ -116,8 +116,8 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
 class Audits {
   restsUntilMs = 0
   readonly #options: AuditorOptions
-  /** The nodes and their losses before the last audit, if that had no findings. */
-  #clean: { readonly state: string; readonly untilMs: number } | null = null
+  /** The last audit, with the state of the nodes for which it holds. */
+  #last: { readonly audit: Audit; readonly state: string; readonly untilMs: number } | null = null
 
   constructor(options: AuditorOptions) {
     this.#options = options
@@ -131,9 +131,12 @@ class Audits {
     const foreign = reports
       .filter(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs !== createdMs)
       .map(({ node }) => node)
-    const state = [createdMs, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
+    const losses = [createdMs, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
     const startMs = system.clock.now()
-    if (this.#clean?.state === state && startMs < this.#clean.untilMs) return { ...NO_FINDINGS, foreign }
+    // Findings are also outdated by a new replica.
+    const changes = `${losses} ${stateOf(reports)}`
+    const last = this.#last
+    if (last !== null && startMs < last.untilMs && [losses, changes].includes(last.state)) return { ...last.audit, foreign }
 
     const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
     const lost = { count: 0, paths: [] as string[] }
@@ -146,8 +149,10 @@ class Audits {
     const restMs = REST * (system.clock.now() - startMs)
     this.restsUntilMs = startMs + restMs
     const isClean = lost.count + endangered.count === 0
-    this.#clean = isClean ? { state, untilMs: startMs + Math.max(VALID_MS, REST * restMs) } : null
-    return { lost, endangered, foreign }
+    const audit = { lost, endangered, foreign }
+    const validMs = isClean ? Math.max(VALID_MS, REST * restMs) : restMs
+    this.#last = { audit, state: isClean ? losses : changes, untilMs: startMs + validMs }
+    return audit
   }
 }
 
