@@ -10,9 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { checkSystem, nodeOf } from '@troupe/core/internal'
-import { statusParts } from '@troupe/core/internal'
-import type { Fault } from './health/fault.ts'
+import { checkSystem, nodeOf, statusParts } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -22,6 +20,7 @@ import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, listEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
 import { cookieOf, Guard } from './guard.ts'
+import type { Fault } from './health/fault.ts'
 import { Live } from './live.ts'
 import { explain } from './manual.ts'
 import { faultMetrics, metricsOf } from './metrics.ts'
@@ -153,7 +152,11 @@ export function appearInConsole(system: ActorSystem): void {
  * @param read is called for each status and each scrape, so it should return a stored result. While it fails, the status lists the
  * node as not ready
  */
-export function reportFaults(system: ActorSystem, name: string, read: () => readonly Fault[] | Promise<readonly Fault[]>): void {
+export function reportFaults(
+  system: ActorSystem,
+  name: string,
+  read: () => readonly Fault[] | Promise<readonly Fault[]>,
+): void {
   appearInConsole(system)
   system.extension(statusParts).add({ kind: 'faults', name, read: async () => ({ faults: await read() }) })
 }

@@ -27,7 +27,8 @@ const demonstration = {
 const files = {
   name: 'files',
   about: 'run a node of the replicated file system, or store and fetch files',
-  run: (args: readonly string[]): Promise<number> => (args[0] === 'serve' ? serve(args.slice(1)) : cli(args, process.stdout, process.stderr)),
+  run: (args: readonly string[]): Promise<number> =>
+    args[0] === 'serve' ? serve(args.slice(1)) : cli(args, process.stdout, process.stderr),
 }
 await main([demonstration, files])
 

@@ -17,29 +17,32 @@ import { Captured, read, scratch, testCluster, until } from './nodes/test-cluste
 const fileFaults = async (system) => (await faultsOf(system)).filter(({ kind }) => kind.startsWith('files-'))
 const filesOf = async (folder, id) => (await readdir(folder, { recursive: true })).filter((path) => path.includes(id))
 
-test.serial('a file whose replicas are all corrupt is lost by path, and keeps them until it is stored again', async (t) => {
-  const { cluster, client, view, folder } = await testCluster(t)
-  const content = randomBytes(20_000)
-  await client.put('books/ledger', [content], null)
-  await client.put('books/intact', [randomBytes(20_000)], null)
-  await until('it is whole', async () => (await client.status()).isWhole)
-  const [id] = await view.blocksOf('books/ledger')
-  for (const path of await filesOf(folder, id)) await writeFile(join(folder, path), 'rot')
+test.serial(
+  'a file whose replicas are all corrupt is lost by path, and keeps them until it is stored again',
+  async (t) => {
+    const { cluster, client, view, folder } = await testCluster(t)
+    const content = randomBytes(20_000)
+    await client.put('books/ledger', [content], null)
+    await client.put('books/intact', [randomBytes(20_000)], null)
+    await until('it is whole', async () => (await client.status()).isWhole)
+    const [id] = await view.blocksOf('books/ledger')
+    for (const path of await filesOf(folder, id)) await writeFile(join(folder, path), 'rot')
 
-  const out = new Captured()
-  t.is(await cli(['--gateway', cluster.url, 'scrub'], out, new Captured()), 1)
-  t.regex(out.text, /found 3 damaged ones\nlost: books\/ledger\n$/)
-  t.like(await client.status(), { isWhole: false, lost: { count: 1 } })
-  const [fault] = await fileFaults(cluster.observer)
-  t.like(fault, { severity: 'critical', kind: 'files-lost' })
-  t.regex(fault.cause, /1 file: "books\/ledger"$/)
-  t.is((await filesOf(folder, `${id}.corrupt`)).length, 3)
+    const out = new Captured()
+    t.is(await cli(['--gateway', cluster.url, 'scrub'], out, new Captured()), 1)
+    t.regex(out.text, /found 3 damaged ones\nlost: books\/ledger\n$/)
+    t.like(await client.status(), { isWhole: false, lost: { count: 1 } })
+    const [fault] = await fileFaults(cluster.observer)
+    t.like(fault, { severity: 'critical', kind: 'files-lost' })
+    t.regex(fault.cause, /1 file: "books\/ledger"$/)
+    t.is((await filesOf(folder, `${id}.corrupt`)).length, 3)
 
-  await client.put('books/ledger', [content], null)
-  await until('it is whole again', async () => (await client.status()).isWhole)
-  t.deepEqual(await fileFaults(cluster.observer), [])
-  t.deepEqual(await filesOf(folder, '.corrupt'), [])
-})
+    await client.put('books/ledger', [content], null)
+    await until('it is whole again', async () => (await client.status()).isWhole)
+    t.deepEqual(await fileFaults(cluster.observer), [])
+    t.deepEqual(await filesOf(folder, '.corrupt'), [])
+  },
+)
 
 test.serial('a node whose block folder is deleted gets its replicas back without a command', async (t) => {
   const { cluster, client, view, folder } = await testCluster(t, undefined, { periodMs: 300 })
@@ -82,5 +85,6 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
 })
 
 test('the name of an actor tells any name of its node', (t) => {
-  for (const node of ['s1', 'a:b/c', '~0041', 'kö 🍵']) t.is(nodeOf({ path: `/user/${actorName('blocks', node, 'z:1')}` }), node)
+  for (const node of ['s1', 'a:b/c', '~0041', 'kö 🍵'])
+    t.is(nodeOf({ path: `/user/${actorName('blocks', node, 'z:1')}` }), node)
 })

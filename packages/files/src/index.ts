@@ -122,12 +122,17 @@ function nameOf(path: string): string {
 function fileNameOf(path: string): string {
   const name = nameOf(path)
   if (!isFolderName(name)) return name
-  throw new FileSystemError('BAD_NAME', `${JSON.stringify(path)} is a folder`, 'Name a file, without a slash at the end.')
+  throw new FileSystemError(
+    'BAD_NAME',
+    `${JSON.stringify(path)} is a folder`,
+    'Name a file, without a slash at the end.',
+  )
 }
 
 /** The gateway sends it as a header. */
 function isMediaType(value: unknown): string | null {
-  const isValid = typeof value === 'string' && value.length <= 255 && /^[\w.+-]+\/[\w.+-]+(; ?[\w-]+=[\w.+-]+)*$/.test(value)
+  const isValid =
+    typeof value === 'string' && value.length <= 255 && /^[\w.+-]+\/[\w.+-]+(; ?[\w-]+=[\w.+-]+)*$/.test(value)
   return isValid ? null : 'a media type, such as text/plain; charset=utf-8'
 }
 

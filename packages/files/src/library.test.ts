@@ -28,7 +28,11 @@ test('a stream reads back whole and in ranges, and only a file above the inline 
   const files = await alone(t)
   for (const size of [0, 1, MAX_INLINE_BYTES, MAX_INLINE_BYTES + 1, BLOCK_BYTES + 1]) {
     const bytes = randomBytes(size)
-    t.like(await files.write('/a.png', Readable.from([bytes.subarray(0, 3), bytes.subarray(3)])), { path: 'a.png', sizeBytes: size, type: 'image/png' })
+    t.like(await files.write('/a.png', Readable.from([bytes.subarray(0, 3), bytes.subarray(3)])), {
+      path: 'a.png',
+      sizeBytes: size,
+      type: 'image/png',
+    })
     for await (const chunk of files.read('a.png')) chunk.fill(0)
 
     t.true(bytes.equals(await bytesOf(files.read('a.png'))))
@@ -86,7 +90,9 @@ async function simulated(names, { seed = 1, hasEngine = false } = {}) {
   for (const name of names)
     world.add(name, async (node) => {
       const engine = hasEngine ? node.outside(memoryEngine) : null
-      const system = await node.createSystem(engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 3 } })
+      const system = await node.createSystem(
+        engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 3 } },
+      )
       store(system, engine ? { engine } : { disk: node.disk, zone: name[0] })
       opened.set(name, await fileSystem(system, { inMemory: true, zone: name[0] }))
     })
@@ -111,11 +117,15 @@ test.serial('each zone holds one replica of each block, and deleted files free t
 
 test.serial('a file is endangered while a third node is missing, and the fault ends with its return', async (t) => {
   const { world, on } = await simulated(['a', 'b', 'c'])
-  const faults = async () => (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
+  const faults = async () =>
+    (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
   await world.during(on('c').write('d/large', contentOf(1)))
   world.crash('a')
   await world.advance(60_000)
-  t.like(await faults(), { length: 1, 0: { kind: 'files-endangered', cause: 'replicas are missing for 1 file: "d/large"' } })
+  t.like(await faults(), {
+    length: 1,
+    0: { kind: 'files-endangered', cause: 'replicas are missing for 1 file: "d/large"' },
+  })
   await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), { code: 'UNAVAILABLE' })
 
   void world.boot('a')
@@ -124,31 +134,39 @@ test.serial('a file is endangered while a third node is missing, and the fault e
 })
 
 for (const hasEngine of [false, true])
-  test.serial(`acknowledged files survive crashes and partitions, with names ${hasEngine ? 'in an engine' : 'on disks'}`, async (t) => {
-    const seed = 1
-    const random = new SeededRandom(seed)
-    const victims = ['a', 'b', 'c', 'd']
-    const { world, on } = await simulated([...victims, 'e'], { seed, hasEngine })
-    const acknowledged = []
-    let written = 0
-    const request = async () => {
-      const number = written++
-      await on('e').write(`new/${number}`, contentOf(number))
-      await on('e').move(`new/${number}`, `kept/${number}`)
-      acknowledged.push(number)
-    }
-    for (let round = 0; round < 4; round++) {
-      const victim = victims[random.next() % victims.length]
-      const isCrash = round % 2 === 0
-      world.at(world.nowMs + 2_001 + (random.next() % 10), () => (isCrash ? world.crash(victim) : world.network.partition([[victim], [...victims, 'e'].filter((other) => other !== victim)])))
-      await world.offer({ perSecond: 1, forMs: 3_000 + (random.next() % 30_000), request })
-      if (isCrash) void world.boot(victim)
-      else world.network.heal()
-      await world.advance(40_000)
-    }
-    await world.advance(60_000)
+  test.serial(
+    `acknowledged files survive crashes and partitions, with names ${hasEngine ? 'in an engine' : 'on disks'}`,
+    async (t) => {
+      const seed = 1
+      const random = new SeededRandom(seed)
+      const victims = ['a', 'b', 'c', 'd']
+      const { world, on } = await simulated([...victims, 'e'], { seed, hasEngine })
+      const acknowledged = []
+      let written = 0
+      const request = async () => {
+        const number = written++
+        await on('e').write(`new/${number}`, contentOf(number))
+        await on('e').move(`new/${number}`, `kept/${number}`)
+        acknowledged.push(number)
+      }
+      for (let round = 0; round < 4; round++) {
+        const victim = victims[random.next() % victims.length]
+        const isCrash = round % 2 === 0
+        world.at(world.nowMs + 2_001 + (random.next() % 10), () =>
+          isCrash
+            ? world.crash(victim)
+            : world.network.partition([[victim], [...victims, 'e'].filter((other) => other !== victim)]),
+        )
+        await world.offer({ perSecond: 1, forMs: 3_000 + (random.next() % 30_000), request })
+        if (isCrash) void world.boot(victim)
+        else world.network.heal()
+        await world.advance(40_000)
+      }
+      await world.advance(60_000)
 
-    t.true(acknowledged.length > written / 2)
-    for (const number of acknowledged) t.true(contentOf(number).equals(await world.during(bytesOf(on('a').read(`kept/${number}`)))))
-    t.like(await world.during(on('a').status()), { isWhole: true, lost: { count: 0 } })
-  })
+      t.true(acknowledged.length > written / 2)
+      for (const number of acknowledged)
+        t.true(contentOf(number).equals(await world.during(bytesOf(on('a').read(`kept/${number}`)))))
+      t.like(await world.during(on('a').status()), { isWhole: true, lost: { count: 0 } })
+    },
+  )

@@ -12,7 +12,9 @@ export function verdictOf(survey: Survey, blocked: TroubledRuns, queues: QueueOv
     ...nodeFaults(survey),
     ...withDroppedTypes(survey, storeFaults(survey)),
     ...workFaults(survey, blocked, queues),
-    ...survey.nodes.flatMap(({ parts }) => parts).flatMap(({ kind, status }) => (kind === 'faults' ? status.faults : [])),
+    ...survey.nodes
+      .flatMap(({ parts }) => parts)
+      .flatMap(({ kind, status }) => (kind === 'faults' ? status.faults : [])),
   ]
   return withRefusedCertificates(survey, faults).toSorted(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),

@@ -136,7 +136,8 @@ class Audits {
     // Findings are also outdated by a new replica.
     const changes = `${losses} ${stateOf(reports)}`
     const last = this.#last
-    if (last !== null && startMs < last.untilMs && [losses, changes].includes(last.state)) return { ...last.audit, foreign }
+    if (last !== null && startMs < last.untilMs && [losses, changes].includes(last.state))
+      return { ...last.audit, foreign }
 
     const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
     const lost = { count: 0, paths: [] as string[] }

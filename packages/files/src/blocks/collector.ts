@@ -83,7 +83,8 @@ class Rounds {
     await deleteDetached(system, names)
     // Names of an earlier version may still be missing. And by other names than their own, all blocks would look unused.
     const createdMs = await createdMsOf(names)
-    if (createdMs === null || reports.some(({ namesCreatedMs }) => (namesCreatedMs ?? createdMs) !== createdMs)) return 0
+    if (createdMs === null || reports.some(({ namesCreatedMs }) => (namesCreatedMs ?? createdMs) !== createdMs))
+      return 0
     // A full disk takes no label, and needs this search most. The next one tries again.
     const unbound = reports.filter(({ namesCreatedMs }) => namesCreatedMs === null)
     await Promise.allSettled(unbound.map(({ node }) => stores.ref(node).ask('bind', createdMs)))
@@ -91,7 +92,10 @@ class Rounds {
     const copies = reports.reduce((sum, { blocks }) => sum + blocks, 0)
     const needed = BlockFilter.for((2 * copies) / Math.min(COPIES, stores.size), ++this.#turn)
     await addNeeded(needed, names, system)
-    const request = { needed: { bits: needed.bits, turn: needed.turn }, unusedMs: unusedMs + system.clock.now() - startMs }
+    const request = {
+      needed: { bits: needed.bits, turn: needed.turn },
+      unusedMs: unusedMs + system.clock.now() - startMs,
+    }
     const discards = stores.nodes.map((node) => stores.ref(node).ask('discard', request, { timeoutMs: DISCARD_MS }))
     if ((await Promise.all(discards)).every((left) => left === 0)) this.#finished = { state, atMs: startMs }
     return system.clock.now() - startMs

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AffectedFiles } from '../blocks/auditor.ts'
-import { visible } from './format.ts'
 import type { FileSystemStatus, ScrubResult } from '../nodes/status.ts'
 import type { CommandContext } from './command-context.ts'
+import { visible } from './format.ts'
 import { UsageError } from './usage-error.ts'
 
 const LOOK_MS = 1_000
@@ -23,11 +23,16 @@ function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: File
       setAside > 0 && `${setAside} set aside`,
       foreign.includes(node) && 'stored under other names',
     ]
-    return visible(`${node.padEnd(width)}${String(blocks).padStart(8)} blocks  ${notes.filter(Boolean).join(', ')}`.trimEnd())
+    return visible(
+      `${node.padEnd(width)}${String(blocks).padStart(8)} blocks  ${notes.filter(Boolean).join(', ')}`.trimEnd(),
+    )
   })
   const names = missingNames === 0 ? '' : `; ${missingNames} copies of the names are missing or on their way`
   const trouble = lost.count + foreign.length > 0 ? LOSS : `copies are being made${names}`
-  const files = [...lines('lost', lost), ...lines('endangered', { ...endangered, paths: endangered.paths.slice(0, 10) })]
+  const files = [
+    ...lines('lost', lost),
+    ...lines('endangered', { ...endangered, paths: endangered.paths.slice(0, 10) }),
+  ]
   return `${[...rows, ...files, isWhole ? 'all copies are there' : trouble].join('\n')}\n`
 }
 
@@ -76,7 +81,8 @@ async function untilDrained(node: string, { client, out, err }: CommandContext, 
   for (let before = ''; ; await sleep(LOOK_MS)) {
     const found = (await client.status()).nodes.find((one) => one.node === node)
     if (keepsRunning && found?.isDrained) return void out.write(`${node} is drained; you may stop it\n`)
-    if (keepsRunning && !found?.isDraining) throw new Error(`${node} has stopped draining, or does not answer; keep its folder, and drain it again`)
+    if (keepsRunning && !found?.isDraining)
+      throw new Error(`${node} has stopped draining, or does not answer; keep its folder, and drain it again`)
     if (found === undefined) break
     const now = `${node} has ${found.blocks} blocks left\n`
     if (now !== before) err.write(now)

@@ -33,9 +33,13 @@ async function startHost(t, env) {
 async function hostsJoinAndDrain(t, database) {
   const folder = await scratch(t)
   const ports = [await freePort(), await freePort(), await freePort(), await freePort()]
-  const SEEDS = ports.slice(0, 3).map((port) => `ws://127.0.0.1:${port}`).join()
+  const SEEDS = ports
+    .slice(0, 3)
+    .map((port) => `ws://127.0.0.1:${port}`)
+    .join()
   const place = database === undefined ? { SEEDS } : { FILES_DATABASE_URL: database }
-  const start = (i) => startHost(t, { ...place, NAME: `h${i}`, PORT: String(ports[i]), DATA_FOLDER: join(folder, `h${i}`) })
+  const start = (i) =>
+    startHost(t, { ...place, NAME: `h${i}`, PORT: String(ports[i]), DATA_FOLDER: join(folder, `h${i}`) })
   const hosts = await Promise.all([0, 1, 2].map(start))
   const command = async (...args) => {
     const out = new Captured()
@@ -49,7 +53,8 @@ async function hostsJoinAndDrain(t, database) {
     })
   await untilWhole(3)
   const contents = [100, 20_000, 3_000_000].map((size) => randomBytes(size))
-  for (const [i, body] of contents.entries()) t.is((await fetch(`${hosts[1].url}/${i}`, { method: 'PUT', body })).status, 201)
+  for (const [i, body] of contents.entries())
+    t.is((await fetch(`${hosts[1].url}/${i}`, { method: 'PUT', body })).status, 201)
 
   t.regex(await command('drain', 'h0'), /2 storage nodes cannot hold 3 copies/)
   const added = await start(3)
@@ -58,7 +63,8 @@ async function hostsJoinAndDrain(t, database) {
   t.is(await hosts[0].end('SIGTERM'), 0)
   await untilWhole(3)
 
-  for (const [i, body] of contents.entries()) t.true(body.equals(Buffer.from(await (await fetch(`${added.url}/${i}`)).arrayBuffer())))
+  for (const [i, body] of contents.entries())
+    t.true(body.equals(Buffer.from(await (await fetch(`${added.url}/${i}`)).arrayBuffer())))
 }
 
 test.serial('hosts join and are drained, and each is a gateway', (t) => hostsJoinAndDrain(t))
@@ -71,7 +77,11 @@ withPostgres(`hosts keep their names in PostgreSQL${noPostgres === null ? '' : `
 })
 
 test.serial('a host refuses a gateway beyond loopback without a password', async (t) => {
-  const host = await startHost(t, { PORT: String(await freePort()), DATA_FOLDER: await scratch(t), FILES_HOST: '0.0.0.0' })
+  const host = await startHost(t, {
+    PORT: String(await freePort()),
+    DATA_FOLDER: await scratch(t),
+    FILES_HOST: '0.0.0.0',
+  })
   t.is(await host.end('SIGKILL'), 1)
   t.regex(host.out.text, /FILES_PASSWORD/)
 })

@@ -183,10 +183,18 @@ export class Names {
   }
 
   /** Sets or, with null, removes properties of a file or a folder. */
-  setProperties(name: string, change: Readonly<Record<string, string | null>>, modifiedMs?: number): Promise<Entry | Folder> {
+  setProperties(
+    name: string,
+    change: Readonly<Record<string, string | null>>,
+    modifiedMs?: number,
+  ): Promise<Entry | Folder> {
     return this.#attempt(async () => {
       const { key, value, revision } = await this.#source(name)
-      const next = { ...value, modifiedMs: modifiedMs ?? value.modifiedMs, properties: changed(value.properties, change) }
+      const next = {
+        ...value,
+        modifiedMs: modifiedMs ?? value.modifiedMs,
+        properties: changed(value.properties, change),
+      }
       const later = await this.#batch([{ key, value: next, revision }])
       return 'id' in next ? folderOf(name, next, later) : entryOf(name, next, later)
     })
@@ -201,7 +209,8 @@ export class Names {
       const source = await this.#source(from)
       const target = await this.#target(to, closed, options)
       const changes: Change[] = [{ key: source.key, revision: source.revision }, ...target.changes(source.value)]
-      if (isFolder(from)) changes.push({ key: MOVES, value: { closedMs: this.#system.clock.wall() }, revision: moves?.revision ?? 0 })
+      if (isFolder(from))
+        changes.push({ key: MOVES, value: { closedMs: this.#system.clock.wall() }, revision: moves?.revision ?? 0 })
       await this.#batch(changes)
     })
     await this.#closeEmpty(split(from).parent)
@@ -211,7 +220,8 @@ export class Names {
   async copy(from: string, to: string, options: MoveOptions = {}): Promise<void> {
     checkTarget(from, to)
     const source = isFolder(from) ? await this.#source(from) : undefined
-    const copied = source && 'id' in source.value ? await copyTree(this.#system, this.#rows, source.value.id) : undefined
+    const copied =
+      source && 'id' in source.value ? await copyTree(this.#system, this.#rows, source.value.id) : undefined
     await this.#attempt(async (closed) => {
       const { value } = source ?? (await this.#source(from))
       const target = await this.#target(to, closed, options)

@@ -21,7 +21,9 @@ const ABANDONED_MS = 3_600_000
 const ASK = { timeoutMs: 8_000 }
 
 /** Yields all files below the root. One that is moved meanwhile may be left out, or come twice. */
-export async function* allFiles(rows: Keyspace<NameRow>): AsyncGenerator<{ readonly path: string; readonly row: FileRow }> {
+export async function* allFiles(
+  rows: Keyspace<NameRow>,
+): AsyncGenerator<{ readonly path: string; readonly row: FileRow }> {
   const folders = [{ id: ROOT, path: '' }]
   while (folders.length > 0) {
     const folder = folders.pop()!

@@ -28,7 +28,8 @@ export async function joinFileSystem(system: ActorSystem, options: FileSystemOpt
     minCopies: is.integer(1, COPIES),
   })
   const { folder, inMemory = false, zone, minCopies = system.members.length === 0 ? 1 : COPIES } = options
-  if (inMemory && folder !== undefined) throw new InvalidOptionError('fileSystem', 'folder', 'omitted with "inMemory"', folder)
+  if (inMemory && folder !== undefined)
+    throw new InvalidOptionError('fileSystem', 'folder', 'omitted with "inMemory"', folder)
   const isStorage = inMemory || folder !== undefined
   if (!isStorage && system.members.length === 0)
     throw new InvalidOptionError('fileSystem', 'folder', 'set outside a cluster, or "inMemory" in a test', folder)

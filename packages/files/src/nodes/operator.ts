@@ -126,9 +126,13 @@ async function moveAway(cluster: Cluster, node: string, sleep: (ms: number) => P
     // The others make copies of what a node had that is gone. Its folder stays: nobody knows whether they have everything.
     if (!isUp) return cluster.remove(node, false)
     const copies = nodes.find(({ name }) => name === node)?.copies ?? 0
-    const report = await stores.ref(node).ask('report').catch(() => null)
+    const report = await stores
+      .ref(node)
+      .ask('report')
+      .catch(() => null)
     // A corrupt replica may be the last one, so its folder stays.
-    if (stores.isDraining(node) && copies === 0 && report?.blocks === 0) return cluster.remove(node, report.setAside === 0)
+    if (stores.isDraining(node) && copies === 0 && report?.blocks === 0)
+      return cluster.remove(node, report.setAside === 0)
     await sleep(LOOK_MS)
   }
 }

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
+import type { HealingTiming } from '../blocks/storage.ts'
 import { GatewayClient } from '../http/gateway-client.ts'
 import type { Cluster } from './cluster.ts'
 import { ClusterView } from './cluster-view.ts'
 import { startMemoryCluster } from './memory-cluster.ts'
-import type { HealingTiming } from '../blocks/storage.ts'
 
 /** A folder that is gone after the test. */
 export async function scratch(t: ExecutionContext): Promise<string> {
