@@ -1,4 +1,5 @@
 // `npm run picture -- FILE`: the dashboard a moment after a storage node was killed, as docs/dashboard.png shows it.
+// That file ships with the package, so reduce a new one to a palette of 256 colours.
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
