@@ -334,6 +334,7 @@ const programPages = [
   'docs/queues.md',
   'docs/http.md',
   'docs/engines.md',
+  'docs/files.md',
   'docs/replication.md',
 ].map((path) => {
   const text = readFileSync(join(root, path), 'utf8')

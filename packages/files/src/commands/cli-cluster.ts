@@ -11,7 +11,7 @@ const LOOK_MS = 1_000
 export async function status(args: readonly string[], { client, out, isJson }: CommandContext): Promise<void> {
   if (args.length > 0) throw new UsageError('status takes no arguments')
   const found = await client.status()
-  out.write(isJson ? `${JSON.stringify(found, null, 2)}\n` : table(found))
+  out.write(isJson ? `${visible(JSON.stringify(found, null, 2))}\n` : table(found))
 }
 
 function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: FileSystemStatus): string {
@@ -49,7 +49,7 @@ export async function scrub(args: readonly string[], { client, out, isJson }: Co
   const report = await client.command<ScrubResult>({ scrub: true })
   const { checked, damaged, lost } = report
   const summary = `checked ${checked} copies of blocks, ${lost.count > 0 ? 'found' : 'replaced'} ${damaged} damaged ones`
-  out.write(`${isJson ? JSON.stringify(report) : [summary, ...lines('lost', lost)].join('\n')}\n`)
+  out.write(`${isJson ? visible(JSON.stringify(report)) : [summary, ...lines('lost', lost)].join('\n')}\n`)
   if (lost.count > 0) throw new Error(LOSS)
 }
 
