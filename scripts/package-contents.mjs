@@ -69,7 +69,8 @@ function checkClassesOnce(forms) {
 
 function sources() {
   const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.build.json'), 'utf8'))
-  return references.flatMap(({ path }) =>
+  // The file system has no build of its own.
+  return [...references, { path: 'packages/files' }].flatMap(({ path }) =>
     readdirSync(join(root, path, 'src'), { recursive: true })
       .filter((file) => /(?<!\.test)\.ts$/.test(file))
       .map((file) => readFileSync(join(root, path, 'src', file), 'utf8')),
