@@ -1,6 +1,7 @@
 // [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { StoreCluster } from '../../testing/store-cluster.ts'
+import { Shutdown } from './shutdown.ts'
 
 const SLOW_DISK = { minSyncMs: 40, meanSyncMs: 150, minLatencyMs: 15, meanLatencyMs: 40 }
 
@@ -70,4 +71,29 @@ slowTest('a handover without progress ends with a warning', async (t) => {
   await cluster.stop(going)
   t.true(world.nowMs - startMs < 50_000)
   t.regex(cluster.log.join('\n'), /stopping before other nodes have taken over/)
+})
+
+const replicaOn = (node) => ({ node, id: `${node}.1` })
+
+/** Stops `a` while `c` rebuilds the third replica of a shard. @returns whether `a` gives up its own replica */
+async function leavesAmong(nodes) {
+  const control = { number: 0, copies: ['a', 'b', 'c'].map(replicaOn) }
+  const shard = { number: 1, copies: [replicaOn('a'), replicaOn('b'), { ...replicaOn('c'), isJoining: true }] }
+  let map = { epoch: 1, control, shards: [shard], draining: [] }
+  const hosts = nodes.map((node) => ({ node, name: node, isAvailable: true, isConnected: true, isReachable: true }))
+  const answered = Promise.resolve(new Set(nodes))
+  const editor = {
+    propose(_, change) {
+      map = change(map)
+    },
+  }
+  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => 0 }, true, null)
+  shutdown.step(() => ({ map, hosts }))
+  await answered
+  return map.shards[0].copies[0].isLeaving === true
+}
+
+test('a stopping node does not take the rebuild of a lost replica for its own replacement', async (t) => {
+  t.false(await leavesAmong(['a', 'b', 'c']))
+  t.true(await leavesAmong(['a', 'b', 'c', 'd']))
 })

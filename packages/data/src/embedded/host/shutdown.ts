@@ -134,7 +134,10 @@ function canHaveQuorum({ copies }: Group, nodes: readonly string[]): boolean {
 /** Whether a node is free to replace one more replica. A group must not shrink, or the loss of one disk could lose its data. */
 function hasReplacement({ copies }: Group, others: readonly string[]): boolean {
   const free = others.filter((other) => copies.every(({ node }) => node !== other)).length
-  return free > copies.filter(({ isLeaving }) => isLeaving).length - copies.filter(({ isJoining }) => isJoining).length
+  const leaving = copies.filter(({ isLeaving }) => isLeaving).length
+  const joining = copies.filter(({ isJoining }) => isJoining).length
+  // More joining replicas than leaving ones only bring the group up to its size.
+  return free > Math.max(0, leaving - joining)
 }
 
 /** A stop is not a removal: the node counts as missing until another node takes its place. */
