@@ -1,5 +1,6 @@
 // [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
+import test from 'ava'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 import { Shutdown } from './shutdown.ts'
 
