@@ -178,6 +178,8 @@ slowTest('a shard that moves to a new node first lets its running steps end', as
   }
   const imports = await join('a')
   const results = Promise.all([...'abcdefghijkl'].map((id) => imports.run(id)))
+  // It is awaited below, unless the test fails earlier.
+  results.catch(() => {})
   await until(() => starts.length >= 12)
   await join('b')
   await until(() => starts.some(({ name }) => name === 'b'))
