@@ -33,7 +33,7 @@ const TIMING: HealingTiming = { settleMs: 300, periodMs: 30_000, unusedMs: UNUSE
 /** The number of paths in a fault. */
 const SHOWN = 5
 
-/** Makes a system a storage node: it starts the store of its blocks, and the actors that look after them. */
+/** Makes a system a storage node: it starts the store of its blocks, and the actors that repair, collect and audit them. */
 export function startStorage(system: ActorSystem, options: StorageOptions): void {
   const { names, blocks, zone = hostOf(system.address), minCopies = COPIES } = options
   const node = system.name

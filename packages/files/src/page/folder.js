@@ -1,4 +1,4 @@
-// What the page of a folder does besides showing it: it stores files that are dropped or chosen, renames and deletes.
+// The page of a folder uploads, renames and deletes files with this script.
 // Requests name the origin, because `fetch` refuses a path on a page whose URL has a password.
 
 /** @typedef {{ readonly path: string, readonly file: File }} Upload */
