@@ -230,6 +230,11 @@ class NodeFile implements DiskFile {
   #syncing: FileHandle | null | undefined
   /** The end of the zeros after `sizeBytes`, if it is greater. Null unless space is prepared. */
   #preparedBytes: number | null = null
+  /**
+   * For a file with prepared space, the offset of the last byte that is not zero in each append since the last check, and in the one
+   * before. After another program has truncated the file, the next write restores its length, and only zeros here show the loss.
+   */
+  #appendEnds: number[] = []
 
   constructor(name: string, handle: FileHandle, sizeBytes: number, place: Place, onClose: () => void) {
     this.name = name
@@ -257,6 +262,8 @@ class NodeFile implements DiskFile {
         })
         throw error
       }
+      const end = this.#preparedBytes === null ? -1 : bytes.findLastIndex((byte) => byte !== 0)
+      if (end >= 0) this.#appendEnds.push(this.sizeBytes + end)
       this.sizeBytes += bytes.byteLength
       if (syncing) this.#isSynced = true
     })
@@ -318,6 +325,7 @@ class NodeFile implements DiskFile {
       this.#isSynced = false
       await this.#cut(sizeBytes)
       this.sizeBytes = sizeBytes
+      this.#appendEnds = this.#appendEnds.filter((end) => end < sizeBytes)
     })
   }
 
@@ -339,7 +347,12 @@ class NodeFile implements DiskFile {
       try {
         const { ino, size } = await named.stat()
         if (ino !== this.#place.ino || size < this.sizeBytes) return false
-        await named.read(new Uint8Array(1), 0, 1, 0)
+        const ends = this.#appendEnds
+        const first = ends[0] ?? 0
+        const bytes = new Uint8Array((ends.at(-1) ?? 0) + 1 - first)
+        await named.read(bytes, 0, bytes.length, first)
+        if (ends.some((end) => bytes[end - first] === 0)) return false
+        this.#appendEnds = ends.slice(-1)
         return true
       } finally {
         await named.close()

@@ -73,6 +73,10 @@ const MISHAPS = {
     renameSync(old, folder)
   },
   'its log is truncated': ({ named }) => truncateSync(named(/groups\.\d+$/).at(-1), 100),
+  'its log is truncated while it is busy': (node) => {
+    MISHAPS['its log is truncated'](node)
+    return node.write(1)
+  },
   'its snapshots are deleted': ({ named }) => removeAll(named(/snapshot\.\d+$/)),
   'its row files are deleted': ({ named }) => removeAll(named(/\.mdb$/)),
 }
