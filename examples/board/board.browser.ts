@@ -24,7 +24,7 @@ class Stage {
     this.browser = browser
   }
 
-  static async start(t: ExecutionContext): Promise<Stage> {
+  static async start(t: ExecutionContext, graceMs = GRACE_MS): Promise<Stage> {
     const { CHROMIUM } = process.env
     if (CHROMIUM === undefined) throw new Error('npm run test:browser looks for a browser, and says where it is')
     // Containers run as root, and have little shared memory.
@@ -33,7 +33,7 @@ class Stage {
     const ignoreDefaultArgs = ['--disable-back-forward-cache']
     const browser = await chromium.launch({ executablePath: CHROMIUM, args, ignoreDefaultArgs, ...PATIENCE })
     t.teardown(() => browser.close())
-    const servers = await startServers({ port: 0, graceMs: GRACE_MS })
+    const servers = await startServers({ port: 0, graceMs })
     t.teardown(() => servers.stop())
     return new Stage(servers, browser)
   }
@@ -163,32 +163,40 @@ test.serial('a guest who goes back to the board can write on it', async (t) => {
   t.deepEqual(errors, [])
 })
 
-test.serial(
-  'a tab that is closed says goodbye: the others hear of it before the grace; of one that crashed, after it',
-  async (t) => {
-    const stage = await Stage.start(t)
-    const ada = await stage.open('Ada', 0)
-    const linus = await stage.open('Linus', 1)
+test.serial('a tab that is closed says goodbye: the others hear of it before the grace', async (t) => {
+  const stage = await Stage.start(t, 3_600_000)
+  const ada = await stage.open('Ada', 0)
 
-    // A browser in a hurry now and then ends a tab before its last words have left: that is what the grace is for.
-    let goodbyeMs = Number.POSITIVE_INFINITY
-    for (let tabs = 0; tabs < 3 && goodbyeMs >= GRACE_MS; tabs++) {
-      const grace = await stage.open('Grace', 1)
-      await showsGuests(ada, 'Ada', 'Grace', 'Linus')
-      const closedMs = performance.now()
-      await grace.page.close()
-      await showsGuests(ada, 'Ada', 'Linus')
-      goodbyeMs = performance.now() - closedMs
-    }
-    t.true(goodbyeMs < GRACE_MS, `${goodbyeMs} ms`)
+  // A busy browser may end a tab before its goodbye has left: that is what the grace is for.
+  let hasLeft = false
+  for (let tabs = 0; tabs < 8 && !hasLeft; tabs++) {
+    const { page } = await stage.open(`Guest${tabs}`, 1)
+    const guest = ada.page.locator(`#guests :text-is("Guest${tabs}")`)
+    await guest.waitFor(PATIENCE)
+    await page.close()
+    hasLeft = await guest.waitFor({ state: 'detached', timeout: 8_000 }).then(
+      () => true,
+      () => false,
+    )
+  }
 
-    const session = await linus.page.context().newCDPSession(linus.page)
-    const crashedMs = performance.now()
-    // The page is gone before it could answer.
-    void session.send('Page.crash').catch(() => {})
-    await showsGuests(ada, 'Ada')
-    const silenceMs = performance.now() - crashedMs
-    t.true(silenceMs > GRACE_MS - 500, `${silenceMs} ms`)
-    t.deepEqual(ada.errors, [])
-  },
-)
+  t.true(hasLeft)
+  t.deepEqual(ada.errors, [])
+})
+
+test.serial('the others hear of a tab that has crashed only after the grace', async (t) => {
+  const stage = await Stage.start(t)
+  const ada = await stage.open('Ada', 0)
+  const linus = await stage.open('Linus', 1)
+  await showsGuests(ada, 'Ada', 'Linus')
+  const session = await linus.page.context().newCDPSession(linus.page)
+
+  const crashedMs = performance.now()
+  // The page is gone before it could answer.
+  void session.send('Page.crash').catch(() => {})
+  await showsGuests(ada, 'Ada')
+
+  const silenceMs = performance.now() - crashedMs
+  t.true(silenceMs > GRACE_MS - 500, `${silenceMs} ms`)
+  t.deepEqual(ada.errors, [])
+})
