@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { BuildOptions } from 'esbuild'
@@ -67,7 +67,8 @@ function keep(place: string, kept: Kept): void {
 /** Files that say where an import leads, which esbuild does not name. */
 function whatResolves(): string[] {
   const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}/package.json`)
-  return ['pnpm-lock.yaml', 'tsconfig.json', ...packages]
+  // A package that was removed may have left its node_modules.
+  return ['pnpm-lock.yaml', 'tsconfig.json', ...packages.filter((path) => existsSync(join(root, path)))]
 }
 
 function hashOf(sources: readonly string[]): string {
