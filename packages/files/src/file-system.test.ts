@@ -316,7 +316,7 @@ slowTest('a node is replaced while files are read: status, scrub, replace and dr
   const [holder] = LivingStores.of(cluster.observer).order(id!)
   await writeFile(join(folder, holder!, 'blocks', id!.slice(0, 2), id!), 'rot')
 
-  t.is((await fs('scrub')).text, 'checked 18 copies of blocks, replaced 1 damaged ones\n')
+  t.is((await fs('scrub')).text, 'checked 18 copies of blocks, found 1 damaged ones\n')
   await until('it is whole', async () => (await fs('status')).text.endsWith('\nall copies are there\n'))
   t.regex((await fs('replace', 's2')).text, /^added s6\ns2 is gone/)
   t.deepEqual([...view.nodes].sort(), ['s1', 's3', 's4', 's5', 's6'])

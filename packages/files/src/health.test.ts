@@ -1,13 +1,15 @@
 // [slow] [real time]
 import { randomBytes } from 'node:crypto'
-import { readdir, rm, writeFile } from 'node:fs/promises'
+import { readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { faultsOf } from '@troupe/console'
 import { createSystem } from '@troupe/core'
 import test from 'ava'
+import { blockIdOf } from './blocks/block.ts'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { actorName, nodeOf } from './blocks/block-store.ts'
 import { LivingStores } from './blocks/living-stores.ts'
+import { Scrubber } from './blocks/scrubber.ts'
 import { startStorage } from './blocks/storage.ts'
 import { cli } from './cli.ts'
 import { FileSystem } from './file-system.ts'
@@ -82,6 +84,22 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
   }
   t.like(await files.status(), { isWhole: false, foreign: ['alone'] })
   t.regex((await fileFaults(system))[0].cause, /other names/)
+})
+
+test('a replica that cannot be opened counts as lost, until it can again', async (t) => {
+  const folder = await scratch(t)
+  const blocks = await BlockDisk.open(folder)
+  const bytes = randomBytes(100)
+  const id = blockIdOf(bytes)
+  const shelf = join(folder, id.slice(0, 2))
+  await blocks.write(id, bytes)
+  await rename(shelf, `${shelf}-away`)
+  await writeFile(shelf, '')
+
+  t.like(await new Scrubber(blocks).scrub(0, 256), { checked: 0, damaged: 1 })
+  await rm(shelf)
+  await rename(`${shelf}-away`, shelf)
+  t.like(await new Scrubber(blocks).scrub(0, 256), { checked: 1, damaged: 0 })
 })
 
 test('the name of an actor tells any name of its node', (t) => {

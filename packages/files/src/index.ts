@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream'
 import { type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { FileSystem } from './file-system.ts'
 import { FileSystemError } from './file-system-error.ts'
@@ -5,12 +6,13 @@ import { mediaTypeOf } from './http/media-type.ts'
 import { isFolderName, nameFromPath, pathOfName } from './names/file-name.ts'
 import type { Entry } from './names/names.ts'
 import { type FileSystemOptions, joinFileSystem } from './nodes/join.ts'
-import type { FileSystemStatus } from './nodes/status.ts'
+import type { FileSystemStatus, ScrubResult } from './nodes/status.ts'
 
 export type { AffectedFiles, Audit } from './blocks/auditor.ts'
 export { FileSystemError, type FileSystemErrorCode } from './file-system-error.ts'
 export type { StorageStatus } from './nodes/status.ts'
-export type { FileSystemOptions, FileSystemStatus }
+export type { FileSystemOptions, FileSystemStatus, ScrubResult }
+export type { ScrubReport } from './blocks/scrubber.ts'
 
 /**
  * Joins the replicated file system of a cluster. Call it once on each node that stores or uses files.
@@ -26,12 +28,12 @@ export async function fileSystem(system: ActorSystem, options: FileSystemOptions
   return filesOf(await joinFileSystem(system, options))
 }
 
-/** A path such as `docs/a.txt` names a file, and `docs/` a folder. Each method fails with a {@link FileSystemError}. */
+/** A path such as `docs/a.txt` names a file, and `docs/` a folder. Methods fail with a {@link FileSystemError}, or an `InvalidOptionError`. */
 export interface Files {
   /** Stores a file, and creates its folders. Readers see the old file until it resolves, and also if the content fails. */
   write(path: string, content: FileContent, options?: WriteOptions): Promise<FileInfo>
   /** Yields the bytes of one version of a file, from `start` to before `end`. */
-  read(path: string, range?: { readonly start?: number; readonly end?: number }): AsyncIterable<Uint8Array>
+  read(path: string, range?: { readonly start?: number | undefined; readonly end?: number | undefined }): AsyncIterable<Uint8Array>
   stat(path: string): Promise<FileInfo>
   /** Yields the folders and then the files in a folder, each in the order of their names. Default: the root. */
   list(folder?: string): AsyncIterable<FileInfo | FolderInfo>
@@ -40,6 +42,11 @@ export interface Files {
   /** Deletes a file, or a folder with its contents, atomically. */
   delete(path: string): Promise<void>
   status(): Promise<FileSystemStatus>
+  /** Reads all replicas now. The nodes then replace the damaged ones. */
+  scrub(): Promise<ScrubResult>
+  /** Starts to move all data off a storage node. Stop the node when `status` says `isDrained`. */
+  drain(node: string): Promise<void>
+  undrain(node: string): Promise<void>
 }
 
 /** A stream of Node or of the web is such an iterable. */
@@ -47,7 +54,7 @@ export type FileContent = string | Uint8Array | AsyncIterable<Uint8Array | strin
 
 export interface WriteOptions {
   /** The media type. Default: by the extension of the path. */
-  readonly type?: string
+  readonly type?: string | undefined
   /** Default true. With false, an existing file fails the write with `PRECONDITION_FAILED`. */
   readonly overwrite?: boolean
 }
@@ -74,6 +81,8 @@ const PAGE = 500
 function filesOf(files: FileSystem): Files {
   return {
     async write(path, content, options = {}) {
+      // After a refusal, nothing would listen. A read of the stream still gets its error.
+      if (content instanceof Readable) content.on('error', () => {})
       checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean })
       const name = fileNameOf(path)
       const { type = mediaTypeOf(name), overwrite = true } = options
@@ -99,13 +108,16 @@ function filesOf(files: FileSystem): Files {
     },
     async move(from, to, options = {}) {
       checkOptions('files.move', options, { overwrite: is.boolean })
-      await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false })
+      await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false, keepsOtherKind: true })
     },
     async delete(path) {
       const name = nameOf(path)
       await (isFolderName(name) ? files.removeFolder(name) : files.remove(name))
     },
     status: () => files.status(),
+    scrub: () => files.scrub(),
+    drain: async (node) => void (await files.drain(node)),
+    undrain: (node) => files.undrain(node),
   }
 }
 
@@ -136,8 +148,14 @@ function isMediaType(value: unknown): string | null {
   return isValid ? null : 'a media type, such as text/plain; charset=utf-8'
 }
 
+/** A stream yields nothing the second time, so a retry would store an empty file. */
+const usedStreams = new WeakSet<object>()
+
 async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
   const isStream = Symbol.asyncIterator in Object(content)
+  if (usedStreams.has(content as object) || (content instanceof Readable && content.readableEnded))
+    throw new InvalidOptionError('files.write', 'content', 'a new stream for each attempt', 'a used stream')
+  if (isStream) usedStreams.add(content as object)
   for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
     if (typeof chunk === 'string') yield Buffer.from(chunk)
     // A stream may fill the same buffer again before its block is complete.

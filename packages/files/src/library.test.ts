@@ -7,6 +7,7 @@ import { memoryEngine, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { BLOCK_BYTES } from './blocks/block.ts'
+import { MemoryBlocks } from './blocks/blocks.ts'
 import { fileSystem } from './index.ts'
 import { MAX_INLINE_BYTES } from './names/manifest.ts'
 
@@ -69,6 +70,33 @@ test('list yields all pages; move and delete take files and folders', async (t) 
   t.deepEqual(await all(files.list()), [])
 })
 
+test('a stream that was read already does not replace a file by an empty one', async (t) => {
+  const files = await alone(t)
+  const parsed = Readable.from(['abc'])
+  await all(parsed)
+  const stream = new Blob(['abc']).stream()
+  await files.write('a', stream)
+
+  for (const used of [stream, parsed]) await t.throwsAsync(files.write('a', used), { message: /new stream/ })
+  t.is(String(await bytesOf(files.read('a'))), 'abc')
+})
+
+test('the stream of a refused write may fail without ending the process', async (t) => {
+  const stream = Readable.from([])
+  await t.throwsAsync((await alone(t)).write('a//', stream), { code: 'BAD_NAME' })
+  t.notThrows(() => stream.emit('error', new Error('no such file')))
+})
+
+test('a moved file leaves the folder of the same name alone', async (t) => {
+  const files = await alone(t)
+  await files.write('a/b', 'kept')
+  for (const overwrite of [false, true]) {
+    await files.write('new', '')
+    await files.move('new', 'a', { overwrite })
+  }
+  t.like(await files.stat('a/b'), { sizeBytes: 4 })
+})
+
 test('bad paths, contents and options are refused, and store nothing', async (t) => {
   const files = await alone(t)
   for (const path of ['', 'a/', '../a', 'a//b', 'a\0', '\ud800', 'x'.repeat(256), 7])
@@ -94,7 +122,7 @@ async function simulated(names, { seed = 1, hasEngine = false } = {}) {
         engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 3 } },
       )
       store(system, engine ? { engine } : { disk: node.disk, zone: name[0] })
-      opened.set(name, await fileSystem(system, { inMemory: true, zone: name[0] }))
+      opened.set(name, await fileSystem(system, { inMemory: name !== 'gateway', zone: name[0] }))
     })
   await world.start()
   await world.advance(10_000)
@@ -131,6 +159,68 @@ test.serial('a file is endangered while a third node is missing, and the fault e
   void world.boot('a')
   await world.advance(60_000)
   t.deepEqual(await faults(), [])
+})
+
+/** Starts to replace a file by 4 MiB. @returns ends the upload */
+async function slowUpload(world, files) {
+  await world.during(files.write('file', 'old'))
+  let end = null
+  const rest = new Promise((resolve) => (end = resolve))
+  async function* content() {
+    for (let i = 0; i < 4; i++) yield Buffer.alloc(BLOCK_BYTES, i)
+    await rest
+  }
+  const written = files.write('file', content())
+  await world.advance(2_000)
+  return () => {
+    end()
+    return world.during(written)
+  }
+}
+
+test.serial('an upload keeps its blocks while its stream pauses for minutes', async (t) => {
+  const { world, on } = await simulated(['a', 'b', 'c'])
+  const finish = await slowUpload(world, on('c'))
+  await world.advance(240_000)
+  await finish()
+  t.is((await world.during(bytesOf(on('a').read('file')))).length, 4 * BLOCK_BYTES)
+})
+
+test.serial('an upload fails, and leaves the old file, if its node has slept for minutes', async (t) => {
+  const { world, on } = await simulated(['a', 'b', 'c', 'gateway'])
+  const finish = await slowUpload(world, on('gateway'))
+  world.pause('gateway')
+  await world.advance(240_000)
+  world.resume('gateway')
+  await world.advance(45_000)
+
+  await t.throwsAsync(finish(), { code: 'UNAVAILABLE' })
+  t.is(String(await world.during(bytesOf(on('a').read('file')))), 'old')
+})
+
+test.serial('a node is drained although the disk of another one is full', async (t) => {
+  const { write } = MemoryBlocks.prototype
+  t.teardown(() => Object.assign(MemoryBlocks.prototype, { write }))
+  let full = null
+  MemoryBlocks.prototype.write = function (...args) {
+    full ??= this
+    return this === full ? Promise.reject(new Error('full')) : write.apply(this, args)
+  }
+  const { world, on } = await simulated(['a', 'b', 'c', 'd', 'e'])
+  const nodes = async () => (await world.during(on('a').status())).nodes
+  for (let i = 1; i < 16; i += 2) await world.during(on('a').write(`${i}`, contentOf(i)))
+
+  await world.during(on('a').drain((await nodes()).find(({ blocks }) => blocks > 0).node))
+  await world.advance(40_000)
+
+  t.deepEqual((await nodes()).map(({ blocks }) => blocks).sort((a, b) => a - b), [0, 0, 8, 8, 8])
+  t.like(await world.during(on('a').scrub()), { checked: 24, damaged: 0 })
+})
+
+test.serial('a cluster without a storage node has a critical fault', async (t) => {
+  const { world } = await simulated(['gateway'], { hasEngine: true })
+  const faults = await world.during(faultsOf(world.nodes.get('gateway').system))
+  t.like(faults[0], { kind: 'files-lost', severity: 'critical' })
 })
 
 for (const hasEngine of [false, true])

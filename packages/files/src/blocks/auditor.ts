@@ -29,8 +29,8 @@ export interface Audit {
 export const NO_FINDINGS: Audit = { lost: { count: 0, paths: [] }, endangered: { count: 0, paths: [] }, foreign: [] }
 
 export interface Auditor {
-  /** Answers with an audit that has seen every loss that was noticed before the request. */
-  audit: () => Audit
+  /** Answers with an audit that has seen every loss that was noticed before the request. A forced one always reads the names. */
+  audit: (isForced: boolean) => Audit
   /** The last audit, which may be outdated. */
   latest: () => Audit
   changed: () => void
@@ -53,7 +53,7 @@ export interface AuditorOptions {
 const MAX_PATHS = 1_000
 /** The blocks that one request to each node asks for. */
 const BATCH = 5_000
-/** A file that is moved during an audit can escape it. So an audit without findings is repeated after this time, in ms. */
+/** A file that is moved during an audit can escape it. So an audit without findings is repeated soon, and then after this time, in ms. */
 const VALID_MS = 600_000
 /** Background audits take at most one part in so many of the time. */
 const REST = 10
@@ -69,13 +69,15 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
     /** The requests that the running audit answers; null between audits. */
     let served: readonly Deferred<Audit>[] | null = null
     let waiting: Deferred<Audit>[] = []
+    let isNextForced = false
     let isCheckDue = false
 
     const start = (): void => {
       if (served !== null) return
       served = waiting
       waiting = []
-      ctx.pipe(audits.current(), 'checked', 'failed')
+      ctx.pipe(audits.current(isNextForced), 'checked', 'failed')
+      isNextForced = false
     }
     const finish = (answer: (reply: Deferred<Audit>) => void): void => {
       for (const reply of served ?? []) answer(reply)
@@ -83,7 +85,8 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
       if (waiting.length > 0) start()
     }
     return {
-      audit: () => {
+      audit: (isForced) => {
+        isNextForced ||= isForced
         const reply = ctx.reply<Audit>()
         waiting.push(reply)
         start()
@@ -123,7 +126,7 @@ class Audits {
     this.#options = options
   }
 
-  async current(): Promise<Audit> {
+  async current(isForced: boolean): Promise<Audit> {
     const { system, names, minCopies } = this.#options
     const stores = LivingStores.of(system)
     const reports = await stores.reports()
@@ -136,7 +139,7 @@ class Audits {
     // Findings are also outdated by a new replica.
     const changes = `${losses} ${stateOf(reports)}`
     const last = this.#last
-    if (last !== null && startMs < last.untilMs && [losses, changes].includes(last.state))
+    if (!isForced && last !== null && startMs < last.untilMs && [losses, changes].includes(last.state))
       return { ...last.audit, foreign }
 
     const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
@@ -151,7 +154,7 @@ class Audits {
     this.restsUntilMs = startMs + restMs
     const isClean = lost.count + endangered.count === 0
     const audit = { lost, endangered, foreign }
-    const validMs = isClean ? Math.max(VALID_MS, REST * restMs) : restMs
+    const validMs = isClean && last?.state === losses ? Math.max(VALID_MS, REST * restMs) : restMs
     this.#last = { audit, state: isClean ? losses : changes, untilMs: startMs + validMs }
     return audit
   }

@@ -11,6 +11,8 @@ export interface Label {
 
 export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }
 
+export type Loss = 'corrupt' | 'missing' | 'inaccessible'
+
 /** The replicas of one node, on shelves by the first byte of their ids. */
 export interface Blocks {
   /** The replicas that count as intact. */
@@ -18,8 +20,8 @@ export interface Blocks {
   /** The corrupt replicas. Each stays until an intact one replaces it, or no file needs it. */
   readonly setAside: ReadonlySet<BlockId>
   readonly label: Label
-  /** Called when a replica turns out to be corrupt or missing. */
-  onLoss: (id: BlockId, how: 'corrupt' | 'missing') => void
+  /** Called when a replica turns out to be unusable. */
+  onLoss: (id: BlockId, how: Loss) => void
   relabel(change: Partial<Label>): Promise<void>
   /** Resolves when the block is durable. @returns false if an intact replica was there already */
   write(id: BlockId, bytes: Uint8Array): Promise<boolean>

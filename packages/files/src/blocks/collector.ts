@@ -1,5 +1,6 @@
 import { type Actor, type ActorSystem, actor, type Protocol, protocol } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
+import { FileSystemError } from '../file-system-error.ts'
 import type { Manifest } from '../names/manifest.ts'
 import { createdMsOf, LAST_KEY, type NameRow } from '../names/rows.ts'
 import { deleteDetached } from '../names/trees.ts'
@@ -48,8 +49,10 @@ export function collector(options: CollectorOptions): Actor<Collector> {
       },
       looked: (tookMs) => next(tookMs),
       failed: (error) => {
+        if (error instanceof FileSystemError)
+          ctx.log.warn('no space is freed while the block list of a large file is lost; see the lost files', error)
         // Nodes or names cannot be reached now, most often.
-        ctx.log.debug('the search for unused blocks was cut short', error)
+        else ctx.log.debug('the search for unused blocks was cut short', error)
         next()
       },
     }

@@ -50,6 +50,18 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   reportFaults(system, 'files', async () => faultsIn(await audits.ask('latest')))
 }
 
+/** For the other nodes, because no auditor runs without a storage node. */
+export function reportMissingStorage(system: ActorSystem): void {
+  const fault: Fault = {
+    severity: 'critical',
+    kind: 'files-lost',
+    subject: 'files',
+    cause: 'no storage node is up, so no block can be read',
+    remedy: 'start the storage nodes',
+  }
+  reportFaults(system, 'files', async () => (LivingStores.of(system).size === 0 ? [fault] : []))
+}
+
 function hostOf(address: string): string {
   return URL.canParse(address) ? new URL(address).hostname : address
 }

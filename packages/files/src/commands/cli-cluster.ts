@@ -28,7 +28,7 @@ function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: File
     )
   })
   const names = missingNames === 0 ? '' : `; ${missingNames} copies of the names are missing or on their way`
-  const trouble = lost.count + foreign.length > 0 ? LOSS : `copies are being made${names}`
+  const trouble = lost.count + foreign.length > 0 ? LOSS : `copies are missing, or on their way${names}`
   const files = [
     ...lines('lost', lost),
     ...lines('endangered', { ...endangered, paths: endangered.paths.slice(0, 10) }),
@@ -48,7 +48,7 @@ export async function scrub(args: readonly string[], { client, out, isJson }: Co
   if (args.length > 0) throw new UsageError('scrub takes no arguments')
   const report = await client.command<ScrubResult>({ scrub: true })
   const { checked, damaged, lost } = report
-  const summary = `checked ${checked} copies of blocks, ${lost.count > 0 ? 'found' : 'replaced'} ${damaged} damaged ones`
+  const summary = `checked ${checked} copies of blocks, found ${damaged} damaged ones`
   out.write(`${isJson ? visible(JSON.stringify(report)) : [summary, ...lines('lost', lost)].join('\n')}\n`)
   if (lost.count > 0) throw new Error(LOSS)
 }
@@ -80,7 +80,8 @@ function nodeIn([node, extra]: readonly string[], command: string): string {
 async function untilDrained(node: string, { client, out, err }: CommandContext, keepsRunning = false): Promise<void> {
   for (let before = ''; ; await sleep(LOOK_MS)) {
     const found = (await client.status()).nodes.find((one) => one.node === node)
-    if (keepsRunning && found?.isDrained) return void out.write(`${node} is drained; you may stop it\n`)
+    const caution = found?.setAside ? ', but keep its folder, which has corrupt replicas that may be the last' : ''
+    if (keepsRunning && found?.isDrained) return void out.write(`${node} is drained; you may stop it${caution}\n`)
     if (keepsRunning && !found?.isDraining)
       throw new Error(`${node} has stopped draining, or does not answer; keep its folder, and drain it again`)
     if (found === undefined) break

@@ -175,6 +175,28 @@ test('properties of files and folders have any name, last over a new content, an
   await refused('BAD_REQUEST', names.setProperties('d/a', { large: 'x'.repeat(20_000) }))
 })
 
+test('a file that replaces a file leaves the folder of the same name alone', async (t) => {
+  const { names, put, tree } = await setUp(t)
+  await put('a', 'a/b', 'new')
+  await names.move('new', 'a')
+  t.deepEqual(await tree(), ['a/', 'a/b', 'a'])
+})
+
+test('a copy whose source is deleted meanwhile fails, and leaves its target', async (t) => {
+  const { system, rows, names, put, tree, refused } = await setUp(t)
+  await put('from/sub/file', 'to/old')
+  const { batch } = rows
+  rows.batch = async (...args) => {
+    rows.batch = batch
+    await names.removeFolder('from/')
+    await deleteDetached(system, rows)
+    return rows.batch(...args)
+  }
+
+  await refused('UNAVAILABLE', names.copy('from/', 'to/'))
+  t.deepEqual(await tree(), ['to/', 'to/old'])
+})
+
 test('the rows of removed and replaced folders are deleted later', async (t) => {
   const { system, rows, names, put, refused } = await setUp(t)
   await put('a/b/c', 'a/d', 'e/f', 'kept/g')

@@ -66,6 +66,8 @@ export interface MoveOptions {
   /** Whether to replace what has the new name, a file or a folder. Default true; false refuses with PRECONDITION_FAILED. */
   readonly overwrite?: boolean | undefined
   readonly makeFolders?: boolean | undefined
+  /** Whether a file never replaces a folder, nor a folder a file. WebDAV requires both. Default false. */
+  readonly keepsOtherKind?: boolean | undefined
 }
 
 export interface ListOptions {
@@ -299,26 +301,26 @@ export class Names {
     return opened(this.#system, await this.#paths.walk(name), name, closed, makeFolders)
   }
 
-  /** The place of a moved or copied file or folder. What has its name now is replaced, whichever of the two it is. */
+  /** The place of a moved or copied file or folder. It replaces one entry at most, and prefers that of its own kind. */
   async #target(
     name: string,
     closed: ReadonlyMap<string, number>,
-    { overwrite = true, makeFolders }: MoveOptions,
+    { overwrite = true, makeFolders, keepsOtherKind = false }: MoveOptions,
   ): Promise<{ changes(value: FileRow | FolderRow): readonly Change[] }> {
     const { parent, part } = split(name)
     const { id, changes } = await this.#folderFor(parent, closed, makeFolders)
-    const folder = await this.#get<FolderRow>(folderKey(id, part))
-    const file = await this.#get<FileRow>(fileKey(id, part))
-    if (!overwrite && (folder !== undefined || file !== undefined)) throw refused(name)
     const [key, other] = isFolder(name)
       ? [folderKey(id, part), fileKey(id, part)]
       : [fileKey(id, part), folderKey(id, part)]
-    const [now, removed] = isFolder(name) ? [folder, file] : [file, folder]
+    const now = await this.#get(key)
+    const replacesOther = now === undefined && !keepsOtherKind
+    const replaced = replacesOther ? await this.#get(other) : now
+    if (!overwrite && replaced !== undefined) throw refused(name, true)
     return {
       changes: (value) => [
         { key, value, revision: now?.revision ?? 0 },
-        { key: other, revision: removed?.revision ?? 0 },
-        ...(folder === undefined ? [] : detachment(folder.value.id, this.#system.clock.wall())),
+        ...(replacesOther ? [{ key: other, revision: replaced?.revision ?? 0 }] : []),
+        ...(replaced && 'id' in replaced.value ? detachment(replaced.value.id, this.#system.clock.wall()) : []),
         ...changes,
       ],
     }
@@ -415,7 +417,7 @@ function changed(now: Properties = [], change: Readonly<Record<string, string | 
 const MAX_PROPERTIES = 16_384
 
 function judge(name: string, now: Entry | undefined, only: ChangeOptions['only']): void {
-  if (only !== undefined && !only(now)) throw refused(name)
+  if (only !== undefined && !only(now)) throw refused(name, now !== undefined)
 }
 
 function checkTarget(from: string, to: string): void {
@@ -430,13 +432,14 @@ function checkTarget(from: string, to: string): void {
 }
 
 function notFound(name: string): FileSystemError {
-  const advice = 'Look at the listing of its folder: GET the path up to its last slash.'
+  const advice = 'Look at the listing of its folder. The path of a folder ends with a slash.'
   return new FileSystemError('NOT_FOUND', `there is no ${shown(name)}`, advice)
 }
 
-function refused(name: string): FileSystemError {
+function refused(name: string, exists: boolean): FileSystemError {
   const advice = 'Look at what is there now, and decide again.'
-  return new FileSystemError('PRECONDITION_FAILED', `${shown(name)} is not as the request requires`, advice)
+  const state = exists ? 'exists, and the request may not change this version' : 'does not exist'
+  return new FileSystemError('PRECONDITION_FAILED', `${shown(name)} ${state}`, advice)
 }
 
 function alreadyExists(name: string): FileSystemError {

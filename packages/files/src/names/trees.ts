@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
+import { FileSystemError } from '../file-system-error.ts'
 import {
   closedKey,
   DETACHED,
@@ -67,6 +68,9 @@ export async function copyTree(system: ActorSystem, rows: Keyspace<NameRow>, sou
       bytes += sizeOf(row)
       if (batch.length === BATCH_ROWS || bytes > BATCH_BYTES) await flush()
     }
+    // A deletion closes a folder before it removes the entries.
+    if ((await rows.get(closedKey(from), ASK)) !== undefined)
+      throw new FileSystemError('UNAVAILABLE', 'a folder was deleted while it was copied', 'Nothing has changed. Try again.')
     await flush()
     for (const [source, target] of below) await copy(source, target)
   }

@@ -1,5 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import type { DeleteRequest, Keyspace } from '@troupe/data'
+import { type DeleteRequest, type Keyspace, RevisionConflictError } from '@troupe/data'
 import type { BlockId } from '../blocks/block.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import type { Manifest } from './manifest.ts'
@@ -9,8 +9,8 @@ import { type NameRow, newId, uploadKey } from './rows.ts'
 export const UNUSED_MS = 60_000
 /** How often the blocks of an upload are protected anew, in ms. */
 const PROTECT_MS = 10_000
-/** How long the last protection may lie back when the file gets its name, in ms. */
-const SAFE_MS = UNUSED_MS / 2
+/** The longest gap between two protections. A deletion takes twice as long, because it first marks the block. */
+const SAFE_MS = UNUSED_MS
 const TTL_MS = 600_000
 
 /**
@@ -18,7 +18,7 @@ const TTL_MS = 600_000
  * that row is still there. So nothing is lost if this process stood still for so long that the row has expired.
  */
 export class Upload {
-  /** The blocks that are stored, in order. */
+  /** The blocks so far, in order. */
   readonly ids: BlockId[] = []
   readonly #system: ActorSystem
   readonly #names: Keyspace<NameRow>
@@ -58,17 +58,29 @@ export class Upload {
       const row = { sizeBytes: 0, sha256: '', type: '', modifiedMs: nowMs, ...(await this.#list([...this.ids])) }
       const revision = this.#revision ?? 0
       this.#revision = await this.#names.put(this.#key, row, { revision, ttlMs: TTL_MS, timeoutMs: PROTECT_MS })
-      this.#protectedMs = nowMs
-    } catch {
-      // Tried again; if it never succeeds, the file gets no name.
+      // This row cannot bring back the blocks that were deleted during a gap.
+      if (!this.#hasLapsed) this.#protectedMs = nowMs
+    } catch (error) {
+      // The timer tries again. An attempt that timed out may have been committed.
+      if (error instanceof RevisionConflictError && error.revision > 0) this.#revision = error.revision
     }
+  }
+
+  get #hasLapsed(): boolean {
+    return this.#system.clock.wall() - this.#protectedMs > SAFE_MS
+  }
+
+  /** Call it before the block is stored. @throws {FileSystemError} UNAVAILABLE if earlier blocks may be gone */
+  add(id: BlockId): void {
+    if (this.#hasLapsed) throw interrupted()
+    this.ids.push(id)
   }
 
   /** Returns the changes to make together with the name of the file. @throws {FileSystemError} UNAVAILABLE if blocks may be gone */
   async end(): Promise<DeleteRequest | undefined> {
     this.#timer.cancel()
     await this.#writing
-    if (this.#system.clock.wall() - this.#protectedMs > SAFE_MS) throw interrupted()
+    if (this.#hasLapsed) throw interrupted()
     return this.#revision === null ? undefined : { key: this.#key, revision: this.#revision }
   }
 

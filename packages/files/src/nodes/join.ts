@@ -3,7 +3,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { COPIES } from '../blocks/block.ts'
 import { BlockDisk } from '../blocks/block-disk.ts'
 import { type Blocks, MemoryBlocks } from '../blocks/blocks.ts'
-import { startStorage } from '../blocks/storage.ts'
+import { reportMissingStorage, startStorage } from '../blocks/storage.ts'
 import { FileSystem } from '../file-system.ts'
 import { joinStoredNames } from '../names/rows.ts'
 
@@ -38,10 +38,12 @@ export async function joinFileSystem(system: ActorSystem, options: FileSystemOpt
     const expected = 'a system whose store has a disk or an engine, because the names would be lost at a restart'
     throw new InvalidOptionError('fileSystem', 'system', expected, system.name)
   }
+  if (inMemory && process.env.NODE_ENV === 'production')
+    system.log.warn('fileSystem has "inMemory", so this node loses its blocks when it stops; set "folder" instead')
   if (isStorage) {
     const blocks = folder === undefined ? new MemoryBlocks(system.clock) : await openFolder(system, folder)
     startStorage(system, { names, blocks, zone, minCopies })
-  }
+  } else reportMissingStorage(system)
   return new FileSystem({ system, names }, minCopies)
 }
 

@@ -40,7 +40,7 @@ export async function statusOf(system: ActorSystem, names: Keyspace<NameRow>): P
   const [reports, healers, [audit], keyspace] = await Promise.all([
     answersOf(stores.nodes.map((node) => stores.ref(node).ask('report'))),
     answersOf(system.findAll(Healer).map((healer) => healer.ask('report'))),
-    answersOf(auditors.map((auditor) => auditor.ask('audit', undefined, { timeoutMs: AUDIT_MS }))),
+    answersOf(auditors.map((auditor) => auditor.ask('audit', false, { timeoutMs: AUDIT_MS }))),
     names.status(),
   ])
   const [shown = NO_FINDINGS] = audit ? [audit] : await answersOf(auditors.map((auditor) => auditor.ask('latest')))
@@ -100,6 +100,6 @@ export async function scrub(system: ActorSystem): Promise<ScrubResult> {
   await Promise.all(scrubs)
   const [auditor] = activeAuditors(system)
   if (auditor === undefined) throw new FileSystemError('UNAVAILABLE', 'no storage node is up', 'Start them.')
-  const { lost } = await auditor.ask('audit', undefined, { timeoutMs: SCRUB_MS })
+  const { lost } = await auditor.ask('audit', true, { timeoutMs: SCRUB_MS })
   return { ...sum, lost }
 }

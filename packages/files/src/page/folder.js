@@ -97,10 +97,13 @@ addEventListener('drop', async (event) => {
   document.body.classList.remove('dropping')
   // All at once: the list is empty as soon as this function waits for anything.
   const dropped = [...(event.dataTransfer?.items ?? [])].map((item) => item.webkitGetAsEntry() ?? item.getAsFile())
+  // The page reloads after its last upload, so all folders are read before the first one.
+  const uploads = []
   for (const item of dropped) {
-    if (item instanceof File) add([{ path: item.name, file: item }])
-    else if (item !== null) add(await uploadsIn(item))
+    if (item instanceof File) uploads.push([{ path: item.name, file: item }])
+    else if (item !== null) uploads.push(await uploadsIn(item).catch((error) => skip(item, error.message)))
   }
+  add(uploads.flat())
 })
 
 byId('close').addEventListener('click', () => location.reload())
@@ -118,12 +121,21 @@ async function uploadsIn(/** @type {FileSystemEntry} */ entry) {
   const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader()
   const found = []
   // Each call returns some of them, and the last one none.
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     /** @type {FileSystemEntry[]} */
     const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject))
-    if (entries.length === 0) return found
-    for (const child of entries) found.push(...(await uploadsIn(child)))
+    if (entries.length === 0) return isFirst ? skip(entry, 'it is an empty folder.') : found
+    for (const child of entries) found.push(...(await uploadsIn(child).catch((error) => skip(child, error.message))))
   }
+}
+
+/** Lists a dropped entry that is left out. @returns {Upload[]} none */
+function skip(/** @type {FileSystemEntry} */ entry, /** @type {string} */ reason) {
+  const item = document.createElement('li')
+  item.textContent = `${entry.fullPath.slice(1)} was not stored: ${reason}`
+  problems.append(item)
+  panel.hidden = false
+  return []
 }
 
 function add(/** @type {Upload[]} */ uploads) {
