@@ -50,6 +50,24 @@ test.serial('a dropped file is stored, and replaces another one only if somebody
   t.is((await read(client, 'docs/old.txt')).toString(), 'replaced')
 })
 
+test.serial('a dropped folder is stored without its unreadable file, which the page names', async (t) => {
+  const { page, client } = await stage(t, ['old.txt'], 1_000)
+  await page.evaluate(`{
+    const entries = [
+      { isFile: true, fullPath: '/d/bad', file: (_, reject) => reject(new Error('no access')) },
+      { isFile: true, fullPath: '/d/good', file: (resolve) => resolve(new File(['good'], 'good')) },
+    ]
+    const createReader = () => ({ readEntries: (resolve) => resolve(entries.splice(0)) })
+    void (DataTransferItem.prototype.webkitGetAsEntry = () => ({ fullPath: '/d', createReader }))
+  }`)
+
+  await drop(page, 'd', '')
+
+  await page.getByText('d/bad was not stored: no access').waitFor(PATIENCE)
+  await page.getByText('1 of 1 file stored').waitFor(PATIENCE)
+  t.is((await read(client, 'docs/d/good')).toString(), 'good')
+})
+
 test.serial('a stored page or image runs no script, and has no access to the gateway', async (t) => {
   const { page, client, cluster } = await stage(t, [], 1_000)
   const script = '<script>document.documentElement.id = "ran"</script>'
