@@ -393,6 +393,13 @@ slowTest('the bench of the file system measures transfers, listings and a restar
   for (const figure of [upVsCopies, downVsServer, listingMs, restartSeconds]) t.true(figure > 0)
 })
 
+slowTest('the bench of file costs measures small and large files [real time]', async (t) => {
+  const { status, out, err } = await called('file-costs', '--only=troupe', '--quick', '--rounds=1', '--json')
+
+  t.is(status, 0, err)
+  for (const work of ['small file', 'MiB up', 'MiB down']) t.true(JSON.parse(out)[`troupe ${work}, CPU ms`] > 0)
+})
+
 const home = process.env.TROUPE_TRACES
 /** Traces of the quick suite. All traces take minutes. */
 const QUICK = ['lirs-multi1', 'lirs-cpp', 'lirs-cs', 'lirs-ps']

@@ -11,6 +11,7 @@ import { connections } from './connections/connections.ts'
 import { dashboard } from './dashboard/dashboard.ts'
 import { entities } from './entities/entities.ts'
 import { fairness } from './fairness/fairness.ts'
+import { fileCosts } from './file-system/file-costs.ts'
 import { fileSystem } from './file-system/file-system.ts'
 import { growth } from './growth/growth.ts'
 import { hello } from './hello.ts'
@@ -52,6 +53,7 @@ const benches: readonly Bench[] = [
   workflows,
   growth,
   fileSystem,
+  fileCosts,
   replication,
   replicas,
   slowReceiver,

@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { createReadStream, existsSync, readFileSync } from 'node:fs'
+import { createReadStream } from 'node:fs'
 import { copyFile, mkdtemp, open, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -16,6 +16,7 @@ import { fileKey, folderKey, newFolder } from '../../packages/files/src/names/ro
 import type { Cluster } from '../../packages/files/src/nodes/cluster.ts'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
 import { answerOf, killAll } from '../replication/processes.ts'
+import { cpuMsOf } from './usage.ts'
 
 const MIB = 2 ** 20
 const NODES = 5
@@ -77,13 +78,13 @@ export const fileSystem: Bench = {
       for (let round = 0; round < rounds; round++) await transfers(cluster, folder, port, mib, round, times)
       if (names > 0) {
         await store(cluster, names)
-        const cpuMs = cpuMsOf(cluster)
+        const cpuMs = cpuMsIn(cluster)
         for (let round = 0; round < LISTED; round++) times.listingMs.push(await listing(cluster, names))
-        times.listingCpuMs.push((cpuMsOf(cluster) - cpuMs) / LISTED)
+        times.listingCpuMs.push((cpuMsIn(cluster) - cpuMs) / LISTED)
         for (let round = 0; round < rounds; round++) {
           const node = `s${round + 1}`
           times.restartMs.push(await restart(cluster, node))
-          times.restartCpuMs.push(cpuMsOf(cluster, [node]))
+          times.restartCpuMs.push(cpuMsIn(cluster, [node]))
         }
       }
       return report(times, mib)
@@ -117,9 +118,9 @@ async function transfers(
     }
   }
   const up = async (): Promise<void> => {
-    const cpuMs = cpuMsOf(cluster)
+    const cpuMs = cpuMsIn(cluster)
     await client.put(`file-${round}`, createReadStream(file), mib * MIB)
-    times.upCpuMs.push(cpuMsOf(cluster) - cpuMs)
+    times.upCpuMs.push(cpuMsIn(cluster) - cpuMs)
   }
   // Another one begins each time.
   if (round % 2 === 0) times.copiesMs.push(await took(copies))
@@ -193,16 +194,8 @@ async function took(work: () => Promise<void>): Promise<number> {
 }
 
 /** CPU time of the processes of the cluster so far. NaN where the system does not say. */
-function cpuMsOf(cluster: Cluster, parts: readonly string[] = ['gateway', ...cluster.nodes]): number {
-  let ticks = 0
-  for (const part of parts) {
-    const path = `/proc/${cluster.describe(part).replace('process ', '')}/stat`
-    if (!existsSync(path)) return Number.NaN
-    // Fields 14 and 15 of proc(5), counted behind the name in brackets.
-    const fields = readFileSync(path, 'utf8').split(') ')[1]!.split(' ')
-    ticks += Number(fields[11]) + Number(fields[12])
-  }
-  return 10 * ticks
+function cpuMsIn(cluster: Cluster, parts: readonly string[] = ['gateway', ...cluster.nodes]): number {
+  return cpuMsOf(parts.map((part) => Number(cluster.describe(part).replace('process ', ''))))
 }
 
 function report(times: Times, mib: number): Report {
