@@ -1,7 +1,7 @@
 import type { World } from '@troupe/testkit'
 import { type AddOptions, FinalError, type FullWorkContext, type JobName, type Queue } from '@troupe/workflows'
 import { type ClientQueue, queue as clientQueue } from '@troupe/workflows/client'
-import { type Job, LATE_MS, Mismatch, Model } from './model.ts'
+import { LATE_MS, Mismatch, Model } from './model.ts'
 import { DELAY_MS, groupOf, type Line, type Op } from './program.ts'
 import type { Payload, Site } from './site.ts'
 
@@ -31,7 +31,6 @@ export class Director {
   #running: Attempt[] = []
   /** The ids that the server has given to the jobs of the client. */
   readonly #ids = new Map<string, string>()
-  readonly #stalled = new Set<Job>()
   #client: ClientQueue<Payload> | null = null
 
   constructor(world: World, site: Site) {
@@ -180,9 +179,9 @@ export class Director {
     const world = this.#world
     const active = this.#model.in('active')
     // A job that stalls twice is a suspect, which the scenario `queues` covers.
-    const crashes = op === 'crash' && !active.some((job) => this.#stalled.has(job))
+    const crashes = op === 'crash' && !active.some((job) => this.#model.stalled.has(job))
     if (crashes) {
-      for (const job of active) this.#stalled.add(job)
+      for (const job of active) this.#model.stalled.add(job)
       world.crash(NODE)
     } else await world.stop(NODE)
     this.#model.applyToAll('stop')

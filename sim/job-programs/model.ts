@@ -51,6 +51,8 @@ export class Model {
   /** The time and the number of the current line. */
   nowMs = 0
   line = 0
+  /** The jobs that were active at a crash. */
+  readonly stalled: Set<Job> = new Set()
   readonly #limits: Limits
   readonly #usedKeys = new Set<string>()
   #pausedUntilMs = 0
@@ -161,7 +163,10 @@ export class Model {
     if (this.#pausedUntilMs > atMs + ROUNDING_MS) throw new Mismatch('Q5 a job starts during a pause', what)
     if (this.in('active').length >= this.#limits.concurrency) throw new Mismatch('Q6 a job starts without a slot', what)
     if (attempt !== job.failures + 1) throw new Mismatch('Q5 an attempt has a wrong number', `${what} as ${attempt}`)
-    const passed = this.in('open').find((other) => isAhead(other, job) && other.dueMs < atMs - LATE_MS)
+    const ahead = this.in('open').filter((other) => isAhead(other, job) && other.dueMs < atMs - LATE_MS)
+    // A worker staggers the starts of stalled jobs, but each must have a slot meanwhile.
+    const freeSlots = this.#limits.concurrency - this.in('active').length - 1
+    const passed = ahead.find((other) => !this.stalled.has(other)) ?? ahead[freeSlots]
     if (passed !== undefined) throw new Mismatch('Q11 a job loses its place', `${what} before ${passed.name}`)
     job.phase = 'active'
   }
