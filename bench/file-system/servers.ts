@@ -59,7 +59,13 @@ export async function startSeaweed(folder: string): Promise<Server> {
     children.push(spawn('weed', ['-logdir=.', role, ...address, ...flags], { cwd, stdio: 'ignore' }))
     return ports
   }
-  const ports = await start('master', '-mdir=.', '-peers=none', '-telemetry=false', `-defaultReplication=00${COPIES - 1}`)
+  const ports = await start(
+    'master',
+    '-mdir=.',
+    '-peers=none',
+    '-telemetry=false',
+    `-defaultReplication=00${COPIES - 1}`,
+  )
   const master = `-master=127.0.0.1:${ports.join('.')}`
   for (let i = 0; i < COPIES; i++) await start('volume', master, '-dir=.')
   const [port] = await start('filer', master, '-localSocket=filer.sock')

@@ -84,6 +84,7 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
   }
   t.like(await files.status(), { isWhole: false, foreign: ['alone'] })
   t.regex((await fileFaults(system))[0].cause, /other names/)
+  await t.throwsAsync(files.list(''), { code: 'UNAVAILABLE' })
 })
 
 test('a replica that cannot be opened counts as lost, until it can again', async (t) => {

@@ -9,10 +9,10 @@ import { type FileSystemOptions, joinFileSystem } from './nodes/join.ts'
 import type { FileSystemStatus, ScrubResult } from './nodes/status.ts'
 
 export type { AffectedFiles, Audit } from './blocks/auditor.ts'
+export type { ScrubReport } from './blocks/scrubber.ts'
 export { FileSystemError, type FileSystemErrorCode } from './file-system-error.ts'
 export type { StorageStatus } from './nodes/status.ts'
 export type { FileSystemOptions, FileSystemStatus, ScrubResult }
-export type { ScrubReport } from './blocks/scrubber.ts'
 
 /**
  * Joins the replicated file system of a cluster. Call it once on each node that stores or uses files.
@@ -33,7 +33,10 @@ export interface Files {
   /** Stores a file, and creates its folders. Readers see the old file until it resolves, and also if the content fails. */
   write(path: string, content: FileContent, options?: WriteOptions): Promise<FileInfo>
   /** Yields the bytes of one version of a file, from `start` to before `end`. */
-  read(path: string, range?: { readonly start?: number | undefined; readonly end?: number | undefined }): AsyncIterable<Uint8Array>
+  read(
+    path: string,
+    range?: { readonly start?: number | undefined; readonly end?: number | undefined },
+  ): AsyncIterable<Uint8Array>
   stat(path: string): Promise<FileInfo>
   /** Yields the folders and then the files in a folder, each in the order of their names. Default: the root. */
   list(folder?: string): AsyncIterable<FileInfo | FolderInfo>

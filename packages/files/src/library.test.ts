@@ -6,8 +6,10 @@ import { createSystem, SeededRandom } from '@troupe/core'
 import { memoryEngine, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { BLOCK_BYTES } from './blocks/block.ts'
+import { BLOCK_BYTES, blockIdOf } from './blocks/block.ts'
+import { actorName, blockStore } from './blocks/block-store.ts'
 import { MemoryBlocks } from './blocks/blocks.ts'
+import { LivingStores } from './blocks/living-stores.ts'
 import { fileSystem } from './index.ts'
 import { MAX_INLINE_BYTES } from './names/manifest.ts'
 
@@ -213,8 +215,34 @@ test.serial('a node is drained although the disk of another one is full', async 
   await world.during(on('a').drain((await nodes()).find(({ blocks }) => blocks > 0).node))
   await world.advance(40_000)
 
-  t.deepEqual((await nodes()).map(({ blocks }) => blocks).sort((a, b) => a - b), [0, 0, 8, 8, 8])
+  t.deepEqual(
+    (await nodes()).map(({ blocks }) => blocks).sort((a, b) => a - b),
+    [0, 0, 8, 8, 8],
+  )
   t.like(await world.during(on('a').scrub()), { checked: 24, damaged: 0 })
+})
+
+test.serial('a drained node keeps its blocks if the others have other names', async (t) => {
+  const { world, on } = await simulated(['a', 'b', 'c', 'd'])
+  const store = LivingStores.of(world.nodes.get('a').system).ref('a')
+  const bytes = contentOf(1)
+  await world.during(Promise.all([store.ask('bind', 1), on('a').write('file', bytes)]))
+  await world.during(store.ask('put', { id: blockIdOf(bytes), bytes }))
+
+  await world.during(on('a').drain('a'))
+  await world.advance(10_000)
+
+  t.like(await world.during(on('a').status()), { foreign: ['a'], nodes: { 0: { blocks: 1 } } })
+})
+
+test.serial('two storage nodes with one name are a fault', async (t) => {
+  const { world } = await simulated(['a', 'b', 'c'])
+  const { system } = world.nodes.get('c')
+  const options = { periodMs: 60_000, onLoss() {} }
+  system.spawn(blockStore(new MemoryBlocks(system.clock), options), { name: actorName('blocks', 'a', '') })
+  await world.advance(5_000)
+
+  t.true((await world.during(faultsOf(system))).some(({ cause }) => cause.endsWith('are both called a')))
 })
 
 test.serial('a cluster without a storage node has a critical fault', async (t) => {

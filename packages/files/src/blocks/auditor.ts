@@ -98,9 +98,11 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
         isCheckDue = true
       },
       check: () => {
+        const followsChange = isCheckDue
         isCheckDue = false
         if (LivingStores.of(options.system).first !== options.node) latest = NO_FINDINGS
-        else if (ctx.clock.now() >= audits.restsUntilMs) start()
+        else if (served === null && ctx.clock.now() >= audits.restsUntilMs) start()
+        else if (followsChange) ctx.self.tell('changed')
       },
       checked: (audit) => {
         latest = audit

@@ -6,7 +6,7 @@ import { UNUSED_MS } from '../names/upload.ts'
 import { type AffectedFiles, type Audit, Auditor, auditor } from './auditor.ts'
 import { COPIES } from './block.ts'
 import { LABEL_FILE } from './block-disk.ts'
-import { actorName, blockStore } from './block-store.ts'
+import { actorName, BlockStore, blockStore, nodeOf } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
 import { collector } from './collector.ts'
 import { Healer, healer } from './healer.ts'
@@ -47,7 +47,7 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
   system.spawn(collector(common), as('collector'))
   const audits = system.spawn(auditor(common), as('auditor'))
-  reportFaults(system, 'files', async () => faultsIn(await audits.ask('latest')))
+  reportFaults(system, 'files', async () => [...faultsIn(await audits.ask('latest')), ...namesakeFaults(system)])
 }
 
 /** For the other nodes, because no auditor runs without a storage node. */
@@ -60,6 +60,19 @@ export function reportMissingStorage(system: ActorSystem): void {
     remedy: 'start the storage nodes',
   }
   reportFaults(system, 'files', async () => (LivingStores.of(system).size === 0 ? [fault] : []))
+}
+
+/** Two nodes with one name count as one holder. Only one of them reports that. */
+function namesakeFaults(system: ActorSystem): readonly Fault[] {
+  const { name, address } = system
+  const namesakes = system.findAll(BlockStore).filter((store) => nodeOf(store) === name && store.address > address)
+  return namesakes.map((other) => ({
+    severity: 'warning',
+    kind: 'files-endangered',
+    subject: name,
+    cause: `the storage nodes ${address} and ${other.address} are both called ${name}`,
+    remedy: 'restart one of them with another NAME',
+  }))
 }
 
 function hostOf(address: string): string {

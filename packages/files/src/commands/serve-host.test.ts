@@ -81,7 +81,8 @@ test.serial('a host refuses a gateway beyond loopback without a password', async
     PORT: String(await freePort()),
     DATA_FOLDER: await scratch(t),
     FILES_HOST: '0.0.0.0',
+    FILES_PASWORD: 'misspelt',
   })
   t.is(await host.end('SIGKILL'), 1)
-  t.regex(host.out.text, /FILES_PASSWORD/)
+  t.regex(host.out.text, /"FILES_PASWORD" is not a setting.*FILES_PASSWORD/s)
 })

@@ -27,6 +27,9 @@ DATA_FOLDER, ZONE, TROUPE_SECRET and TROUPE_TLS_CERT, and these:
   --help
 `
 
+/** `FILES_GATEWAY` is for the other commands. */
+const SETTINGS = /^FILES_(HOST|PORT|PASSWORD|TLS_CERT|TLS_KEY|MIN_COPIES|DATABASE_URL|GATEWAY)$/
+
 /** Serves until a signal stops the node. @returns the exit status */
 export async function serveHost(args: readonly string[], out: Output): Promise<number> {
   const flag = { type: 'boolean', default: false } as const
@@ -39,6 +42,8 @@ export async function serveHost(args: readonly string[], out: Output): Promise<n
 
   const engine = database === undefined ? undefined : await engineAt(database)
   const system = await startNode({ engine, defaults: '0.3' })
+  for (const name of Object.keys(process.env).filter((name) => name.startsWith('FILES_') && !SETTINGS.test(name)))
+    system.log.warn(`${JSON.stringify(name)} is not a setting, and has no effect; --help lists the settings`)
   const stopped = untilStopped(system)
   try {
     const files = await joinFileSystem(system, { folder, zone: setting('ZONE'), minCopies })

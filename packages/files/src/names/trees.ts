@@ -70,7 +70,11 @@ export async function copyTree(system: ActorSystem, rows: Keyspace<NameRow>, sou
     }
     // A deletion closes a folder before it removes the entries.
     if ((await rows.get(closedKey(from), ASK)) !== undefined)
-      throw new FileSystemError('UNAVAILABLE', 'a folder was deleted while it was copied', 'Nothing has changed. Try again.')
+      throw new FileSystemError(
+        'UNAVAILABLE',
+        'a folder was deleted while it was copied',
+        'Nothing has changed. Try again.',
+      )
     await flush()
     for (const [source, target] of below) await copy(source, target)
   }

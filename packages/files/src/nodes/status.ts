@@ -1,12 +1,13 @@
 import { type ActorSystem, AskError, type Ref } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
 import { type Audit, Auditor, NO_FINDINGS } from '../blocks/auditor.ts'
-import { nodeOf } from '../blocks/block-store.ts'
+import { BlockStore, nodeOf } from '../blocks/block-store.ts'
 import { Healer } from '../blocks/healer.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import type { ScrubReport } from '../blocks/scrubber.ts'
 import { FileSystemError } from '../file-system-error.ts'
-import type { NameRow } from '../names/rows.ts'
+import { whileMajority } from '../names/majority.ts'
+import { createdMsOf, type NameRow } from '../names/rows.ts'
 
 /** The storage nodes, and the files that lack replicas. */
 export interface FileSystemStatus extends Audit {
@@ -58,6 +59,24 @@ export async function statusOf(system: ActorSystem, names: Keyspace<NameRow>): P
   const isWhole =
     allAnswer && isClean && keyspace.isReady && missingNames === 0 && healers.every(({ isSettled }) => isSettled)
   return { isWhole, nodes, missingNames, ...shown }
+}
+
+/** A listing waits this long for a storage node, in ms. */
+const REPORT_MS = 1_000
+
+/**
+ * A client that mirrors the files would take lost names for deleted files, and erase its backup.
+ *
+ * @throws {FileSystemError} UNAVAILABLE if a node has blocks of earlier names than the cluster's
+ */
+export async function requireNames(system: ActorSystem, names: Keyspace<NameRow>): Promise<void> {
+  const stores = system.findAll(BlockStore)
+  const reports = await answersOf(stores.map((store) => store.ask('report', undefined, { timeoutMs: REPORT_MS })))
+  const createdMs = (await whileMajority(system, names, createdMsOf(names))) ?? Number.POSITIVE_INFINITY
+  const witness = reports.find(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs < createdMs)
+  if (witness === undefined) return
+  const message = `the cluster lacks the names of the blocks on ${witness.node}, so a listing would be incomplete`
+  throw new FileSystemError('UNAVAILABLE', message, 'Follow the manual for the fault files-lost.')
 }
 
 /** That of the first storage node, if there is one. */
