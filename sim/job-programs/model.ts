@@ -164,7 +164,7 @@ export class Model {
     if (this.in('active').length >= this.#limits.concurrency) throw new Mismatch('Q6 a job starts without a slot', what)
     if (attempt !== job.failures + 1) throw new Mismatch('Q5 an attempt has a wrong number', `${what} as ${attempt}`)
     const ahead = this.in('open').filter((other) => isAhead(other, job) && other.dueMs < atMs - LATE_MS)
-    // A worker staggers the starts of stalled jobs, but each must have a slot meanwhile.
+    // A stalled job starts one timer after the jobs that were leased with it, so it must have a slot.
     const freeSlots = this.#limits.concurrency - this.in('active').length - 1
     const passed = ahead.find((other) => !this.stalled.has(other)) ?? ahead[freeSlots]
     if (passed !== undefined) throw new Mismatch('Q11 a job loses its place', `${what} before ${passed.name}`)
