@@ -51,9 +51,14 @@ export function withTrueStatus(scenario: Scenario, settleLimitMs?: number): Scen
       return scenario.converged?.(cluster) ?? true
     },
     async settle(cluster) {
-      const timeout = cluster.sleep(settleMs).then(() => 'late')
-      if ((await Promise.race([scenario.settle?.(cluster), timeout])) === 'late')
-        return late(cluster, 'not-settled', settleMs)
+      let timeout = cluster.sleep(settleMs).then(() => 'late')
+      const settled = scenario.settle?.(cluster)
+      while ((await Promise.race([settled, timeout])) === 'late') {
+        // The limit counts from the last fault, and corrupt row files may still take the quorum of a shard.
+        const leftMs = Math.max(...[...cluster.nodes.values()].map(lastRowFaultMs)) + settleMs - cluster.nowMs
+        if (leftMs < 1) return late(cluster, 'not-settled', settleMs)
+        timeout = cluster.sleep(leftMs).then(() => 'late')
+      }
       const oneIn = scenario.name.startsWith('keyspace') ? KEYSPACE_GREEN_ONE_IN : 1
       if (cluster.world.random.stream('green').below(oneIn) === 0) await witnessOf(cluster).untilGreen()
     },
