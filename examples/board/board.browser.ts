@@ -169,7 +169,8 @@ test.serial('a tab that is closed says goodbye: the others hear of it before the
 
   // A busy browser may end a tab before its goodbye has left: that is what the grace is for.
   let hasLeft = false
-  for (let tabs = 0; tabs < 8 && !hasLeft; tabs++) {
+  // The page shows only the first five names, so these count down.
+  for (let tabs = 8; tabs > 0 && !hasLeft; tabs--) {
     const { page } = await stage.open(`Guest${tabs}`, 1)
     const guest = ada.page.locator(`#guests :text-is("Guest${tabs}")`)
     await guest.waitFor(PATIENCE)
