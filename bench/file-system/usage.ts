@@ -1,4 +1,4 @@
-/** What other processes use, as Linux counts it. */
+/** The CPU time and the syncs of other processes, as Linux counts them. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
