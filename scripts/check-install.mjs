@@ -29,6 +29,8 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetri
 
 const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
 const programs = [...['README.md', 'docs/getting-started.md'].flatMap(programsOf), programsOf('docs/workflows.md')[0]]
+/** The README's entity, which needs the most of an installation: its disk loads a native dependency. */
+const onDisk = programs.findIndex((program) => program.includes('nodeDisk('))
 const BUN = 'bun@1.5.0'
 /** The executable behind `npx troupe`. Starting npx takes longer than most commands. */
 const TROUPE = join('node_modules', '.bin', 'troupe')
@@ -60,7 +62,7 @@ if (leftOut !== null) console.log(`  skipped: ${leftOut}`)
 
 const fromGit = project('from git')
 timed('npm install GIT-URL', () => run('npm install', `npm install --no-audit --no-fund "${url}"`, fromGit))
-checkProgram(fromGit, 0)
+checkProgram(fromGit, onDisk)
 checkDeclarations(fromGit)
 run('npx troupe --help', 'npx troupe --help', fromGit)
 
@@ -68,7 +70,7 @@ const fromBranch = project('from the branch')
 commitPackage(tarball, clone, 'built', 'HEAD')
 const pnpm = `npx -y -p ${manifest.packageManager} -- pnpm`
 timed('pnpm add GIT-URL#built', () => run('pnpm add', `${pnpm} add "${url}#built"`, fromBranch))
-checkProgram(fromBranch, 0)
+checkProgram(fromBranch, onDisk)
 checkDeclarations(fromBranch)
 timed('the adapter for Socket.IO', () => checkSocketIo(fromTarball))
 
@@ -88,7 +90,7 @@ function outputOf(program) {
 function checkBun(home) {
   const plain = (text) => text.replace(/['"\s]|,(?=\s*[}\]])/g, '')
   const bun = run('the installation of Bun', `npx -y -p ${BUN} -- bun -p process.execPath`, home).trim()
-  for (const program of [programs[0], ...programsOf('docs/entities.md')]) {
+  for (const program of [programs[onDisk], ...programsOf('docs/entities.md')]) {
     const place = mkdtempSync(join(home, 'bun-'))
     writeFileSync(join(place, 'program.ts'), program)
     const output = run('a program on Bun', `"${bun}" program.ts`, place)
@@ -135,7 +137,7 @@ function checkTypes(home) {
 
 /** Checks only that an installation has the declarations. {@link checkTypes} checks their content. */
 function checkDeclarations(home) {
-  compile(home, { 'program.ts': programs[0] }, { module: 'nodenext', noEmit: true, skipLibCheck: true })
+  compile(home, { 'program.ts': programs[onDisk] }, { module: 'nodenext', noEmit: true, skipLibCheck: true })
 }
 
 /** Writes files, and compiles them with this checkout's tsc and the options of a user's project. */

@@ -377,8 +377,9 @@ for (const [i, { title, code: whole, isLong }] of programs.entries()) {
   })
 }
 
-test('the first program of README.md continues from its disk in a second run [real time]', async (t) => {
-  const code = withDataIn(dataFolder(t), programs[0]!.code)
+test('the entity of README.md continues from its disk in a second run [real time]', async (t) => {
+  const program = programs.find(({ title, code }) => title.endsWith(' README.md') && code.includes('nodeDisk('))!
+  const code = withDataIn(dataFolder(t), program.code)
   for (const run of [1, 2]) {
     const file = join(root, 'examples', `.readme-${process.pid}-run-${run}.ts`)
     t.teardown(() => rmSync(file, { force: true }))
