@@ -5,7 +5,7 @@ import {
   NewerFormatError,
   type TableMembershipOptions,
 } from '@troupe/core'
-import { backoffMs, type MemberChanges, type Renewal } from '@troupe/core/internal'
+import { backoffMs, type Deferred, type MemberChanges, type Renewal } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { isLease, Scheduler } from './scheduler.ts'
@@ -28,7 +28,7 @@ export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
 }
 
 export function membershipOf(engine: Engine): TableMembershipOptions {
-  const connect = (system: ActorSystem): ((renewal: Renewal) => Promise<MemberChanges>) => {
+  const connect = (system: ActorSystem): ((renewal: Renewal) => Promise<MemberChanges | Deferred>) => {
     const breakers = breakersOf(system, engine)
     return (renewal) => breakers.call('members', (database) => database.members(renewal))
   }

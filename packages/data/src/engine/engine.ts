@@ -1,5 +1,5 @@
 import type { ActorSystem, TableMembershipOptions } from '@troupe/core'
-import type { MemberChanges, Renewal } from '@troupe/core/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal'
 import type {
   Batch,
   BatchResult,
@@ -44,7 +44,7 @@ export interface Engine {
  */
 export interface Database {
   /** Creates the tables unless they exist, and acts as the `MemberTable`. */
-  members(renewal: Renewal): Promise<MemberChanges>
+  members(renewal: Renewal): Promise<MemberChanges | Deferred>
   /**
    * Creates the tables and the space, unless they exist. An existing space keeps its number of shards and its partition.
    *
@@ -59,7 +59,7 @@ export interface Database {
    *
    * @param since the `version` of the last answer. Default 0, which reads all nodes
    */
-  heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since?: number): Promise<Leases>
+  heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since?: number): Promise<Leases | Deferred>
   /** Ends the lease of a node, which frees its shards. */
   leave(uid: string): Promise<void>
   /**

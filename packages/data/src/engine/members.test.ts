@@ -16,7 +16,7 @@ async function cluster(names, options = {}) {
   const world = new World({ seed: 1, mode: 'fifo' })
   const errors = []
   const warnings = []
-  const network = { drops: () => false, delayMs: 0 }
+  const network = { drops: () => false, delayMs: 0, defers: () => null }
   const program = (node) => {
     const engine = node.outside(memoryEngine)
     const connect = (system) => {
@@ -24,7 +24,7 @@ async function cluster(names, options = {}) {
       const timeOut = (_, reject) => system.after(TIMEOUT_MS, () => reject(new EngineError('timeout', 'no answer')))
       const renew = async (renewal) => {
         if (network.delayMs > 0) await new Promise((resolve) => system.after(network.delayMs, resolve))
-        return database.members(renewal)
+        return network.defers(node.name) ?? database.members(renewal)
       }
       return { members: (renewal) => (network.drops(node.name) ? new Promise(timeOut) : renew(renewal)) }
     }
@@ -69,6 +69,24 @@ test('a node keeps its lease when two connections to the database never answer',
   network.drops = (name) => name === 'a' && dead-- > 0
   await world.advance(12_000)
   t.deepEqual([states('b'), events], [['up', 'up'], []])
+})
+
+test('a deferred node backs off, warns once, and writes its registrations later', async (t) => {
+  const { world, network, on, join, states, warnings } = await cluster('a')
+  let attempts = 0
+  network.defers = () => ++attempts && 'lease-only'
+  sinkOn(on('a'))
+  await world.advance(40_000)
+  t.true(attempts < 120, `${attempts} attempts`)
+  t.deepEqual([states('a'), warnings.length], [['up'], 1])
+  t.regex(warnings[0], /list of nodes locked/)
+  network.defers = () => 'no-lease'
+  await world.advance(5_000)
+  t.deepEqual(states('a'), ['unreachable'])
+  network.defers = () => null
+  await world.advance(1_100)
+  await join('b')
+  t.truthy(sinkOf(on('b'), on('a')))
 })
 
 test('no node is marked as down when an outage ends while its last query waits for the deadline', async (t) => {

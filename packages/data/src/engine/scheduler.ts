@@ -60,7 +60,7 @@ export class Scheduler {
   /** As of the last heartbeat. */
   #maxConnections = DEFAULT_MAX_CONNECTIONS
   #nodes: number | null = null
-  /** Whether any lease query has succeeded. */
+  /** Whether this node has ever got a lease. */
   #hasLease = false
   #running = 0
   #runningLeases = 0
@@ -251,7 +251,7 @@ export class Scheduler {
     else await this.#connectionForLease()
     try {
       const result = await query()
-      this.#hasLease = true
+      this.#hasLease ||= result !== 'no-lease'
       if (isUnhindered) this.#baselineMs = clock.now() - sentMs
       if (!isLate) this.#limit = Math.min(this.#maxLimit, this.#limit + 1)
       return result

@@ -12,10 +12,19 @@ export interface MemberTable {
   /**
    * Called once by each node.
    *
-   * @returns applies a renewal atomically, and reads the changes of the table. It logs its failures
+   * @returns applies a renewal atomically, and reads the changes of the table. It logs its failures. A repetition passes the same object
    */
-  connect(system: ActorSystem): (renewal: Renewal) => Promise<MemberChanges>
+  connect(system: ActorSystem): (renewal: Renewal) => Promise<MemberChanges | Deferred>
 }
+
+/**
+ * The answer to a renewal that has a change to write while another node is writing one. It has read nothing, and the node sends its
+ * changes again. A renewal with the state `down` is never deferred.
+ *
+ * - `lease-only`: the lease is renewed
+ * - `no-lease`: the node has no lease, and getting one is a change
+ */
+export type Deferred = 'lease-only' | 'no-lease'
 
 export interface MemberRow extends MemberInfo {
   /** A row that is down stays down, and loses its registrations. */

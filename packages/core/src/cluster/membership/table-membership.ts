@@ -8,7 +8,7 @@ import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import type { Member, MemberEvent, MemberEventType, MemberInfo } from '../../system/members.ts'
 import { isOlder } from './member.ts'
-import type { MemberChanges, MemberRow, MemberTable, Renewal } from './member-table.ts'
+import type { Deferred, MemberChanges, MemberRow, MemberTable, Renewal } from './member-table.ts'
 import type { MembershipSettings } from './options.ts'
 import { Rejoining } from './rejoining.ts'
 import { MEMBERSHIP_PATH } from './service.ts'
@@ -232,7 +232,12 @@ export class TableMembership {
 
   // Answers of the table
 
-  #apply(renewal: Renewal, changes: MemberChanges): void {
+  #apply(renewal: Renewal, changes: MemberChanges | Deferred): void {
+    if (changes === 'no-lease') return
+    if (changes === 'lease-only') {
+      if (this.#isLive(renewal.uid) && this.#self.member.state !== 'joining') this.#applyLease(this.#self.member)
+      return
+    }
     // The answer may be for the member that this node was before it rejoined.
     const own = changes.members.find(({ uid }) => uid === renewal.uid)!
     if (!this.#isLive(own.uid)) return
@@ -294,7 +299,7 @@ export class TableMembership {
     if (state === 'leaving' && entry.member.state === 'up') this.#change(entry, 'member-leaving', { state })
   }
 
-  #applyLease({ upNumber }: MemberRow): void {
+  #applyLease({ upNumber }: Pick<MemberRow, 'upNumber'>): void {
     const remainingMs = this.#renewals.renewedMs + this.#leaseMs - this.#nowMs
     if (remainingMs <= 0) return
     const { state, reachable } = this.#self.member

@@ -1,7 +1,8 @@
 import type { Logger } from '../../actor/logger.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
-import type { MemberChanges, MemberTable, Renewal } from './member-table.ts'
+import { Deferrals } from './deferrals.ts'
+import type { Deferred, MemberChanges, MemberTable, Renewal } from './member-table.ts'
 
 const RENEWALS_PER_LEASE = 5
 /** The maximum delay after a failed renewal. The table adds its own backoff. */
@@ -14,7 +15,7 @@ const MAX_HEDGES = 2
 /** The user of {@link Renewals}. */
 export interface Renewer {
   request(): Omit<Renewal, 'serial' | 'leaseMs' | 'downsExpired'>
-  answered(renewal: Renewal, changes: MemberChanges): void
+  answered(renewal: Renewal, changes: MemberChanges | Deferred): void
   /** Called after each renewal, whether or not it has succeeded. */
   ended(): void
 }
@@ -28,9 +29,10 @@ export class Renewals {
   steadyMs: number = Number.POSITIVE_INFINITY
   readonly #system: LocalSystem
   readonly #table: MemberTable
-  readonly #renew: (renewal: Renewal) => Promise<MemberChanges>
+  readonly #renew: (renewal: Renewal) => Promise<MemberChanges | Deferred>
   readonly #log: Logger
   readonly #renewer: Renewer
+  readonly #deferrals: Deferrals
   #serial = 0
   #answeredSerial = 0
   /** Whether the last renewal has failed. */
@@ -49,6 +51,7 @@ export class Renewals {
     this.#renew = table.connect(system)
     this.#log = log
     this.#renewer = renewer
+    this.#deferrals = new Deferrals(system, table)
   }
 
   get isStopped(): boolean {
@@ -71,7 +74,8 @@ export class Renewals {
   }
 
   soon(): void {
-    if (!this.#isStopped) this.#gathering ??= this.#system.timers.after(GATHER_MS, () => void this.now())
+    if (this.#isStopped || this.#deferrals.isRetrying) return
+    this.#gathering ??= this.#system.timers.after(GATHER_MS, () => void this.now())
   }
 
   /** Ends the periodic renewals, and the reports to the renewer. */
@@ -89,7 +93,7 @@ export class Renewals {
   async #round(): Promise<void> {
     this.#cancelTimers()
     const { clock, timers } = this.#system
-    const { leaseMs, recoveryMs } = this.#table
+    const { leaseMs } = this.#table
     const sentMs = clock.now()
     // A failed renewal may still run after an outage, and then hides that outage from the table.
     const downsExpired = this.#answeredSerial === this.#serial && sentMs - this.steadyMs >= leaseMs
@@ -97,14 +101,15 @@ export class Renewals {
     let waitMs = this.periodMs
     try {
       const changes = await this.#hedged(renewal)
-      if (this.isOverdue) this.steadyMs = clock.now() + (this.#hasFailed ? recoveryMs : 0)
-      this.#hasFailed = false
-      this.renewedMs = sentMs
-      this.#answeredSerial = renewal.serial
+      if (changes !== 'no-lease') this.#renewed(renewal, sentMs)
+      if (typeof changes === 'string') waitMs = this.#deferrals.add(clock.now() - sentMs)
+      else {
+        this.#deferrals.reset()
+        if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
+      }
       if (!this.#isStopped) this.#report(renewal, changes)
       // The lease counts from the sending, so a slow renewal has used up the period.
-      if (clock.now() - sentMs > this.periodMs) waitMs = Math.min(waitMs, GATHER_MS)
-      if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
+      if (changes !== 'no-lease' && clock.now() - sentMs > this.periodMs) waitMs = Math.min(waitMs, GATHER_MS)
     } catch (error) {
       this.#log.debug('cannot renew the membership lease of this node; retrying', error)
       this.#hasFailed = true
@@ -115,8 +120,15 @@ export class Renewals {
     this.#next = timers.after(waitMs, () => void this.now())
   }
 
+  #renewed({ serial }: Renewal, sentMs: number): void {
+    if (this.isOverdue) this.steadyMs = this.#system.clock.now() + (this.#hasFailed ? this.#table.recoveryMs : 0)
+    this.#hasFailed = false
+    this.renewedMs = sentMs
+    this.#answeredSerial = serial
+  }
+
   /** The renewer calls listeners of the application, whose errors are not failures of the table. */
-  #report(renewal: Renewal, changes: MemberChanges): void {
+  #report(renewal: Renewal, changes: MemberChanges | Deferred): void {
     try {
       this.#renewer.answered(renewal, changes)
     } catch (error) {
@@ -128,9 +140,9 @@ export class Renewals {
    * A query on a dead connection may fail only after the lease has ended, so a slow renewal is sent again, and the first answer counts.
    * The table applies a serial only once. The renewal fails if its first attempt does.
    */
-  #hedged(renewal: Renewal): Promise<MemberChanges> {
+  #hedged(renewal: Renewal): Promise<MemberChanges | Deferred> {
     const timers: Deadline[] = []
-    return new Promise<MemberChanges>((resolve, reject) => {
+    return new Promise<MemberChanges | Deferred>((resolve, reject) => {
       this.#renew(renewal).then(resolve, reject)
       const hedge = (): void =>
         void this.#renew(renewal).then(resolve, (error) => this.#log.debug('a repeated renewal failed', error))

@@ -8,7 +8,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, internalsOf, statusParts } from '@troupe/core/internal'
+import { type ActorRef, Deferrals, internalsOf, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
@@ -62,6 +62,7 @@ export class EngineNode {
   readonly #system: ActorSystem
   readonly #sweeper: Sweeper
   readonly #rebalancer: Rebalancer
+  readonly #deferrals: Deferrals
   /** Starts the next round, or a renewal while a round is slow. */
   #timer: Cancellable | null = null
   /** Runs while lookups are suppressed. */
@@ -83,6 +84,7 @@ export class EngineNode {
     this.commits = new GroupCommit(this.lease)
     this.#rebalancer = new Rebalancer(this.lease)
     this.#sweeper = new Sweeper(this.lease)
+    this.#deferrals = new Deferrals(system, engine)
     const receiver = actor(Wakeup, (ctx) => {
       ctx.register(Wakeup)
       return { $wake: () => void this.refresh() }
@@ -158,7 +160,7 @@ export class EngineNode {
   refresh(): Promise<void> {
     this.#queued ??= this.#latest.then(() => {
       this.#queued = null
-      return this.#round()
+      return this.#round(this.lease.clock.now() + this.lease.engine.timeoutMs)
     })
     this.#latest = this.#queued
     return this.#queued
@@ -186,7 +188,8 @@ export class EngineNode {
       if (!this.lease.hasTable || concerned.has((node as ActorRef<Wakeup>).nodeUid)) node.tell('$wake')
   }
 
-  async #round(): Promise<void> {
+  /** @param untilMs the time until which the round retries a deferred heartbeat. Later retries belong to the next round */
+  async #round(untilMs: number): Promise<void> {
     if (this.#hasLeft) return
     this.#timer?.cancel()
     const { breakers, engine } = this.lease
@@ -200,8 +203,9 @@ export class EngineNode {
     }
     renewIfSlow()
     let waitMs = periodMs
+    let retryMs: number | null = null
     try {
-      await this.#heartbeat()
+      retryMs = await this.#heartbeat()
       // The next heartbeat comes right after the earliest expiry.
       if (this.#nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(POLL_MS, this.#nextExpiryMs + 1))
       if (this.#entitySpaces.some(({ isDraining }) => isDraining)) waitMs = Math.min(waitMs, LOOKUP_MS)
@@ -216,7 +220,11 @@ export class EngineNode {
       return
     }
     if (this.lease.hasLapsed) for (const space of this.#entitySpaces) space.release()
-    this.#timer = this.#system.after(waitMs, () => void this.refresh())
+    if (retryMs !== null && !this.#hasLeft && this.lease.clock.now() < untilMs) {
+      await sleep(this.#system, retryMs)
+      return this.#round(untilMs)
+    }
+    this.#timer = this.#system.after(retryMs ?? waitMs, () => void this.refresh())
   }
 
   /** A round may wait for a dead connection, or for queries that open spaces and move shards. The lease must not. */
@@ -227,8 +235,9 @@ export class EngineNode {
     const renewal = this.lease.breakers
       .call('heartbeat', (database) => database.heartbeat(heartbeat, [], this.lease.peers.version))
       .then(
-        // After a lapse only a whole heartbeat shows which shards this node still has.
-        () => void (this.lease.hasLapsed || this.lease.renew(sentMs)),
+        (answer) => {
+          if (answer !== 'no-lease') this.lease.extend(sentMs)
+        },
         (error) => this.#system.log.debug('a repeated heartbeat failed', error),
       )
       .finally(() => this.#renewals.delete(renewal))
@@ -255,14 +264,15 @@ export class EngineNode {
     }
   }
 
-  async #heartbeat(): Promise<void> {
+  /** @returns the time until the retry if the database has deferred it; otherwise null */
+  async #heartbeat(): Promise<number | null> {
     const { breakers, clock, peers } = this.lease
     // The first space creates the tables. A space that cannot be opened must not cost the others their lease.
     const [first, ...others] = [...this.spaces.values()].filter(({ isOpen }) => !isOpen)
     await first?.open()
     await Promise.all(others.map((space) => space.open()))
     const spaces = [...this.spaces.values()].filter(({ isOpen }) => isOpen)
-    if (spaces.length === 0) return
+    if (spaces.length === 0) return null
 
     peers.checkMismatch()
     this.#rebalancer.beforeHeartbeat(this.#entitySpaces)
@@ -273,7 +283,10 @@ export class EngineNode {
     const known = spaces.map(({ id, digest }) => ({ id, digest }))
     const sentMs = clock.now()
     const answer = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, known, peers.version))
+    if (answer === 'lease-only') this.lease.extend(sentMs)
+    if (typeof answer === 'string') return this.#deferrals.add(clock.now() - sentMs)
 
+    this.#deferrals.reset()
     this.lease.apply(answer, sentMs)
     const { stored, waitingFor } = answer.release
     for (const { name } of spaces)
@@ -288,6 +301,7 @@ export class EngineNode {
       this.wakeAll(({ from, to }) => from === uid || to === uid)
     if (this.#rebalancer.afterHeartbeat(this.#entitySpaces)) void this.refresh()
     await this.#copyDrains(uid)
+    return null
   }
 
   /** The spaces from which this node was drained before it rejoined as `uid`, unless its new row has them. */

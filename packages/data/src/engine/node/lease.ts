@@ -73,8 +73,13 @@ export class Lease {
     return Math.floor(this.#times.databaseUs + 1_000 * (sinceMs - Math.abs(sinceMs) * DRIFT - 1))
   }
 
-  /** Records a successful heartbeat, and ignores its answer. @param sentMs the time at which it was sent */
-  renew(sentMs: number): void {
+  /** Records a renewal that has read nothing. @param sentMs the time at which it was sent */
+  extend(sentMs: number): void {
+    // After a lapse only a whole heartbeat shows which shards this node still has.
+    if (!this.hasLapsed) this.#renew(sentMs)
+  }
+
+  #renew(sentMs: number): void {
     const { leaseMs } = this.engine
     const nowMs = this.clock.now()
     const wasInterrupted = this.#renewedMs !== null && nowMs - this.#renewedMs > leaseMs / 2
@@ -84,7 +89,7 @@ export class Lease {
 
   /** Records a successful heartbeat with its answer. */
   apply(answer: Leases, sentMs: number): void {
-    this.renew(sentMs)
+    this.#renew(sentMs)
     this.#times = { databaseUs: answer.nowUs, ownMs: this.clock.now() }
     if (this.hasTable) this.clock.follow(answer.nowUs / 1_000, sentMs)
     this.peers.apply(answer)

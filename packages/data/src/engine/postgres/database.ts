@@ -1,5 +1,5 @@
 import { type ActorSystem, NewerFormatError } from '@troupe/core'
-import type { MemberChanges, Renewal } from '@troupe/core/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, Settlement } from '../../rows/operations.ts'
 import { CURRENT } from '../../shards/versions.ts'
@@ -47,6 +47,7 @@ import {
   settlementColumns,
   valuesOf,
 } from './encoding.ts'
+import { expireIfDisconnected, extendMember, extendNode, renewMember, renewNode } from './lease-statements.ts'
 import { laneCalls, waitingCalls } from './outbox-tables.ts'
 import { codeOf, PROCESS_ID, type Queries, type Runner } from './queries.ts'
 import { releaseOfFormat, SchemaRelease } from './release.ts'
@@ -58,10 +59,8 @@ import {
   claimAll,
   commitOf,
   eraseSpace,
-  expireIfDisconnected,
   expiriesOf,
   guarded,
-  heartbeatWithChanges,
   splitShard,
   statesOf,
 } from './statements.ts'
@@ -93,6 +92,8 @@ export class PostgresDatabase implements Database {
   readonly #features: Features
   readonly #parts: readonly Part[]
   readonly #release: SchemaRelease
+  /** A deferral uses up the serial, so a repetition of these renewals may get an answer without having written its changes. */
+  readonly #deferred = new WeakSet<Renewal>()
   /** Whether heartbeats take the lock that shows the end of this process. */
   #locks: boolean
   #isMigrated = false
@@ -118,7 +119,7 @@ export class PostgresDatabase implements Database {
   }
 
   /** Protocols and paths travel as JSON, because `text` rejects NUL. */
-  async members(renewal: Renewal): Promise<MemberChanges> {
+  async members(renewal: Renewal): Promise<MemberChanges | Deferred> {
     if (!this.#isMigrated) await this.#migrate()
     const { uid, name, address, roles, appVersion, state, upNumber, leaseMs, downsExpired, registered } = renewal
     const json = (value: unknown): string => JSON.stringify(value)
@@ -127,8 +128,7 @@ export class PostgresDatabase implements Database {
       readonly members: readonly (Pick<Renewal, 'uid' | 'state' | 'upNumber'> & { readonly info: string })[]
       readonly registrations: readonly (readonly [uid: string, protocol: string, actors: string])[]
     }
-    const { format, members, registrations, ...changes } = await this.#call<Answer>(
-      'members',
+    const values = [
       ...[
         uid,
         json({ name, address, roles, appVersion, release: CURRENT }),
@@ -140,7 +140,17 @@ export class PostgresDatabase implements Database {
       ],
       ...[registered.map(({ protocol }) => json(protocol)), registered.map(({ actors }) => json(actors))],
       ...[renewal.replacesAll, renewal.since, renewal.followed?.map(json), renewal.added.map(json)],
-    )
+    ]
+    // A node that has stopped has no lease to lose, and does not retry.
+    const answer =
+      state === 'down'
+        ? await this.#call<Answer>('members', ...values)
+        : await this.#select<Answer | null>('members', renewMember(this.#quoted), values)
+    if (answer === null || this.#deferred.has(renewal)) {
+      this.#deferred.add(renewal)
+      return this.#extend(extendMember(this.#quoted), [uid, leaseMs, renewal.serial])
+    }
+    const { format, members, registrations, ...changes } = answer
     this.#checkFormat(format)
     return {
       ...changes,
@@ -152,6 +162,10 @@ export class PostgresDatabase implements Database {
         return { uid, protocol: JSON.parse(protocol), actors: JSON.parse(actors) }
       }),
     }
+  }
+
+  async #extend(statement: string, values: unknown[]): Promise<Deferred> {
+    return (await this.#queries.run(statement, values, true)) === undefined ? 'no-lease' : 'lease-only'
   }
 
   async open(name: string, shards: number, partition: string, takes?: CallKind): Promise<Space> {
@@ -222,19 +236,21 @@ export class PostgresDatabase implements Database {
     if (format > newest) throw new NewerFormatError(`${this.#schema}.${table}`, format, newest)
   }
 
-  async heartbeat(heartbeat: Heartbeat, known: readonly KnownSpace[], since = 0): Promise<Leases> {
+  async heartbeat(heartbeat: Heartbeat, known: readonly KnownSpace[], since = 0): Promise<Leases | Deferred> {
     const { uid, name, leaseMs, offers, problem } = heartbeat
     const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
     type Answer = [Omit<Leases, 'release'> & { readonly format: number }, Leases['spaces'], number]
-    const send = (locks: boolean): Promise<Answer> =>
-      this.#select('heartbeat', heartbeatWithChanges(this.#quoted, locks), locks ? [...values, PROCESS_ID] : values)
-    const [leases, spaces, maxConnections] = await send(this.#locks).catch(async (error: EngineError) => {
+    const send = (locks: boolean): Promise<Answer | null> =>
+      this.#select('heartbeat', renewNode(this.#quoted, locks), locks ? [...values, PROCESS_ID] : values)
+    const answer = await send(this.#locks).catch(async (error: EngineError) => {
       if (!this.#locks || error.reason !== 'privilege') throw error
       // The user may lack only the privilege for advisory locks.
-      const answer = await send(false)
+      const unlocked = await send(false)
       this.#locks = false
-      return answer
+      return unlocked
     })
+    if (answer === null) return this.#extend(extendNode(this.#quoted), [uid, leaseMs])
+    const [leases, spaces, maxConnections] = answer
     this.#checkFormat(leases.format)
     const own = leases.nodes.find((node) => node.uid === uid)
     if (own !== undefined) this.#queries.watchedUid = own.offers.includes(IS_WATCHED) ? uid : null

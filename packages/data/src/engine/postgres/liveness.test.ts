@@ -170,6 +170,31 @@ slowTest('a node with one connection keeps its lease while a lock blocks its com
   t.is(node.lapses, 0)
 })
 
+slowTest(
+  'a node keeps its leases and serves while its changes and a join wait for their turn (liveness)',
+  async (t) => {
+    const options = { network: memoryNetwork(), schema: 'turns', connections: 1, leaseMs: 10_000 }
+    const node = await nodeOf(t, options)
+    const say = (rooms) => rooms.get('x').ask('say', 'hello', PATIENT)
+    const rooms = entities(node.system, room('room'))
+    await say(rooms)
+    const locker = await admin.connect()
+    t.teardown(() => locker.release(true))
+    // This stands for a queue of changes that is longer than a lease.
+    await locker.query('BEGIN; SELECT turns.troupe_next_version()')
+    const halls = entities(node.system, room('hall'))
+    const joiner = await nodeOf(t, { ...options, name: 'b' })
+    await sleep(13_000)
+
+    const leases = 'SELECT until FROM turns.troupe_members UNION ALL SELECT until FROM turns.troupe_nodes'
+    t.is((await admin.query(`SELECT FROM (${leases}) leases WHERE until > now()`)).rowCount, 2)
+    await say(rooms)
+    await locker.query('COMMIT')
+    await Promise.all([say(halls), say(entities(joiner.system, room('hall')))])
+    t.is(node.lapses, 0)
+  },
+)
+
 for (const [fault, statement] of [
   ['fail', 'RAISE disk_full'],
   ['hang', 'PERFORM pg_sleep(600)'],

@@ -741,7 +741,8 @@ quickTest(
     let serial = 0
     const renew = async (i, more) => {
       const info = { uid: `${i}`, name: 'n\0', address: `ws://n${i}`, roles: ['r'], appVersion: '' }
-      return (await databases[i].members({ ...RENEWAL, ...info, serial: ++serial, since, ...more })).members
+      const answer = await databases[i].members({ ...RENEWAL, ...info, serial: ++serial, since, ...more })
+      return answer === 'no-lease' ? renew(i, more) : answer.members
     }
     let since = 0
     const views = await Promise.all(databases.map((_, i) => renew(i, { leaseMs: i < 2 ? 0 : 600_000 })))
@@ -759,6 +760,41 @@ quickTest(
     t.deepEqual(downs(await renew(0)), ['0'])
   },
 )
+
+slowTest('a renewal defers each kind of change while another node writes one, and revives no lease', async (t) => {
+  const schema = newSchema()
+  const database = await databaseOf(t, schema)
+  let serial = 0
+  const renew = (uid, more) => database.members({ ...RENEWAL, uid, serial: ++serial, ...more })
+  const beat = (uid, more) =>
+    database.heartbeat({ uid, name: uid, leaseMs: 600_000, offers: [], problem: null, ...more }, [])
+  await renew('a')
+  await renew('due', { leaseMs: 0 })
+  await renew('down', { state: 'down' })
+  await beat('expired', { leaseMs: 0 })
+  await beat('a')
+  await beat('due')
+  const old = await admin.connect()
+  t.teardown(() => old.release(true))
+  await old.query(`BEGIN; SELECT ${schema}.troupe_heartbeat('old', 'o', 5000, '{}', NULL, '{}', 0)`)
+
+  t.like([await renew('a'), await beat('a')], [{ isComplete: true }, { isComplete: true }])
+  t.true((await renew('down')).members.some(({ state }) => state === 'down'))
+  t.deepEqual([await renew('new'), await beat('new'), await beat('expired')], ['no-lease', 'no-lease', 'no-lease'])
+  for (const change of [{ state: 'leaving' }, { replacesAll: true }, { downsExpired: true }])
+    t.is(await renew('a', change), 'lease-only')
+  for (const change of [{ offers: [1] }, { problem: 'full' }]) t.is(await beat('a', change), 'lease-only')
+  await beat('due', { leaseMs: 0 })
+  t.is(await beat('a'), 'lease-only')
+
+  const repeated = { ...RENEWAL, uid: 'a', serial: ++serial, registered: [{ protocol: 'p', actors: [[1, '/p']] }] }
+  const leases = async () => (await admin.query(`SELECT until::text FROM ${schema}.troupe_members ORDER BY uid`)).rows
+  t.is(await database.members(repeated), 'lease-only')
+  await old.query('COMMIT')
+  const before = await leases()
+  t.is(await database.members(repeated), 'lease-only')
+  t.deepEqual(await leases(), before)
+})
 
 for (const kind of ['PostgreSQL', 'the engine in memory'])
   slowTest(`a renewal and a heartbeat read only changes, and only followed registrations: ${kind}`, async (t) => {

@@ -2,7 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
-import { TAKE_NODE_LOCK } from './statements.ts'
+import { TAKE_NODE_LOCK } from './lease-statements.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */
 export interface PostgresPool {

@@ -4,7 +4,7 @@
  *
  * Each `schema` is a quoted identifier.
  */
-import { CLOSED, IS_WATCHED } from '../engine.ts'
+import { CLOSED } from '../engine.ts'
 import { MAX_ROOTS, RETIRED } from '../splits.ts'
 import { COMMIT_PARTS, functionNames } from './schema.ts'
 
@@ -36,46 +36,6 @@ export const BINDINGS: string = `
   SELECT string_agg(format(
     'ALTER FUNCTION %1$I.%2$I(%3$s) SET search_path = %1$I, pg_temp;', $1, proname, pg_get_function_identity_arguments(oid)), '') AS result
   FROM (${FUNCTIONS_OF_SCHEMA}) functions WHERE NOT is_bound`
-
-/** The key of the advisory lock of the node `$1`. */
-const NODE_LOCK = "('x' || left(encode(sha256(convert_to('troupe ' || $1::text, 'UTF8')), 'hex'), 16))::bit(64)::bigint"
-
-/**
- * The offers `$4`. A connection that renews the lease of a node with offers also holds its lock, until that connection ends. Behind a
- * pooler a session outlives its client, so none takes the lock. A pooler tells its clients another process id (`$9`) than the server's.
- */
-const OFFERS_WITH_LOCK = `$4::bigint[] || CASE
-    WHEN cardinality($4::bigint[]) = 0 OR pg_catalog.pg_backend_pid() <> $9::integer THEN '{}'::bigint[]
-    WHEN pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) THEN '{${IS_WATCHED}}' ELSE '{}' END`
-
-/** A whole statement, which takes the lock of the node `$1` if the connection is direct: if its process id is `$2`. */
-export const TAKE_NODE_LOCK: string = `
-  SELECT pg_catalog.pg_try_advisory_lock_shared(${NODE_LOCK}) WHERE pg_catalog.pg_backend_pid() = $2::integer`
-
-/** A whole statement, with a row if no connection holds the lock of the node `$1`. */
-export const expireIfDisconnected = (schema: string): string => `
-  UPDATE ${schema}.troupe_nodes SET until = least(until, clock_timestamp())
-  WHERE uid = $1::text AND state = 'live' AND ${IS_WATCHED} = ANY (offers) AND pg_catalog.pg_try_advisory_xact_lock(${NODE_LOCK})
-  RETURNING uid AS result`
-
-/** PostgreSQL has `reserved_connections` from version 16. */
-const UNRESERVED_CONNECTIONS = `current_setting('max_connections')::integer - current_setting('superuser_reserved_connections')::integer
-  - coalesce(current_setting('reserved_connections', true)::integer, 0)`
-
-/** The heartbeat without shards, and the spaces `$7` whose digests differ from `$8`. `OFFSET 0` builds the shards of a space once. */
-export const heartbeatWithChanges = (schema: string, locks: boolean): string => `json_build_array(
-  ${schema}.troupe_heartbeat($1, $2, $3, ${locks ? OFFERS_WITH_LOCK : '$4'}, $5, '{}', $6),
-  ARRAY(
-    SELECT json_build_object('id', id, 'digest', digest, 'shards', shards)
-    FROM (
-      SELECT id, known, (
-        SELECT coalesce(json_agg(s ORDER BY s.shard), '[]')
-        FROM ${schema}.troupe_shards, LATERAL (SELECT shard, owner, holder, fence, revision) s
-        WHERE space = id AND s.owner IS DISTINCT FROM '${RETIRED}') AS shards
-      FROM unnest($7::bigint[], $8::text[]) k(id, known) OFFSET 0) spaces,
-    left(encode(sha256(convert_to(shards::text, 'UTF8')), 'base64'), 12) digest
-    WHERE digest <> known),
-  ${UNRESERVED_CONNECTIONS})`
 
 /** A whole statement. Its result is the lower CONNECTION LIMIT of the user and the database; null for none. */
 export const CONNECTION_LIMIT = `SELECT least(
