@@ -20,12 +20,47 @@ export interface ClusterView {
   readonly control: ControlClient | null
 }
 
-/** Updates the shard map by compare-and-swap. @param change returns the same map to leave it unchanged */
-export async function changeMap(control: ControlClient, change: (map: ShardMap) => ShardMap): Promise<void> {
+/** Returns the same map to leave it unchanged. */
+type MapChange = (map: ShardMap) => ShardMap
+
+interface Batch {
+  readonly changes: MapChange[]
+  readonly saved: Promise<void>
+  hasStarted: boolean
+}
+
+const latestBatches = new WeakMap<ControlClient, Batch>()
+
+/**
+ * Updates the shard map by compare-and-swap. The changes that a client gets during one swap share the next. Otherwise n concurrent
+ * transfers would take n rounds and n² / 2 writes, while the requests for their spans wait.
+ */
+export function changeMap(control: ControlClient, change: MapChange): Promise<void> {
+  const latest = latestBatches.get(control)
+  if (latest?.hasStarted === false) {
+    latest.changes.push(change)
+    return latest.saved
+  }
+  const start = (): Promise<void> => {
+    batch.hasStarted = true
+    return swap(control, batch.changes)
+  }
+  const previous = latest?.saved ?? Promise.resolve()
+  const batch: Batch = { changes: [change], saved: previous.then(start, start), hasStarted: false }
+  latestBatches.set(control, batch)
+  return batch.saved
+}
+
+async function swap(control: ControlClient, changes: readonly MapChange[]): Promise<void> {
   for (let isDone = false; !isDone; ) {
-    const present = (await control.ask('read', null)) as ShardMap
-    const next = change(present)
-    isDone = next === present || ((await control.ask('write', { epoch: present.epoch, map: next })) as MapResult).isDone
+    const current = (await control.ask('read', null)) as ShardMap
+    let next = current
+    for (const change of changes) {
+      const changed = change(next)
+      // A later change may compare the epoch with the one for which it was planned.
+      if (changed !== next) next = { ...changed, epoch: current.epoch + 1 }
+    }
+    isDone = next === current || ((await control.ask('write', { epoch: current.epoch, map: next })) as MapResult).isDone
   }
 }
 
@@ -61,7 +96,7 @@ export class MapEditor {
   }
 
   /** Starts a change unless one with that purpose is in progress. The caller retries until the map shows the change. */
-  propose(purpose: string, change: (map: ShardMap) => ShardMap): void {
+  propose(purpose: string, change: MapChange): void {
     if (this.#client === null || this.#proposed.has(purpose)) return
     this.#proposed.add(purpose)
     changeMap(this.#client, change)
