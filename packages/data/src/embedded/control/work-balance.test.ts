@@ -5,6 +5,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, store } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
+import { WorkBalance } from './work-balance.ts'
 
 const COST_MS = 50
 
@@ -117,6 +118,31 @@ test('a type whose handlers compute between two awaits uses every node (P1)', as
   load(4, 'addBetweenAwaits')
   await world.advance(25_000)
   for (const name of world.nodes.keys()) t.true(answers.slice(-200).filter((node) => node === name).length >= 60)
+})
+
+test('a move that waits for a long job does not keep another node from sharing its work (P1)', async (t) => {
+  const nodes = ['a', 'b', 'c', 'd']
+  const groups = ['ab', 'ab', 'cd', 'cd'].map((names) => [...names].map((node) => ({ node, id: node })))
+  const shards = groups.map((copies, i) => ({ number: i + 1, copies }))
+  const map = { shards, transfers: [], terms: { copies: 2 }, control: shards[0] }
+  const loads = shards.map(({ number, copies }) => ({ shard: number, leader: copies[0].node }))
+  let atMs = 0
+  const requested = []
+  const leaders = { targets: () => nodes, isDraining: true, move: (_, moves) => requested.push(moves) }
+  const balance = new WorkBalance({ clock: { now: () => atMs } }, leaders)
+  const usageOf = (node) => {
+    const busyMs = { a: atMs, c: Math.max(0, atMs - 6_000) }[node] ?? 0
+    const work = loads
+      .filter(({ leader }) => leader === node)
+      .map(({ shard }) => ({ shard, fence: 1, busyMs: busyMs / 2, calls: busyMs / 2 / COST_MS, cuts: [] }))
+    return [node, { atMs, busyMs, work }]
+  }
+  for (; atMs < 20_000; atMs += 1_000) {
+    balance.observe(new Map(nodes.map(usageOf)))
+    await balance.step(null, map, loads, async () => true)
+  }
+  const targetsAt = (second) => requested[second].map(({ copy }) => copy)
+  t.deepEqual([targetsAt(5), targetsAt(19)], [['b'], ['b', 'd']])
 })
 
 test('several busy types share the nodes (P1)', async (t) => {

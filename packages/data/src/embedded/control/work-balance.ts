@@ -10,16 +10,29 @@ import { handoverStarted, isTransferring } from './split-merge.ts'
 /** A node is measured for at least this time after each move, and over at most the second time. */
 const MIN_WINDOW_MS = 2_500
 const MAX_WINDOW_MS = 40_000
-/** The next moves wait this long for a slow one. */
-const ROUND_MS = 15_000
+/** Other moves wait at most this long for a slow one. */
+const MOVE_MS = 15_000
+/** A round takes no further moves after this time. Otherwise moves that keep failing could postpone the next comparison for ever. */
+const MAX_ROUND_MS = 120_000
 /** A load that wanders over the keys leaves shards behind. Above this number for each node, those below `LIGHT` may merge. */
 const SHARDS_PER_NODE = 4
 const LIGHT = 0.1
 /** With this number for each node, one of them is below `LIGHT`, and load splits no more. */
 const MAX_SHARDS_PER_NODE = 12
 
+interface MeasuredNode extends BusyNode {
+  readonly measuredMs: number
+}
+
+interface OpenMove extends Relief {
+  /** The replica that takes over the leadership; null for a span transfer. */
+  readonly copy: string | null
+  readonly untilMs: number
+}
+
 /**
  * Moves the work of an entity type from busy nodes to others, in rounds: measure, move, measure again. It runs on the controller.
+ * Moves to unused nodes need no comparison of loads, so they do not wait for the end of a round.
  *
  * Work moves to a follower by a transfer of leadership. It moves to any other node by a span transfer into a new shard, whose first
  * leader is on that node. So a split and its move are one step, which the next controller completes like any split.
@@ -29,9 +42,10 @@ export class WorkBalance {
   readonly #leaders: LeaderPlacement
   /** The reports of each node since its work last moved, the oldest first. */
   readonly #reports = new Map<string, Usage[]>()
-  #round: { readonly sources: readonly number[]; readonly untilMs: number } | null = null
-  /** Transfers of leadership that wait for running jobs. */
-  #leadMoves: readonly (LeadMove & Relief)[] = []
+  #moves: readonly OpenMove[] = []
+  /** The number of polls since any move was open. A move may change the load of every node. */
+  #calmPolls = 0
+  #roundEndMs = 0
 
   constructor(system: ActorSystem, leaders: LeaderPlacement) {
     this.#system = system
@@ -41,12 +55,14 @@ export class WorkBalance {
   /** Call it every second. @returns the load of each node in that second, if it is known */
   observe(usages: ReadonlyMap<string, Usage>): readonly BusyNode[] {
     for (const node of this.#reports.keys()) if (!usages.has(node)) this.#reports.delete(node)
+    this.#calmPolls = this.#moves.length === 0 ? this.#calmPolls + 1 : 0
+    const moving = new Set(this.#moves.flatMap(({ from, to }) => [from, to]))
     return [...usages].flatMap(([node, usage]) => {
       const isRecent = ({ atMs, busyMs }: Usage): boolean =>
         atMs < usage.atMs && usage.atMs - atMs <= MAX_WINDOW_MS && busyMs <= usage.busyMs
       const earlier = this.#reports.get(node)?.filter(isRecent) ?? []
       const last = earlier.at(-1)
-      const isSteady = this.#round === null && !usage.isReserved && claimsOf(last ?? usage) === claimsOf(usage)
+      const isSteady = !moving.has(node) && !usage.isReserved && claimsOf(last ?? usage) === claimsOf(usage)
       this.#reports.set(node, isSteady ? [...earlier, usage] : [usage])
       return last === undefined ? [] : loadBetween(node, last, usage)
     })
@@ -55,15 +71,16 @@ export class WorkBalance {
   /** The shards that may merge into a neighbour while the type is placed by its load. */
   surplus(map: ShardMap): ReadonlySet<number> {
     if (map.shards.length <= SHARDS_PER_NODE * this.#reports.size) return new Set()
-    const shards = this.#measured().flatMap(({ shards }) => shards)
+    const shards = this.#measured(this.#calmPolls).flatMap(({ shards }) => shards)
     return new Set(shards.filter(({ busy }) => busy < LIGHT).map(({ shard }) => shard))
   }
 
-  /** Continues the current round, or begins the next one. */
+  /** Continues the open moves, and begins further ones. */
   async step(control: ControlClient, map: ShardMap, loads: readonly LedShard[], reserve: Reserve): Promise<void> {
-    if (this.#round === null) await this.#begin(control, map, loads, reserve)
-    else this.#checkEnd(map, loads)
-    await this.#leaders.move(map, this.#leadMoves)
+    this.#moves = this.#moves.filter((move) => this.#isOpen(move, map, loads))
+    await this.#begin(control, map, loads, reserve)
+    const leadMoves = this.#moves.flatMap(({ copy, ...move }): LeadMove[] => (copy === null ? [] : [{ ...move, copy }]))
+    await this.#leaders.move(map, leadMoves)
   }
 
   async #begin(control: ControlClient, map: ShardMap, loads: readonly LedShard[], reserve: Reserve): Promise<void> {
@@ -72,14 +89,14 @@ export class WorkBalance {
     const reserveBoth = async ({ from, to }: Relief): Promise<boolean> =>
       (await reserve(from, { kind: 'work' })) && reserve(to, { kind: 'work' })
     const granted = await Promise.all(planned.map(reserveBoth))
-    const moves = planned.filter((_, i) => granted[i])
-    if (moves.length === 0) return
-    this.#round = { sources: moves.map(({ shard }) => shard), untilMs: this.#system.clock.now() + ROUND_MS }
-    this.#leadMoves = moves.flatMap((move) => {
-      const replica = standbysOf(map, move.shard).find(({ node }) => node === move.to)
-      return move.part === null && replica !== undefined ? { ...move, copy: replica.id } : []
-    })
-    const handovers = moves.filter(({ shard }) => this.#leadMoves.every((move) => move.shard !== shard))
+    const untilMs = this.#system.clock.now() + MOVE_MS
+    const opened = (move: Relief): OpenMove => {
+      const standbys = move.part === null ? standbysOf(map, move.shard) : []
+      return { ...move, copy: standbys.find(({ node }) => node === move.to)?.id ?? null, untilMs }
+    }
+    const moves = planned.filter((_, i) => granted[i]).map(opened)
+    this.#moves = [...this.#moves, ...moves]
+    const handovers = moves.filter(({ copy }) => copy === null)
     const started = (next: ShardMap, { shard, to, part }: Relief): ShardMap => {
       const nodes = nodesBeside(next, shard, to, targets)
       return nodes === null ? next : handoverStarted(next, shard, part, nodes)
@@ -101,28 +118,32 @@ export class WorkBalance {
     const isSettled = ({ node, shards }: BusyNode): boolean =>
       shards.every(({ shard }) => leaders.get(shard) === node && !isHandingOver(map, shard))
     const awaiting = new Set(loads.filter(({ shard }) => isHandingOver(map, shard)).map(({ leader }) => leader))
-    const nodes = this.#measured()
-      .filter((one) => isSettled(one) && !awaiting.has(one.node) && (targets.includes(one.node) || one.busy >= BUSY))
-      .map((one) => ({ ...one, shards: one.shards.map(prepared) }))
-    const urgent = reliefs(nodes, Math.min(...nodes.map(({ measuredMs }) => measuredMs)))
-    const others = nodes.filter(({ node }) => urgent.every(({ from, to }) => node !== from && node !== to))
+    const usable = (nodes: readonly MeasuredNode[]): readonly MeasuredNode[] =>
+      nodes
+        .filter((one) => isSettled(one) && !awaiting.has(one.node) && (targets.includes(one.node) || one.busy >= BUSY))
+        .map((one) => ({ ...one, shards: one.shards.map(prepared) }))
+    const compared = usable(this.#measured(this.#calmPolls))
+    const nowMs = this.#system.clock.now()
+    if (compared.length > 0) this.#roundEndMs = nowMs + MAX_ROUND_MS
+    if (nowMs > this.#roundEndMs) return []
+    const urgent = reliefs(compared, Math.min(...compared.map(({ measuredMs }) => measuredMs)))
+    const taken = new Set(urgent.flatMap(({ from, to }) => [from, to]))
+    const others = usable(this.#measured(Number.POSITIVE_INFINITY)).filter(({ node }) => !taken.has(node))
     return [...urgent, ...shares(others)].filter(({ shard, to }) => targets.includes(to) && !isTransferring(map, shard))
   }
 
-  #checkEnd(map: ShardMap, loads: readonly LedShard[]): void {
-    const { sources, untilMs } = this.#round!
-    const targets = this.#leaders.targets(map)
+  #isOpen({ shard, from, to, copy, untilMs }: OpenMove, map: ShardMap, loads: readonly LedShard[]): boolean {
     const isLate = this.#system.clock.now() >= untilMs
-    const isOpen = ({ shard, from, to }: Relief): boolean =>
-      targets.includes(to) && loads.some((load) => load.shard === shard && load.leader === from)
-    this.#leadMoves = isLate && !this.#leaders.isDraining ? [] : this.#leadMoves.filter(isOpen)
-    const isCopying = !isLate && sources.some((shard) => isHandingOver(map, shard))
-    if (!isCopying && this.#leadMoves.length === 0) this.#round = null
+    if (copy === null) return !isLate && isHandingOver(map, shard)
+    // A transfer of leadership waits for running jobs.
+    if (isLate && !this.#leaders.isDraining) return false
+    return this.#leaders.targets(map).includes(to) && loads.some((load) => load.shard === shard && load.leader === from)
   }
 
-  #measured(): readonly (BusyNode & { readonly measuredMs: number })[] {
+  /** @param polls the maximum length of each measurement */
+  #measured(polls: number): readonly MeasuredNode[] {
     return [...this.#reports].flatMap(([node, reports]) => {
-      const first = reports[0]!
+      const first = reports[Math.max(0, reports.length - 1 - polls)]!
       const last = reports.at(-1)!
       const measuredMs = last.atMs - first.atMs
       return measuredMs < MIN_WINDOW_MS ? [] : { ...loadBetween(node, first, last), measuredMs }
