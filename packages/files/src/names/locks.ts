@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
-import { asFileSystemError } from '../storage-failure.ts'
+import { told } from '../storage-failure.ts'
 import { whileMajority } from './majority.ts'
 import { LOCKS, type Lock, type NameRow } from './rows.ts'
 
@@ -37,7 +37,9 @@ export class Locks {
   }
 
   async all(): Promise<readonly Lock[]> {
-    const row = await told(whileMajority(this.#system, this.#rows, this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })))
+    const row = await told(() =>
+      whileMajority(this.#system, this.#rows, this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })),
+    )
     return active(row?.value)
   }
 
@@ -102,7 +104,9 @@ export class Locks {
       const locks = change(active(row))
       return locks.length === 0 ? undefined : { locks }
     }
-    await told(whileMajority(this.#system, this.#rows, this.#rows.update(LOCKS, update, { timeoutMs: TIMEOUT_MS })))
+    await told(() =>
+      whileMajority(this.#system, this.#rows, this.#rows.update(LOCKS, update, { timeoutMs: TIMEOUT_MS })),
+    )
   }
 }
 
@@ -159,12 +163,4 @@ function active(row: NameRow | undefined): readonly Lock[] {
 function locked({ name }: Lock, element: string): FileSystemError {
   const advice = 'Wait until the lock expires, or send its token in the If header.'
   return new FileSystemError('LOCKED', `${JSON.stringify(name)} is locked`, advice, { precondition: { element, name } })
-}
-
-async function told<T>(work: Promise<T>): Promise<T> {
-  try {
-    return await work
-  } catch (error) {
-    throw asFileSystemError(error)
-  }
 }

@@ -1,9 +1,10 @@
 import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
+import { isFolderName } from './file-name.ts'
 import { whileMajority } from './majority.ts'
 import type { Manifest } from './manifest.ts'
-import { isFolder, lastOf, type Path, Paths, split } from './paths.ts'
+import { lastOf, type Path, Paths, split } from './paths.ts'
 import {
   closedKey,
   DETACHED,
@@ -207,11 +208,11 @@ export class Names {
     checkTarget(from, to)
     await this.#attempt(async (closed) => {
       // Two moves at once could put each folder into the other.
-      const moves = isFolder(from) ? await this.#get(MOVES) : undefined
+      const moves = isFolderName(from) ? await this.#get(MOVES) : undefined
       const source = await this.#source(from)
       const target = await this.#target(to, closed, options)
       const changes: Change[] = [{ key: source.key, revision: source.revision }, ...target.changes(source.value)]
-      if (isFolder(from))
+      if (isFolderName(from))
         changes.push({ key: MOVES, value: { closedMs: this.#system.clock.wall() }, revision: moves?.revision ?? 0 })
       await this.#batch(changes)
     })
@@ -221,7 +222,7 @@ export class Names {
   /** Gives the content of a file, or a copy of a folder with all that is in it, a second name. */
   async copy(from: string, to: string, options: MoveOptions = {}): Promise<void> {
     checkTarget(from, to)
-    const source = isFolder(from) ? await this.#source(from) : undefined
+    const source = isFolderName(from) ? await this.#source(from) : undefined
     const copied =
       source && 'id' in source.value ? await copyTree(this.#system, this.#rows, source.value.id) : undefined
     await this.#attempt(async (closed) => {
@@ -239,7 +240,7 @@ export class Names {
     if (path.missing.length > 0) throw notFound(folder)
     const { id } = lastOf(path)
     const last = after === undefined ? undefined : split(after).part
-    const start = last === undefined ? `${id}/` : `${isFolder(after!) ? folderKey(id, last) : fileKey(id, last)}\0`
+    const start = last === undefined ? `${id}/` : `${isFolderName(after!) ? folderKey(id, last) : fileKey(id, last)}\0`
     const folders: Folder[] = []
     const files: Entry[] = []
     let next: string | null = null
@@ -281,7 +282,7 @@ export class Names {
 
   /** The row of a file or a folder. @throws {FileSystemError} NOT_FOUND */
   async #source(name: string): Promise<PutRequest<FileRow | FolderRow> & { readonly revision: number }> {
-    if (isFolder(name)) {
+    if (isFolderName(name)) {
       const path = await this.#paths.walk(name)
       if (path.missing.length > 0) throw notFound(name)
       const { key, revision, row } = lastOf(path)
@@ -309,7 +310,7 @@ export class Names {
   ): Promise<{ changes(value: FileRow | FolderRow): readonly Change[] }> {
     const { parent, part } = split(name)
     const { id, changes } = await this.#folderFor(parent, closed, makeFolders)
-    const [key, other] = isFolder(name)
+    const [key, other] = isFolderName(name)
       ? [folderKey(id, part), fileKey(id, part)]
       : [fileKey(id, part), folderKey(id, part)]
     const now = await this.#get(key)
@@ -421,13 +422,13 @@ function judge(name: string, now: Entry | undefined, only: ChangeOptions['only']
 }
 
 function checkTarget(from: string, to: string): void {
-  const isWithin = isFolder(from) && to.startsWith(from)
-  if (isFolder(from) !== isFolder(to))
+  const isWithin = isFolderName(from) && to.startsWith(from)
+  if (isFolderName(from) !== isFolderName(to))
     throw badRequest(
       'a file cannot become a folder, nor a folder a file',
       'Write a slash at the end of both names, or of none.',
     )
-  if (from === to || isWithin || from.startsWith(isFolder(to) ? to : `${to}/`))
+  if (from === to || isWithin || from.startsWith(isFolderName(to) ? to : `${to}/`))
     throw badRequest(`${shown(from)} cannot be put into ${shown(to)}`, 'Choose a name outside of it.')
 }
 

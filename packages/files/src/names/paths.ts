@@ -1,4 +1,5 @@
 import type { Versioned } from '@troupe/data'
+import { isFolderName } from './file-name.ts'
 import { type FileRow, type FolderRow, fileKey, folderKey, type NameRow, ROOT } from './rows.ts'
 
 /** A folder that was found on the way to a name. */
@@ -76,13 +77,9 @@ export function lastOf({ found }: Pick<Path, 'found'>): Found {
 
 /** `a/b/c` and `a/b/c/` are `c` in `a/b/`. */
 export function split(name: string): { readonly parent: string; readonly part: string } {
-  const end = isFolder(name) ? name.length - 1 : name.length
+  const end = isFolderName(name) ? name.length - 1 : name.length
   const slash = name.lastIndexOf('/', end - 1)
   return { parent: name.slice(0, slash + 1), part: name.slice(slash + 1, end) }
-}
-
-export function isFolder(name: string): boolean {
-  return name === '' || name.endsWith('/')
 }
 
 /** Folders that are remembered. */

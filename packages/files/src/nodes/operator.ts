@@ -5,8 +5,6 @@ import type { Cluster } from './cluster.ts'
 
 /** Adds storage nodes and takes them away, for the process that has started them. */
 export interface Operator {
-  /** Answers with the name of the new node. */
-  add: () => string
   /** Begins to move all that a node has to the others. Then it ends. */
   drain: (node: string) => Refusal | null
   /** Adds a node, and drains another one, which may be gone for good. Answers with the name of the new one. */
@@ -39,7 +37,6 @@ export function operator(cluster: Cluster): Actor<Operator> {
       ctx.pipe(work, '$drained', '$failed')
     }
     return {
-      add: () => cluster.add(),
       drain: (node) => {
         const refused = refusal(cluster, node, cluster.nodes.length - draining.size - 1)
         if (refused === null) drain(node)
