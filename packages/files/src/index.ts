@@ -1,16 +1,12 @@
-import { Readable } from 'node:stream'
-import { type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import type { FileSystem } from './file-system.ts'
-import { FileSystemError } from './file-system-error.ts'
-import { mediaTypeOf } from './http/media-type.ts'
-import { isFolderName, nameFromPath, pathOfName } from './names/file-name.ts'
-import type { Entry } from './names/names.ts'
+import type { ActorSystem } from '@troupe/core'
+import { type Files, filesOf } from './library.ts'
 import { type FileSystemOptions, joinFileSystem } from './nodes/join.ts'
 import type { FileSystemStatus, ScrubResult } from './nodes/status.ts'
 
 export type { AffectedFiles, Audit } from './blocks/auditor.ts'
 export type { ScrubReport } from './blocks/scrubber.ts'
 export { FileSystemError, type FileSystemErrorCode } from './file-system-error.ts'
+export type { FileContent, FileInfo, Files, FolderInfo, ReadOptions, WriteOptions } from './library.ts'
 export type { StorageStatus } from './nodes/status.ts'
 export type { FileSystemOptions, FileSystemStatus, ScrubResult }
 
@@ -26,143 +22,4 @@ export type { FileSystemOptions, FileSystemStatus, ScrubResult }
  */
 export async function fileSystem(system: ActorSystem, options: FileSystemOptions = {}): Promise<Files> {
   return filesOf(await joinFileSystem(system, options))
-}
-
-/** A path such as `docs/a.txt` names a file, and `docs/` a folder. Methods fail with a {@link FileSystemError}, or an `InvalidOptionError`. */
-export interface Files {
-  /** Stores a file, and creates its folders. Readers see the old file until it resolves, and also if the content fails. */
-  write(path: string, content: FileContent, options?: WriteOptions): Promise<FileInfo>
-  /** Yields the bytes of one version of a file, from `start` to before `end`. */
-  read(
-    path: string,
-    range?: { readonly start?: number | undefined; readonly end?: number | undefined },
-  ): AsyncIterable<Uint8Array>
-  stat(path: string): Promise<FileInfo>
-  /** Yields the folders and then the files in a folder, each in the order of their names. Default: the root. */
-  list(folder?: string): AsyncIterable<FileInfo | FolderInfo>
-  /** Renames a file or a folder atomically. It replaces the target only with `overwrite`. */
-  move(from: string, to: string, options?: { readonly overwrite?: boolean }): Promise<void>
-  /** Deletes a file, or a folder with its contents, atomically. */
-  delete(path: string): Promise<void>
-  status(): Promise<FileSystemStatus>
-  /** Reads all replicas now. The nodes then replace the damaged ones. */
-  scrub(): Promise<ScrubResult>
-  /** Starts to move all data off a storage node. Stop the node when `status` says `isDrained`. */
-  drain(node: string): Promise<void>
-  undrain(node: string): Promise<void>
-}
-
-/** A stream of Node or of the web is such an iterable. */
-export type FileContent = string | Uint8Array | AsyncIterable<Uint8Array | string>
-
-export interface WriteOptions {
-  /** The media type. Default: by the extension of the path. */
-  readonly type?: string | undefined
-  /** Default true. With false, an existing file fails the write with `PRECONDITION_FAILED`. */
-  readonly overwrite?: boolean
-}
-
-export interface FileInfo {
-  readonly kind: 'file'
-  readonly path: string
-  readonly sizeBytes: number
-  /** In hex. */
-  readonly sha256: string
-  readonly type: string
-  readonly modifiedMs: number
-}
-
-export interface FolderInfo {
-  readonly kind: 'folder'
-  /** It ends with a slash. */
-  readonly path: string
-  readonly modifiedMs: number
-}
-
-const PAGE = 500
-
-function filesOf(files: FileSystem): Files {
-  return {
-    async write(path, content, options = {}) {
-      // After a refusal, nothing would listen. A read of the stream still gets its error.
-      if (content instanceof Readable) content.on('error', () => {})
-      checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean })
-      const name = fileNameOf(path)
-      const { type = mediaTypeOf(name), overwrite = true } = options
-      return infoOf(await files.put(name, chunksOf(content), type, { only: (now) => overwrite || now === undefined }))
-    },
-    async *read(path, range = {}) {
-      checkOptions('files.read', range, { start: is.integer(0), end: is.integer(0) })
-      const file = await files.stat(fileNameOf(path))
-      const { start = 0, end = file.sizeBytes } = range
-      // The caller may change a chunk, and the cache has the original.
-      for await (const chunk of files.read(file, start, Math.min(end, file.sizeBytes))) yield new Uint8Array(chunk)
-    },
-    stat: async (path) => infoOf(await files.stat(fileNameOf(path))),
-    async *list(path = '') {
-      const name = nameOf(path)
-      let after: string | undefined
-      do {
-        const page = await files.list(isFolderName(name) ? name : `${name}/`, { after, limit: PAGE })
-        for (const { name, modifiedMs } of page.folders) yield { kind: 'folder', path: name, modifiedMs }
-        yield* page.files.map(infoOf)
-        after = page.next ?? undefined
-      } while (after !== undefined)
-    },
-    async move(from, to, options = {}) {
-      checkOptions('files.move', options, { overwrite: is.boolean })
-      await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false, keepsOtherKind: true })
-    },
-    async delete(path) {
-      const name = nameOf(path)
-      await (isFolderName(name) ? files.removeFolder(name) : files.remove(name))
-    },
-    status: () => files.status(),
-    scrub: () => files.scrub(),
-    drain: async (node) => void (await files.drain(node)),
-    undrain: (node) => files.undrain(node),
-  }
-}
-
-function infoOf({ name, sizeBytes, sha256, type, modifiedMs }: Entry): FileInfo {
-  return { kind: 'file', path: name, sizeBytes, sha256, type, modifiedMs }
-}
-
-/** The rules are those of the gateway, so that it can serve each file. */
-function nameOf(path: string): string {
-  if (typeof path === 'string' && !/\p{Surrogate}/u.test(path)) return nameFromPath(pathOfName(path.replace(/^\//, '')))
-  throw new FileSystemError('BAD_NAME', 'the path is no well-formed string', 'Use a path such as folder/file.txt.')
-}
-
-function fileNameOf(path: string): string {
-  const name = nameOf(path)
-  if (!isFolderName(name)) return name
-  throw new FileSystemError(
-    'BAD_NAME',
-    `${JSON.stringify(path)} is a folder`,
-    'Name a file, without a slash at the end.',
-  )
-}
-
-/** The gateway sends it as a header. */
-function isMediaType(value: unknown): string | null {
-  const isValid =
-    typeof value === 'string' && value.length <= 255 && /^[\w.+-]+\/[\w.+-]+(; ?[\w-]+=[\w.+-]+)*$/.test(value)
-  return isValid ? null : 'a media type, such as text/plain; charset=utf-8'
-}
-
-/** A stream yields nothing the second time, so a retry would store an empty file. */
-const usedStreams = new WeakSet<object>()
-
-async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
-  const isStream = Symbol.asyncIterator in Object(content)
-  if (usedStreams.has(content as object) || (content instanceof Readable && content.readableEnded))
-    throw new InvalidOptionError('files.write', 'content', 'a new stream for each attempt', 'a used stream')
-  if (isStream) usedStreams.add(content as object)
-  for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
-    if (typeof chunk === 'string') yield Buffer.from(chunk)
-    // A stream may fill the same buffer again before its block is complete.
-    else if (chunk instanceof Uint8Array) yield isStream ? new Uint8Array(chunk) : chunk
-    else throw new InvalidOptionError('files.write', 'content', 'a string, bytes, or a stream of those', typeof chunk)
-  }
 }

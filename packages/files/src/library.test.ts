@@ -56,6 +56,14 @@ test('a stream may reuse its buffer, and one that fails leaves the old file', as
   t.is(String(await bytesOf(files.read('a'))), 'abc')
 })
 
+test('a Blob is stored, and a read with its hash refuses a later version', async (t) => {
+  const files = await alone(t)
+  const { sha256 } = await files.write('a', new Blob(['ab', 'c']))
+  t.is(String(await bytesOf(files.read('a', { start: 1, sha256 }))), 'bc')
+  await files.write('a', 'xyz')
+  await t.throwsAsync(bytesOf(files.read('a', { start: 1, sha256 })), { code: 'PRECONDITION_FAILED' })
+})
+
 test('list yields all pages; move and delete take files and folders', async (t) => {
   const files = await alone(t)
   await files.write('d/sub/x', 'x')
