@@ -3,7 +3,7 @@ import { visible } from '../commands/format.ts'
 import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { isFolderName, pathOfName } from '../names/file-name.ts'
-import type { Manifest } from '../names/manifest.ts'
+import { MAX_INLINE_BYTES, type Manifest } from '../names/manifest.ts'
 import { badRequest, bodyOf, checkConditions, drained, type Exchange, find, isNotFound } from './exchange.ts'
 import { mediaTypeOf } from './media-type.ts'
 import { conditionsOf, isSameVersion, judgeConditions, preconditionFailed, type Validators } from './preconditions.ts'
@@ -60,7 +60,9 @@ export async function answerPut(exchange: Exchange): Promise<void> {
     return isMet?.(now) ?? true
   }
   const checkLocks = (): Promise<void> => checkIfAndLocks(exchange, () => touchedByWrite(exchange))
-  await checkLocks()
+  // The check after the body decides. This one only spares the client a useless upload.
+  const isSmall = Number(request.headers['content-length']) <= MAX_INLINE_BYTES
+  if (!isSmall || request.headers.expect !== undefined) await checkLocks()
   const sent = bodyOf(request, response)
   const content = followedBy(sha1 === undefined ? sent : verified(sent, sha1), checkLocks)
   const makeFolders = query.has('parents') || 'implied'

@@ -1,16 +1,12 @@
-import { type ActorSystem, type Cancellable, extension } from '@troupe/core'
-import type { Keyspace, KeyspaceStatus } from '@troupe/data'
+import { type ActorSystem, extension } from '@troupe/core'
+import type { Keyspace } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
 import type { NameRow } from './rows.ts'
 
-/** A pending request checks the status of the nodes at this interval, in ms. */
+/** Pending requests check the status of the nodes at this interval, in ms. */
 const POLL_MS = 200
 
-/** The status that all pending requests share for one interval. */
-const recent = extension('files-status', (): { status: Promise<KeyspaceStatus> | null; atMs: number } => ({
-  status: null,
-  atMs: 0,
-}))
+const watches = extension('files-quorum', (system) => new QuorumWatch(system))
 
 /**
  * Waits for a request about names, but fails early if a quorum is known to be lost. The request itself would wait for its timeout.
@@ -18,32 +14,48 @@ const recent = extension('files-status', (): { status: Promise<KeyspaceStatus> |
  * @throws {FileSystemError} UNAVAILABLE
  */
 export function whileMajority<T>(system: ActorSystem, rows: Keyspace<NameRow>, request: Promise<T>): Promise<T> {
-  let timer: Cancellable | null = null
-  return new Promise<T>((resolve, reject) => {
-    const poll = async (): Promise<void> => {
-      const { withoutMajority, nodes } = await recentStatus(system, rows)
-      if (withoutMajority > 0) reject(tooFew(nodes.filter(({ copies }) => copies > 0)))
-      else if (timer !== null) pollLater()
-    }
-    const pollLater = (): void => {
-      // Without a status, the request ends by its own timeout.
-      timer = system.after(POLL_MS, () => void poll().catch(() => {}))
-    }
-    request.then(resolve, reject)
-    pollLater()
-  }).finally(() => {
-    timer?.cancel()
-    timer = null
-  })
+  return system.extension(watches).during(rows, request)
 }
 
-function recentStatus(system: ActorSystem, rows: Keyspace<NameRow>): Promise<KeyspaceStatus> {
-  const known = system.extension(recent)
-  if (known.status === null || system.clock.now() - known.atMs >= POLL_MS) {
-    known.status = rows.status()
-    known.atMs = system.clock.now()
+/** All pending requests of a node share one timer, and one status for each interval. */
+class QuorumWatch {
+  readonly #system: ActorSystem
+  readonly #pending = new Set<{ readonly dueMs: number; readonly reject: (error: Error) => void }>()
+  #isPolling = false
+
+  constructor(system: ActorSystem) {
+    this.#system = system
   }
-  return known.status
+
+  during<T>(rows: Keyspace<NameRow>, request: Promise<T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const pending = { dueMs: this.#system.clock.now() + POLL_MS, reject }
+      const forget = (): void => void this.#pending.delete(pending)
+      this.#pending.add(pending)
+      request.then(resolve, reject).then(forget, forget)
+      if (!this.#isPolling) this.#pollLater(rows)
+    })
+  }
+
+  #pollLater(rows: Keyspace<NameRow>): void {
+    this.#isPolling = this.#pending.size > 0
+    if (!this.#isPolling) return
+    // Without a status, a request ends by its own timeout.
+    const again = (): void => this.#pollLater(rows)
+    this.#system.after(POLL_MS, () => void this.#poll(rows).then(again, again))
+  }
+
+  async #poll(rows: Keyspace<NameRow>): Promise<void> {
+    const nowMs = this.#system.clock.now()
+    const late = [...this.#pending].filter(({ dueMs }) => dueMs <= nowMs)
+    if (late.length === 0) return
+    const { withoutMajority, nodes } = await rows.status()
+    if (withoutMajority === 0) return
+    for (const pending of late) {
+      this.#pending.delete(pending)
+      pending.reject(tooFew(nodes.filter(({ copies }) => copies > 0)))
+    }
+  }
 }
 
 function tooFew(holders: readonly { readonly name: string | null }[]): FileSystemError {

@@ -23,9 +23,10 @@ export class Upload {
   readonly #system: ActorSystem
   readonly #names: Keyspace<NameRow>
   readonly #list: (ids: readonly BlockId[]) => Promise<Pick<Manifest, 'blocks' | 'isIndexed'>>
-  readonly #key: string
-  #timer: Cancellable
-  #protectedMs: number
+  /** The first block sets these three, so a small file costs nothing here. */
+  #key = ''
+  #timer: Cancellable | null = null
+  #protectedMs = Number.POSITIVE_INFINITY
   #revision: number | null = null
   #writing: Promise<void> | null = null
 
@@ -38,8 +39,11 @@ export class Upload {
     this.#names = names
     this.#list = list
     this.#system = system
-    this.#key = uploadKey(newId(system))
-    this.#protectedMs = system.clock.wall()
+  }
+
+  #start(): void {
+    this.#key = uploadKey(newId(this.#system))
+    this.#protectedMs = this.#system.clock.wall()
     this.#timer = this.#protectLater()
   }
 
@@ -73,19 +77,20 @@ export class Upload {
   /** Call it before the block is stored. @throws {FileSystemError} UNAVAILABLE if earlier blocks may be gone */
   add(id: BlockId): void {
     if (this.#hasLapsed) throw interrupted()
+    if (this.ids.length === 0) this.#start()
     this.ids.push(id)
   }
 
   /** Returns the changes to make together with the name of the file. @throws {FileSystemError} UNAVAILABLE if blocks may be gone */
   async end(): Promise<DeleteRequest | undefined> {
-    this.#timer.cancel()
+    this.#timer?.cancel()
     await this.#writing
     if (this.#hasLapsed) throw interrupted()
     return this.#revision === null ? undefined : { key: this.#key, revision: this.#revision }
   }
 
   close(): void {
-    this.#timer.cancel()
+    this.#timer?.cancel()
   }
 }
 
