@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -143,6 +144,23 @@ onLinux('put and get continue past an entry that they cannot take, list it, and 
 test('a file that cannot be read has a checksum that matches no file', async (t) => {
   const files = { sha1Of: () => Promise.reject(new FileSystemError('UNAVAILABLE', '', '')) }
   t.regex((await withChecksum(files, { name: 'a', sha256: '' })).properties[CHECKSUMS], /SHA1:0{40}</)
+})
+
+test('the command says that a server is no gateway', async (t) => {
+  for (const [status, body] of [
+    [200, '<html>'],
+    [200, '{}'],
+    [404, '{"error":"no route"}'],
+  ]) {
+    const server = createServer((_, response) => response.writeHead(status).end(body)).listen(0, '127.0.0.1')
+    t.teardown(() => server.close())
+    await once(server, 'listening')
+    for (const args of [['ls'], ['status'], ['put', await tree(t, ['a'])]]) {
+      const result = await command(args, { FILES_GATEWAY: `http://127.0.0.1:${server.address().port}` })
+      t.is(result.status, 1)
+      t.regex(result.err, /is not a gateway|URL is that of a gateway/)
+    }
+  }
 })
 
 // Real programs, with the settings of the manual
