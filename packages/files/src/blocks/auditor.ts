@@ -33,6 +33,8 @@ export interface Auditor {
   audit: (isForced: boolean) => Audit
   /** The last audit, which may be outdated. */
   latest: () => Audit
+  /** The last error, once all audits have failed for a minute. */
+  failure: () => string | null
   changed: () => void
   check: () => void
   checked: (audit: Audit) => void
@@ -57,6 +59,8 @@ const BATCH = 5_000
 const VALID_MS = 600_000
 /** Background audits take at most one part in so many of the time. */
 const REST = 10
+/** Audits fail for a shorter time whenever a node is lost, in ms. */
+const FAILING_MS = 60_000
 
 /** Finds lost and endangered files. Each storage node has one, and only that of the first node works. */
 export function auditor(options: AuditorOptions): Actor<Auditor> {
@@ -71,6 +75,7 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
     let waiting: Deferred<Audit>[] = []
     let isNextForced = false
     let isCheckDue = false
+    let failing: { readonly sinceMs: number; readonly message: string } | null = null
 
     const start = (): void => {
       if (served !== null) return
@@ -93,6 +98,7 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
         return reply
       },
       latest: () => latest,
+      failure: () => (failing !== null && ctx.clock.now() - failing.sinceMs >= FAILING_MS ? failing.message : null),
       changed: () => {
         if (!isCheckDue) ctx.after(options.settleMs, 'check')
         isCheckDue = true
@@ -100,16 +106,19 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
       check: () => {
         const followsChange = isCheckDue
         isCheckDue = false
-        if (LivingStores.of(options.system).first !== options.node) latest = NO_FINDINGS
-        else if (served === null && ctx.clock.now() >= audits.restsUntilMs) start()
+        if (LivingStores.of(options.system).first !== options.node) {
+          latest = NO_FINDINGS
+          failing = null
+        } else if (served === null && ctx.clock.now() >= audits.restsUntilMs) start()
         else if (followsChange) ctx.self.tell('changed')
       },
       checked: (audit) => {
         latest = audit
+        failing = null
         finish((reply) => reply.resolve(audit))
       },
       failed: (error) => {
-        // The faults of the nodes or of the names tell the cause.
+        failing = { sinceMs: failing?.sinceMs ?? ctx.clock.now(), message: error.message }
         ctx.log.debug('the audit of the files was cut short', error)
         finish((reply) => reply.reject(error))
       },

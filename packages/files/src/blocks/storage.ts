@@ -47,7 +47,11 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
   system.spawn(collector(common), as('collector'))
   const audits = system.spawn(auditor(common), as('auditor'))
-  reportFaults(system, 'files', async () => [...faultsIn(await audits.ask('latest')), ...namesakeFaults(system)])
+  reportFaults(system, 'files', async () => [
+    ...faultsIn(await audits.ask('latest')),
+    ...auditFaults(await audits.ask('failure')),
+    ...namesakeFaults(system),
+  ])
 }
 
 /** For the other nodes, because no auditor runs without a storage node. */
@@ -73,6 +77,13 @@ function namesakeFaults(system: ActorSystem): readonly Fault[] {
     cause: `the storage nodes ${address} and ${other.address} are both called ${name}`,
     remedy: 'restart one of them with another NAME',
   }))
+}
+
+function auditFaults(failure: string | null): readonly Fault[] {
+  if (failure === null) return []
+  const cause = `the audit of the files keeps failing, so a loss would go unnoticed: ${failure}`
+  const remedy = 'fix the other faults first; if this lasts, restart the node that the error names'
+  return [{ severity: 'warning', kind: 'files-endangered', subject: 'files', cause, remedy }]
 }
 
 function hostOf(address: string): string {
