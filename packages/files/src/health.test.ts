@@ -46,6 +46,27 @@ test.serial(
   },
 )
 
+test.serial('a lost file has a checksum of zeros, also after a move, until it is stored again', async (t) => {
+  const { cluster, client, folder } = await testCluster(t)
+  const checksums = async (path) => {
+    const body = '<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>'
+    const response = await fetch(cluster.url + path, { method: 'PROPFIND', headers: { Depth: '1' }, body })
+    return (await response.text()).match(/(?<=SHA1:)\w+/g)
+  }
+  const content = randomBytes(20_000)
+  await client.put('d/a', [content], null)
+  await client.put('d/b', [randomBytes(20_000)], null)
+  const [a, b] = await checksums('/d/')
+  for (const path of await filesOf(folder, blockIdOf(content))) await rm(join(folder, path))
+  await cluster.files.scrub()
+  await cluster.files.move('d/', 'e/')
+
+  t.deepEqual(await checksums('/e/'), ['0'.repeat(40), b])
+  t.deepEqual(await checksums('/e/a'), ['0'.repeat(40)])
+  await client.put('e/a', [content], null)
+  t.deepEqual(await checksums('/e/'), [a, b])
+})
+
 test.serial('a node whose block folder is deleted gets its replicas back without a command', async (t) => {
   const { cluster, client, view, folder } = await testCluster(t, undefined, { periodMs: 300 })
   const content = randomBytes(20_000)

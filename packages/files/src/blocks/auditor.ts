@@ -1,14 +1,11 @@
 import { type Actor, type ActorSystem, actor, type Deferred, type Protocol, protocol } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import { FileSystemError } from '../file-system-error.ts'
-import { createdMsOf, type FileRow, type NameRow } from '../names/rows.ts'
+import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { allFiles } from '../names/trees.ts'
-import { type BlockId, COPIES } from './block.ts'
-import { blocksOf } from './block-list.ts'
-import { BlockReader } from './block-reader.ts'
+import { COPIES } from './block.ts'
 import { BlockStore } from './block-store.ts'
 import { LivingStores, stateOf } from './living-stores.ts'
-import { packIds, unpackIds } from './packed-ids.ts'
+import { countReplicas } from './replica-count.ts'
 
 export interface AffectedFiles {
   readonly count: number
@@ -53,8 +50,6 @@ export interface AuditorOptions {
 }
 
 const MAX_PATHS = 1_000
-/** The blocks that one request to each node asks for. */
-const BATCH = 5_000
 /** A file that is moved during an audit can escape it. So an audit without findings is repeated soon, and then after this time, in ms. */
 const VALID_MS = 600_000
 /** Background audits take at most one part in so many of the time. */
@@ -156,7 +151,7 @@ class Audits {
     const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
     const lost = { count: 0, paths: [] as string[] }
     const endangered = { count: 0, paths: [] as string[] }
-    for await (const { path, replicas } of countReplicas(this.#options, stores)) {
+    for await (const { path, replicas } of countReplicas(system, stores, allFiles(names))) {
       if (replicas >= wanted) continue
       const affected = replicas === 0 ? lost : endangered
       if (++affected.count <= MAX_PATHS) affected.paths.push(path)
@@ -168,50 +163,5 @@ class Audits {
     const validMs = isClean && last?.state === losses ? Math.max(VALID_MS, REST * restMs) : restMs
     this.#last = { audit, state: isClean ? losses : changes, untilMs: startMs + validMs }
     return audit
-  }
-}
-
-interface CountedFile {
-  readonly path: string
-  /** Those of its worst block. */
-  replicas: number
-}
-
-/** Yields each file that has blocks. The nodes are asked after its name was read, so an upload never looks like a loss. */
-async function* countReplicas({ system, names }: AuditorOptions, stores: LivingStores): AsyncGenerator<CountedFile> {
-  const reader = new BlockReader(system)
-  let blocks: { readonly id: BlockId; readonly file: CountedFile }[] = []
-  const finished: CountedFile[] = []
-  const count = async (): Promise<void> => {
-    const ids = packIds(blocks.map(({ id }) => id))
-    const answers = await Promise.all(stores.nodes.map((node) => stores.ref(node).ask('has', ids)))
-    for (const [i, { file }] of blocks.entries())
-      file.replicas = Math.min(file.replicas, answers.filter((has) => has[i] === 1).length)
-    blocks = []
-  }
-  for await (const { path, row } of allFiles(names)) {
-    if (row.blocks.length === 0) continue
-    const file = { path, replicas: COPIES }
-    for await (const id of idsOf(row, reader)) {
-      if (id === null) file.replicas = 0
-      else blocks.push({ id, file })
-      if (blocks.length < BATCH) continue
-      await count()
-      yield* finished.splice(0)
-    }
-    finished.push(file)
-  }
-  await count()
-  yield* finished
-}
-
-/** The blocks of a file, with those that list its blocks. It ends with null if such a list cannot be read. */
-async function* idsOf(row: FileRow, reader: BlockReader): AsyncGenerator<BlockId | null> {
-  if (row.isIndexed) yield* unpackIds(row.blocks)
-  try {
-    yield* blocksOf(row, (id) => reader.get(id))
-  } catch (error) {
-    if (!(error instanceof FileSystemError)) throw error
-    yield null
   }
 }

@@ -4,9 +4,11 @@ import { type Audit, Auditor, NO_FINDINGS } from '../blocks/auditor.ts'
 import { BlockStore, nodeOf } from '../blocks/block-store.ts'
 import { Healer } from '../blocks/healer.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
+import { countReplicas } from '../blocks/replica-count.ts'
 import type { ScrubReport } from '../blocks/scrubber.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { whileMajority } from '../names/majority.ts'
+import type { Entry } from '../names/names.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 
 /** The storage nodes, and the files that lack replicas. */
@@ -77,6 +79,20 @@ export async function requireNames(system: ActorSystem, names: Keyspace<NameRow>
   if (witness === undefined) return
   const message = `the cluster lacks the names of the blocks on ${witness.node}, so a listing would be incomplete`
   throw new FileSystemError('UNAVAILABLE', message, 'Follow the manual for the fault files-lost.')
+}
+
+/** The names of the lost ones among some files. It asks the nodes, because the audit's paths are limited, and may be stored again by now. */
+export async function lostAmong(system: ActorSystem, entries: readonly Entry[]): Promise<ReadonlySet<string>> {
+  const lost = new Set<string>()
+  if (entries.every(({ blocks }) => blocks.length === 0)) return lost
+  const [audit] = await answersOf(
+    activeAuditors(system).map((auditor) => auditor.ask('latest', undefined, { timeoutMs: REPORT_MS })),
+  )
+  if (audit === undefined || audit.lost.count === 0) return lost
+  const files = entries.map((row) => ({ path: row.name, row }))
+  for await (const { path, replicas } of countReplicas(system, LivingStores.of(system), files))
+    if (replicas === 0) lost.add(path)
+  return lost
 }
 
 /** That of the first storage node, if there is one. */

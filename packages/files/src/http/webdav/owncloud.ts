@@ -43,9 +43,9 @@ export async function* verified(body: AsyncIterable<Uint8Array>, sha1: string): 
 const UNREADABLE = '0'.repeat(40)
 
 /** Adds the property `checksums` to a file. */
-export async function withChecksum(files: FileSystem, entry: Entry | Folder): Promise<Entry | Folder> {
+export async function withChecksum(files: FileSystem, entry: Entry | Folder, isLost = false): Promise<Entry | Folder> {
   if (!('sha256' in entry)) return entry
-  let { sha1 } = entry
+  let sha1 = isLost ? UNREADABLE : entry.sha1
   sha1 ??= await files.sha1Of(entry.name).catch((error: unknown) => {
     if (error instanceof FileSystemError) return UNREADABLE
     throw error

@@ -50,19 +50,22 @@ async function answerPropfind(exchange: Exchange): Promise<void> {
   checkConditions(request, entry)
   await checkIf(exchange)
   const hasChecksums = wantsChecksums(wanted)
-  const completed = async (one: Entry | Folder): Promise<Entry | Folder> =>
-    hasChecksums ? withChecksum(files, one) : one
+  const lostAmong = (some: readonly Entry[]): Promise<ReadonlySet<string>> => files.lostAmong(hasChecksums ? some : [])
+  const completed = async (one: Entry | Folder, lost: ReadonlySet<string>): Promise<Entry | Folder> =>
+    hasChecksums ? withChecksum(files, one, lost.has(one.name)) : one
+  const own = await completed(entry, await lostAmong('sha256' in entry ? [entry] : []))
   const present = await files.locks.all()
   response.writeHead(207, { 'Content-Type': XML_TYPE })
-  response.write(`${XML_START}<D:multistatus xmlns:D="DAV:">\n${describe(await completed(entry), wanted, present)}`)
+  response.write(`${XML_START}<D:multistatus xmlns:D="DAV:">\n${describe(own, wanted, present)}`)
   if (depth === 1 && !('sha256' in entry)) {
     const locksOn = locksIn(entry.name, present)
     let after: string | undefined
     do {
       const page = await files.list(entry.name, { after, limit: PAGE })
+      const lost = await lostAmong(page.files)
       const children = [...page.folders, ...page.files]
       for (let at = 0; at < children.length && !response.destroyed; at += BATCH) {
-        const batch = await Promise.all(children.slice(at, at + BATCH).map(completed))
+        const batch = await Promise.all(children.slice(at, at + BATCH).map((child) => completed(child, lost)))
         const xml = batch.map((child) => describe(child, wanted, locksOn(child.name))).join('')
         if (!response.destroyed && !response.write(xml)) await drained(response)
       }
