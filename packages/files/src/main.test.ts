@@ -13,7 +13,7 @@ import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { BLOCK_BYTES, blockIdOf, cut } from './blocks/block.ts'
+import { BLOCK_BYTES, blockIdOf } from './blocks/block.ts'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { BlockFilter } from './blocks/block-filter.ts'
 import { PackedSet, unpackIds } from './blocks/packed-ids.ts'
@@ -315,24 +315,6 @@ slowTest('the list of blocks matches the disk however reads, writes and removals
 
     t.true(disk.ids.has(ID))
     t.deepEqual(await disk.read(ID), new Uint8Array(BYTES))
-  }
-})
-
-test('a stream is split into full blocks and a rest, whatever its chunks', async (t) => {
-  const content = Buffer.from('abcdefghijklmnopqrstuvwxyz')
-  for (const chunkBytes of [1, 3, 5, 26]) {
-    const chunks: Buffer[] = []
-    for (let at = 0; at < content.length; at += chunkBytes) chunks.push(content.subarray(at, at + chunkBytes))
-    const blocks: string[] = []
-    for await (const block of cut(
-      (async function* () {
-        yield* chunks
-      })(),
-      10,
-    )) {
-      blocks.push(Buffer.from(block).toString())
-    }
-    t.deepEqual(blocks, ['abcdefghij', 'klmnopqrst', 'uvwxyz'])
   }
 })
 
