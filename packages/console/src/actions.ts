@@ -12,6 +12,7 @@ import {
   TroupeError,
 } from '@troupe/core'
 import { internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
+import { removalRefusal } from './cluster-view.ts'
 import { entityAt } from './entities.ts'
 import { partsOf } from './parts.ts'
 import { streamAction } from './responses.ts'
@@ -158,6 +159,8 @@ export class Actions {
       if (typeof type !== 'string') return refused(400, '"type" must be the name of a stored type.')
       return this.#onStore(path, response, (store) => store.deleteType(type, { timeoutMs }))
     }
+    const refusal = path === '/remove' ? await removalRefusal(this.#system, node) : null
+    if (refusal !== null) return refused(409, refusal)
     return this.#onStore(path, response, async (store) => {
       if (path === '/backup') return sendBackup(store, { timeoutMs, omit }, response)
       if (path === '/compact') return store.compact({ timeoutMs })

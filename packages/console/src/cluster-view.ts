@@ -32,9 +32,7 @@ export interface ClusterView extends Survey<NodeReport> {
  */
 export async function faultsOf(system: ActorSystem): Promise<readonly Fault[]> {
   const own = countOwnWork(system)
-  const survey = await surveyOf(system, system.extension(nodeAgent).health(OWN_PARTS_MS), (agent) =>
-    agent.ask('report', 'health', REPORT),
-  )
+  const survey = await healthSurveyOf(system)
   return judge(system, survey, await own)
 }
 
@@ -52,6 +50,23 @@ export async function clusterView(
   const reporters = [...reportersOf(survey)].map(([name, { uid }]) => [name, uid] as const)
   const release = releaseOf(survey)
   return { version: 1, ...survey, verdict, reporters, ...(release !== undefined && { release }) }
+}
+
+/** The reason why a running node must not be removed yet, or null. @param node its name, or its id in a keyspace */
+export async function removalRefusal(system: ActorSystem, node: string): Promise<string | null> {
+  const { nodes } = await healthSurveyOf(system)
+  const holders = nodes
+    .flatMap(({ parts }) => parts)
+    .flatMap(({ kind, status }) => (kind === 'keyspace' ? (status.nodes ?? []) : []))
+  const name = holders.find(({ id }) => id === node)?.name ?? node
+  const parts = nodes.filter((one) => one.name === name).flatMap(({ parts }) => parts)
+  return parts.flatMap(({ kind, status }) => (kind === 'faults' ? (status.removalRefusal ?? []) : []))[0] ?? null
+}
+
+function healthSurveyOf(system: ActorSystem): Promise<Survey> {
+  return surveyOf(system, system.extension(nodeAgent).health(OWN_PARTS_MS), (agent) =>
+    agent.ask('report', 'health', REPORT),
+  )
 }
 
 /** The highest release counts, because the other nodes have yet to learn of the raise. */

@@ -151,14 +151,22 @@ export function appearInConsole(system: ActorSystem): void {
  *
  * @param read is called for each status and each scrape, so it should return a stored result. While it fails, the status lists the
  * node as not ready
+ * @param options `refusesRemoval` returns the reason and the way out while the node has data outside its store, and otherwise null.
+ * `troupe remove` fails with that text
  */
 export function reportFaults(
   system: ActorSystem,
   name: string,
   read: () => readonly Fault[] | Promise<readonly Fault[]>,
+  options: { readonly refusesRemoval?: () => string | null } = {},
 ): void {
+  checkOptions('reportFaults', options, { refusesRemoval: is.function })
   appearInConsole(system)
-  system.extension(statusParts).add({ kind: 'faults', name, read: async () => ({ faults: await read() }) })
+  system.extension(statusParts).add({
+    kind: 'faults',
+    name,
+    read: async () => ({ faults: await read(), removalRefusal: options.refusesRemoval?.() ?? null }),
+  })
 }
 
 function isLoopback(host: string): boolean {

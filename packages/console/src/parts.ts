@@ -23,7 +23,7 @@ interface Views {
   readonly dropped: DroppedView
   readonly outbox: OutboxView
   readonly certificate: CertificateView
-  readonly faults: { readonly faults: readonly Fault[] }
+  readonly faults: { readonly faults: readonly Fault[]; readonly removalRefusal: string | null }
 }
 
 /** A part of a kind that the console can show. */

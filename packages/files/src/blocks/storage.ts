@@ -47,11 +47,18 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
   system.spawn(collector(common), as('collector'))
   const audits = system.spawn(auditor(common), as('auditor'))
-  reportFaults(system, 'files', async () => [
+  const faults = async (): Promise<readonly Fault[]> => [
     ...faultsIn(await audits.ask('latest')),
     ...auditFaults(await audits.ask('failure')),
     ...namesakeFaults(system),
-  ])
+  ]
+  reportFaults(system, 'files', faults, { refusesRemoval: () => removalRefusal(node, blocks) })
+}
+
+/** An empty node that is not drained may get a block at any moment. */
+function removalRefusal(node: string, { ids, label }: Blocks): string | null {
+  if (label.isDraining && ids.size === 0) return null
+  return `${node} stores blocks of files (${ids.size} now), which a removal does not move. Run "troupe files drain ${node}" first.`
 }
 
 /** For the other nodes, because no auditor runs without a storage node. */

@@ -38,8 +38,21 @@ async function hostsJoinAndDrain(t, database) {
     .map((port) => `ws://127.0.0.1:${port}`)
     .join()
   const place = database === undefined ? { SEEDS } : { FILES_DATABASE_URL: database }
+  const operated = { CONSOLE_PORT: String(await freePort()), ALLOW_ACTIONS: 'yes' }
+  const remove = (node) =>
+    fetch(`http://127.0.0.1:${operated.CONSOLE_PORT}/remove`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ node }),
+    })
   const start = (i) =>
-    startHost(t, { ...place, NAME: `h${i}`, PORT: String(ports[i]), DATA_FOLDER: join(folder, `h${i}`) })
+    startHost(t, {
+      ...place,
+      ...(i === 1 && operated),
+      NAME: `h${i}`,
+      PORT: String(ports[i]),
+      DATA_FOLDER: join(folder, `h${i}`),
+    })
   const hosts = await Promise.all([0, 1, 2].map(start))
   const command = async (...args) => {
     const out = new Captured()
@@ -59,7 +72,9 @@ async function hostsJoinAndDrain(t, database) {
   t.regex(await command('drain', 'h0'), /2 storage nodes cannot hold 3 copies/)
   const added = await start(3)
   await untilWhole(4)
+  t.regex((await (await remove('h0')).json()).error, /h0 stores blocks.*troupe files drain h0/)
   t.regex(await command('drain', 'h0'), /h0 is drained/)
+  t.deepEqual(await (await remove('h0')).json(), { node: 'h0' })
   t.is(await hosts[0].end('SIGTERM'), 0)
   await untilWhole(3)
 
