@@ -17,6 +17,9 @@ import {
   type Committed,
   type Database,
   type Engine,
+  type Heartbeat,
+  type KnownSpace,
+  type Leases,
   type Listed,
   type Restored,
   type RestoreStep,
@@ -34,7 +37,7 @@ import { inTransaction, MemoryOutbox } from './memory-outbox.ts'
  * - `outage`: queries fail without an effect
  * - `lost-answers`: queries take effect, and then fail
  * - `delay`: queries miss their deadline, and take effect later
- * - `slow`: queries take 200 ms, so that a burst fills the node's connections
+ * - `slow`: queries take 200 ms, so that a burst fills the node's connections, and renewals of leases contend for a lock
  */
 export type EngineFault = 'outage' | 'lost-answers' | 'delay' | 'slow'
 
@@ -148,26 +151,16 @@ export class MemoryEngine implements Engine {
       <A extends readonly unknown[], R>(run: (...values: A) => R) =>
       (...values: A): Promise<R> =>
         pool.use(() => this.#query(system, () => run(...values)))
+    const ifSlow = (): MemoryMembers | null => (this.#faultsOf(system).includes('slow') ? this.#tables.members : null)
     return {
-      members: query((renewal) => this.#tables.members.renew(renewal, this.#moment)),
+      members: query(
+        (renewal) => ifSlow()?.deferRenewal(renewal, this.#moment) ?? this.#tables.members.renew(renewal, this.#moment),
+      ),
       open: query((name, shards, partition) => this.#open(name, shards, partition)),
-      heartbeat: query((node, spaces, since = 0) => ({
-        ...this.#tables.members.heartbeat(node, since, this.#moment),
-        maxConnections: DEFAULT_MAX_CONNECTIONS,
-        spaces: spaces.flatMap(({ id, digest: known }) => {
-          const stored = this.#tables.shards.get(id)?.filter(({ owner }) => owner !== RETIRED) ?? []
-          const shards = stored.map(({ shard, owner, holder, fence, revision }) => ({
-            shard,
-            owner,
-            holder,
-            fence,
-            revision,
-          }))
-          // The holder changes only with the fence.
-          const digest = `[${shards.map(({ shard, owner, fence, revision }) => `${shard} ${owner} ${fence} ${revision}`)}]`
-          return digest === known ? [] : { id, digest, shards }
-        }),
-      })),
+      heartbeat: query(
+        (node, spaces, since = 0) =>
+          ifSlow()?.deferHeartbeat(node, this.#moment) ?? this.#heartbeat(node, spaces, since),
+      ),
       leave: query((uid) => this.#tables.members.changeNode(uid, () => ({ state: 'left' }), this.#moment)),
       drain: query((uid, space, isDraining) =>
         this.#tables.members.changeNode(
@@ -283,8 +276,32 @@ export class MemoryEngine implements Engine {
     }
   }
 
+  #heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since: number): Leases {
+    return {
+      ...this.#tables.members.heartbeat(node, since, this.#moment),
+      maxConnections: DEFAULT_MAX_CONNECTIONS,
+      spaces: spaces.flatMap(({ id, digest: known }) => {
+        const stored = this.#tables.shards.get(id)?.filter(({ owner }) => owner !== RETIRED) ?? []
+        const shards = stored.map(({ shard, owner, holder, fence, revision }) => ({
+          shard,
+          owner,
+          holder,
+          fence,
+          revision,
+        }))
+        // The holder changes only with the fence.
+        const digest = `[${shards.map(({ shard, owner, fence, revision }) => `${shard} ${owner} ${fence} ${revision}`)}]`
+        return digest === known ? [] : { id, digest, shards }
+      }),
+    }
+  }
+
+  #faultsOf({ name }: ActorSystem): readonly EngineFault[] {
+    return [...this.#faults].filter(({ node = name }) => node === name).map(({ fault }) => fault)
+  }
+
   #query<T>(system: ActorSystem, run: () => T): Promise<T> {
-    const faults = [...this.#faults].filter(({ node = system.name }) => node === system.name).map(({ fault }) => fault)
+    const faults = this.#faultsOf(system)
     const fault = faults.find((one) => one !== 'slow')
     const latencyMs = faults.includes('slow') ? SLOW_LATENCY_MS : LATENCY_MS
     return new Promise((resolve, reject) => {

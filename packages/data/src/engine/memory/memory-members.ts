@@ -1,9 +1,11 @@
-import type { MemberChanges, Renewal } from '@troupe/core/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { AWAITED_MS, type Heartbeat, type Leases, type NodeLease } from '../engine.ts'
 
 /** A lease that has ended this recently is still reported as the next expiry. */
 const RECENT_MS = 100
+/** A slow database holds the lock of changes for this time after each one. */
+const LOCKED_US = 50_000
 
 /** Rows in the order of their versions, so that a read of the changes takes time only for those. */
 class VersionedRows<T> {
@@ -91,6 +93,21 @@ export class MemoryMembers {
     copy.release = this.release
     copy.#behind = new Map(this.#behind)
     return copy
+  }
+
+  /** Renews only the lease of a member. @returns null if a slow database would apply the whole renewal */
+  deferRenewal({ uid, state, serial, leaseMs }: Renewal, moment: Moment): Deferred | null {
+    if (!this.#isLocked(moment) || state === 'down' || serial <= (this.#serials.get(uid) ?? 0)) return null
+    return extend(this.#memberLeases, uid, moment.nowMs + leaseMs)
+  }
+
+  /** Renews only the lease of a node. @returns null if a slow database would apply the whole heartbeat */
+  deferHeartbeat({ uid, leaseMs }: Heartbeat, moment: Moment): Deferred | null {
+    return this.#isLocked(moment) ? extend(this.#nodeLeases, uid, moment.nowMs + leaseMs) : null
+  }
+
+  #isLocked({ nowUs }: Moment): boolean {
+    return Math.abs(nowUs - this.#version) < LOCKED_US
   }
 
   renew(renewal: Renewal, moment: Moment): MemberChanges {
@@ -188,4 +205,10 @@ export class MemoryMembers {
     this.#versions.add(this.#version)
     return this.#version
   }
+}
+
+function extend(leases: Expiries, uid: string, untilMs: number): Deferred {
+  if (!leases.has(uid)) return 'no-lease'
+  leases.renew(uid, untilMs)
+  return 'lease-only'
 }
