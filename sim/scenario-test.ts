@@ -11,7 +11,8 @@ const WITH_STORE =
 
 /** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {
-  if (!isSlow) return 1
+  // A run of `files` simulates several minutes.
+  if (!isSlow || name === 'files') return 1
   return WITH_STORE.test(name) ? 20 : 3
 }
 

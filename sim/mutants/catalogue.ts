@@ -12,6 +12,7 @@ import { delivery } from '../scenarios/delivery.ts'
 import { discovery } from '../scenarios/discovery.ts'
 import { distributedCaches } from '../scenarios/distributed-caches.ts'
 import { endings } from '../scenarios/endings.ts'
+import { files } from '../scenarios/files.ts'
 import { hostileFrames } from '../scenarios/hostile-frames.ts'
 import { keyspaceMemory } from '../scenarios/keyspace-memory.ts'
 import { mailboxes } from '../scenarios/mailboxes.ts'
@@ -365,6 +366,32 @@ export const catalogue: readonly Mutant[] = [
     'clocks-are-not-compared',
     operatorMistakes,
     faultyHandlers(({ $clocks }, ctx) => ($clocks === undefined ? {} : { $clocks: () => $clocks([ctx.self]) })),
+  ),
+  // Files: a write is acknowledged when three nodes have its blocks.
+  mutant(
+    'block-is-not-stored',
+    files,
+    faultyHandlers(({ put, inventory }, ctx) =>
+      inventory === undefined ? {} : { put: (block) => ctx.random.below(3) === 0 || put!(block) },
+    ),
+  ),
+  // Files: the collector deletes only unused blocks.
+  mutant(
+    'needed-blocks-are-collected',
+    files,
+    faultyHandlers(({ discard, inventory }) =>
+      inventory === undefined
+        ? {}
+        : { discard: (request) => discard!({ ...(request as object), needed: { bits: new Uint8Array(1), turn: 0 } }) },
+    ),
+  ),
+  // Files: the status names each lost file.
+  mutant(
+    'audit-sees-no-loss',
+    files,
+    faultyHandlers(({ has, inventory }) =>
+      inventory === undefined ? {} : { has: (ids) => (has!(ids) as Uint8Array).fill(1) },
+    ),
   ),
   // Paxos: an acceptor remembers its promises after a crash.
   {

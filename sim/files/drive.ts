@@ -1,0 +1,58 @@
+import type { SimulatedNode } from '@troupe/testkit'
+import type { BlockId } from '../../packages/files/src/blocks/block.ts'
+import { MemoryBlocks } from '../../packages/files/src/blocks/blocks.ts'
+
+export type Harm = 'corrupt' | 'missing'
+
+const MAX_WRITE_MS = 40
+
+/** The blocks of a machine, which outlast its processes. As on a real disk, a harmed replica counts as intact until it is read or listed. */
+export class Drive extends MemoryBlocks {
+  override readonly setAside = new Set<BlockId>()
+  readonly harmed = new Map<BlockId, Harm>()
+  isFull = false
+  readonly #node: () => SimulatedNode
+
+  /** @param node the latest process of the machine */
+  constructor(node: () => SimulatedNode) {
+    super({ now: () => node().runtime.clock.now(), wall: () => node().runtime.clock.wall() })
+    this.#node = node
+  }
+
+  isIntact(id: BlockId): boolean {
+    return this.ids.has(id) && !this.harmed.has(id)
+  }
+
+  override async write(id: BlockId, bytes: Uint8Array): Promise<boolean> {
+    const { runtime, random } = this.#node()
+    // A crash meanwhile loses the write.
+    await new Promise<void>((resolve) => runtime.scheduler.after(random.below(MAX_WRITE_MS), resolve))
+    if (this.isFull) throw Object.assign(new Error('the drive is full'), { code: 'ENOSPC' })
+    this.harmed.delete(id)
+    this.setAside.delete(id)
+    return super.write(id, bytes)
+  }
+
+  override read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined> {
+    this.#notice(id)
+    return super.read(id, isUse)
+  }
+
+  override discard(id: BlockId, beforeMs: number): Promise<boolean> {
+    this.setAside.delete(id)
+    return super.discard(id, beforeMs)
+  }
+
+  override async relist(shelf?: number): Promise<void> {
+    for (const [id, harm] of this.harmed)
+      if (harm === 'missing' && Number.parseInt(id.slice(0, 2), 16) === shelf) this.#notice(id)
+  }
+
+  #notice(id: BlockId): void {
+    const harm = this.harmed.get(id)
+    if (harm === undefined || !this.ids.has(id)) return
+    void this.remove(id)
+    if (harm === 'corrupt') this.setAside.add(id)
+    this.onLoss(id, harm)
+  }
+}
