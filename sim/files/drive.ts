@@ -1,6 +1,6 @@
 import type { SimulatedNode } from '@troupe/testkit'
 import type { BlockId } from '../../packages/files/src/blocks/block.ts'
-import { MemoryBlocks } from '../../packages/files/src/blocks/blocks.ts'
+import { type Age, MemoryBlocks } from '../../packages/files/src/blocks/blocks.ts'
 
 export type Harm = 'corrupt' | 'missing'
 
@@ -23,14 +23,14 @@ export class Drive extends MemoryBlocks {
     return this.ids.has(id) && !this.harmed.has(id)
   }
 
-  override async write(id: BlockId, bytes: Uint8Array): Promise<boolean> {
+  override async write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean> {
     const { runtime, random } = this.#node()
     // A crash meanwhile loses the write.
     await new Promise<void>((resolve) => runtime.scheduler.after(random.below(MAX_WRITE_MS), resolve))
     if (this.isFull) throw Object.assign(new Error('the drive is full'), { code: 'ENOSPC' })
     this.harmed.delete(id)
     this.setAside.delete(id)
-    return super.write(id, bytes)
+    return super.write(id, bytes, age)
   }
 
   override read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined> {

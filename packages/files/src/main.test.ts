@@ -337,6 +337,16 @@ test('an unused block is deleted in two steps, unless somebody stores or reads i
   t.deepEqual([disk.ids.size, await disk.read(ID)], [0, undefined])
 })
 
+test('a rebuilt replica of an unused block is deleted in the same step as its source', async (t) => {
+  const [source, rebuilt, uploaded] = await Promise.all([1, 2, 3].map(async () => BlockDisk.open(await scratch(t))))
+  await source.write(ID, BYTES, { idleMs: 100_000, isMarked: true })
+  await uploaded.write(ID, BYTES)
+  for (const disk of [rebuilt, uploaded]) await disk.write(ID, BYTES, await source.ageOf(ID))
+
+  const areLeft = await Promise.all([source, rebuilt, uploaded].map((disk) => disk.discard(ID, Date.now() - 60_000)))
+  t.deepEqual(areLeft, [false, false, true])
+})
+
 slowTest('a filter of blocks has all that were added, and one in a hundred others', (t) => {
   const ids = Array.from({ length: 20_000 }, (_, i) => blockIdOf(Buffer.from(String(i))))
   for (let turn = 0; turn < 8; turn++) {

@@ -13,6 +13,16 @@ export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }
 
 export type Loss = 'corrupt' | 'missing' | 'inaccessible'
 
+/**
+ * The progress of a replica towards its `discard`. A rebuilt replica inherits it. Otherwise the nodes would take turns at deleting an
+ * unused block and copying it back.
+ */
+export interface Age {
+  /** The time since its last write or mark. */
+  readonly idleMs: number
+  readonly isMarked: boolean
+}
+
 /** The replicas of one node, on shelves by the first byte of their ids. */
 export interface Blocks {
   /** The replicas that count as intact. */
@@ -23,8 +33,15 @@ export interface Blocks {
   /** Called when a replica turns out to be unusable. */
   onLoss: (id: BlockId, how: Loss) => void
   relabel(change: Partial<Label>): Promise<void>
-  /** Resolves when the block is durable. @returns false if an intact replica was there already */
-  write(id: BlockId, bytes: Uint8Array): Promise<boolean>
+  /**
+   * Resolves when the block is durable.
+   *
+   * @param age applies only to a new replica
+   * @returns false if an intact replica was there already
+   */
+  write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean>
+  /** @returns undefined without a replica */
+  ageOf(id: BlockId): Promise<Age | undefined>
   /** @param isUse whether a user reads it, which delays its `discard` @returns undefined without an intact replica */
   read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined>
   remove(id: BlockId): Promise<void>
@@ -51,11 +68,17 @@ export class MemoryBlocks implements Blocks {
     this.label = { ...this.label, ...change }
   }
 
-  async write(id: BlockId, bytes: Uint8Array): Promise<boolean> {
+  async write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean> {
     const isNew = !this.#blocks.has(id)
-    this.#blocks.set(id, { bytes, usedMs: this.#clock.wall(), isMarked: false })
+    const { idleMs, isMarked } = isNew && age !== undefined ? age : { idleMs: 0, isMarked: false }
+    this.#blocks.set(id, { bytes, usedMs: this.#clock.wall() - idleMs, isMarked })
     this.ids.add(id)
     return isNew
+  }
+
+  async ageOf(id: BlockId): Promise<Age | undefined> {
+    const block = this.#blocks.get(id)
+    return block && { idleMs: this.#clock.wall() - block.usedMs, isMarked: block.isMarked }
   }
 
   async read(id: BlockId, isUse: boolean = true): Promise<Uint8Array | undefined> {
