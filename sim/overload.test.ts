@@ -152,6 +152,17 @@ for (const [target, how, factor, hasEngine] of [
     },
   )
 
+test.serial('a lasting backlog that fits its deadlines also serves two asks to one entity (law 20)', async (t) => {
+  const scene = await start()
+  const refOf = await keyed(scene, scene.handlerOf('blocks'), (index) => (index % 10 === 1 ? index - 1 : index))
+  let index = 0
+  const call = async () => {
+    while (++index < 200) await refOf(index).ask('work', { index })
+  }
+  const inFlight = (0.7 * TIMEOUT_MS) / COST_MS
+  await t.notThrowsAsync(scene.world.during(Promise.all(Array.from({ length: inFlight }, call))))
+})
+
 for (const target of ['a local actor', 'a balancer of nodes', 'a hot entity']) {
   test.serial(`${target} serves a burst that fits its deadlines, also behind slower asks (law 20)`, async (t) => {
     const scene = await start()

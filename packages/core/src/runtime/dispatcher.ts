@@ -167,6 +167,12 @@ export class Dispatcher {
     if (this.#awake === false) this.#wake()
   }
 
+  /** Posts the turn of a cell that keeps its `queued` messages itself, and has none in the ring. */
+  postVisit(cell: Runnable, visit: unknown, queued: number): void {
+    const isRepeated = this.hasLanes === true && this.lanes.of(cell.kind)?.repeat(cell, visit, queued) === true
+    if (!isRepeated) this.post(cell, visit, undefined)
+  }
+
   /** Posts a step of the cell's lifecycle. It runs as soon as the present message has been handled. */
   signal(cell: Runnable, signal: unknown): void {
     this.#signals.push(cell)
@@ -434,7 +440,7 @@ export class Dispatcher {
     lane.isSkipping = false
     admission.serving(this.lastLookMs, size)
     admission.took(1)
-    const cell = entries.shift() as Runnable
+    const cell = lane.takeActor() as Runnable
     this.running = cell
     cell.receive(entries.shift(), entries.shift())
   }

@@ -17,6 +17,13 @@ export class Ring<T> {
     this.#items[(this.#head + this.#length++) & (this.#items.length - 1)] = item
   }
 
+  unshift(item: T): void {
+    if (this.#length === this.#items.length) this.#grow()
+    this.#head = (this.#head - 1) & (this.#items.length - 1)
+    this.#items[this.#head] = item
+    this.#length++
+  }
+
   /** Removes the first item. @returns undefined if there is none */
   shift(): T | undefined {
     if (this.#length === 0) return undefined

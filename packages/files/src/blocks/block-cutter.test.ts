@@ -11,7 +11,10 @@ async function simulated() {
   const world = new World({ seed: 1 })
   let files = null
   world.add('a', async (node) => {
-    files = await fileSystem(await node.createSystem({ membership: { minMembers: 1 } }), { inMemory: true, minCopies: 1 })
+    files = await fileSystem(await node.createSystem({ membership: { minMembers: 1 } }), {
+      inMemory: true,
+      minCopies: 1,
+    })
   })
   await world.start()
   await world.advance(2_000)

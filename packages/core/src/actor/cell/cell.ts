@@ -411,7 +411,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     while (waiting.highWater > HIGH_WATER && queued < waiting.highWater / 8) waiting.highWater /= 2
     if (queued > 0) {
       waiting.visitPosted = true
-      this.dispatcher.post(this, VISIT, undefined)
+      this.dispatcher.postVisit(this, VISIT, queued)
       if (this.actor.isUrgent === true) this.dispatcher.urgent.add(this)
       return
     }
