@@ -169,8 +169,10 @@ export class Dispatcher {
 
   /** Posts the turn of a cell that keeps its `queued` messages itself, and has none in the ring. */
   postVisit(cell: Runnable, visit: unknown, queued: number): void {
-    const isRepeated = this.hasLanes === true && this.lanes.of(cell.kind)?.repeat(cell, visit, queued) === true
-    if (!isRepeated) this.post(cell, visit, undefined)
+    const lane = this.hasLanes === true ? this.lanes.of(cell.kind) : undefined
+    // The current message is not counted yet.
+    if (lane?.mayRepeat(cell, this.handled + 1 + queued, this.lastLookMs) !== true) this.post(cell, visit, undefined)
+    else for (const item of [undefined, visit, cell]) lane.entries.unshift(item)
   }
 
   /** Posts a step of the cell's lifecycle. It runs as soon as the present message has been handled. */
@@ -440,7 +442,7 @@ export class Dispatcher {
     lane.isSkipping = false
     admission.serving(this.lastLookMs, size)
     admission.took(1)
-    const cell = lane.takeActor() as Runnable
+    const cell = lane.takeActor(this.handled) as Runnable
     this.running = cell
     cell.receive(entries.shift(), entries.shift())
   }

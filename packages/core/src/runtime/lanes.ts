@@ -15,9 +15,9 @@ const LIGHT_TURNS = 3
 export const CROWD = 512
 /** The messages of a crowd are too fast to hold up anything below this time each, in ms. */
 const CROWD_MESSAGE_MS = 1 / 64
-/** In a lane of this length, an actor may take up to `EXTRA_TURNS` more turns in a row, if they empty its mailbox. */
+/** In a lane of this length, an actor may handle up to `MAX_IN_A_ROW` costly messages in a row, if that empties its mailbox. */
 const LONG_LANE = 16
-const EXTRA_TURNS = 2
+const MAX_IN_A_ROW = 3
 /** So many tasks of a kind may start in one slice, outside of a lane, once their promise reactions have proved cheap. */
 const MAX_BURST = 64
 /** Promise reactions are timed through chains of this length. */
@@ -42,9 +42,9 @@ export class Lane {
   /** After a turn, other work may have the thread for as long. One slice for each long handler would starve it. */
   yieldsUntilMs: number = Number.NEGATIVE_INFINITY
   #lightTurns = 0
-  /** The actor of the latest entry, and its extra turns so far. */
+  /** The actor of the latest entry, and the node's count of messages before its turns in a row. */
   #latest: unknown = null
-  #extraTurns = 0
+  #handledBefore = 0
 
   constructor(kind: string) {
     this.kind = kind
@@ -55,25 +55,23 @@ export class Lane {
     return this.entries.size / 3
   }
 
-  /** Takes the first item of the next entry. */
-  takeActor(): unknown {
+  /** Takes the first item of the next entry. @param handled the node's count of messages */
+  takeActor(handled: number): unknown {
     const actor = this.entries.shift()
-    if (actor !== this.#latest) this.#extraTurns = 0
+    if (actor !== this.#latest) this.#handledBefore = handled
     this.#latest = actor
     return actor
   }
 
   /**
-   * Gives the latest actor the next turn too. Otherwise the second of two asks to one actor would pass through the lane twice, and
-   * miss a deadline that the whole backlog fits in.
+   * Whether an actor gets the next turn too. Otherwise the second of two asks to it would pass through the lane twice, and miss a
+   * deadline that the whole backlog fits in. In an overload, admitted asks rely on their places.
    *
-   * @returns false if the actor has to wait behind the others
+   * @param handled the node's count of messages once the actor's mailbox is empty
    */
-  repeat(actor: unknown, visit: unknown, queued: number): boolean {
-    if (actor !== this.#latest || this.size < LONG_LANE || this.#extraTurns + queued > EXTRA_TURNS) return false
-    this.#extraTurns++
-    for (const item of [undefined, visit, actor]) this.entries.unshift(item)
-    return true
+  mayRepeat(actor: unknown, handled: number, nowMs: number): boolean {
+    if (actor !== this.#latest || this.size < LONG_LANE) return false
+    return handled - this.#handledBefore <= MAX_IN_A_ROW && !this.admission.isOverloaded(nowMs)
   }
 
   /** An empty lane gets its turns only to be closed. */
