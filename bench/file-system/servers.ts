@@ -76,11 +76,16 @@ export async function startSeaweed(folder: string): Promise<Server> {
 
 async function untilReady(children: readonly ChildProcess[], isReady: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + START_MS
-  while (!(await isReady().catch(() => false))) {
+  let cause: unknown
+  const failed = (error: unknown): false => {
+    cause = error
+    return false
+  }
+  while (!(await isReady().catch(failed))) {
     const ended = children.find(({ exitCode }) => exitCode !== null)
     if (ended !== undefined || performance.now() > deadlineMs) {
       await killAll(children)
-      throw new Error(`${(ended ?? children[0]!).spawnargs.join(' ')} has not started`)
+      throw new Error(`${(ended ?? children[0]!).spawnargs.join(' ')} has not started`, { cause })
     }
     await sleep(200)
   }

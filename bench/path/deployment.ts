@@ -1,11 +1,14 @@
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { freePort } from '@troupe/test-tools/free-port'
 import type { Bundle } from '../bundle.ts'
 import { answerOf, start } from '../replication/processes.ts'
-import { FOLDER } from '../workflows/peers.ts'
 import type { Command, Load, Program } from './process-main.ts'
+
+/** Moleculer is installed apart from the peers of `workflows`, because npm refuses it beside their version of ioredis. */
+export const FOLDER: string = fileURLToPath(new URL('../dist/path-peers', import.meta.url))
 
 /** Until then, the optimizing compiler takes a quarter of the CPU time. */
 const WARM_UP = { requests: 20_000, cpuUs: 10e6 }

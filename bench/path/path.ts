@@ -12,7 +12,7 @@ import {
 import { bundle, COMMIT } from '../bundle.ts'
 import { install } from '../workflows/peers.ts'
 import { ROLES } from './contestant.ts'
-import { Deployment, type Sample } from './deployment.ts'
+import { Deployment, FOLDER, type Sample } from './deployment.ts'
 import type { Load, Program } from './process-main.ts'
 
 const PEERS = ['moleculer', 'grpc'] as const
@@ -52,7 +52,7 @@ export const path: Bench = {
   extra: { only: listOf(Object.keys(LOADS)), peers: listOf([...PEERS, 'none']), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
     const peers = chosen(PEERS, options.extra.peers)
-    const problem = peers.includes('moleculer') ? install(MOLECULER) : null
+    const problem = peers.includes('moleculer') ? install(MOLECULER, FOLDER) : null
     if (problem !== null) throw new Error(`Moleculer ${problem}; leave it out with --peers=grpc`)
     const samples = {}
     await deployed('troupe', peers, ROLES, options, async (columns) => {

@@ -27,7 +27,7 @@ const PACKAGES: Readonly<Record<PeerName, Readonly<Record<string, string>>>> = {
   graphile: { 'graphile-worker': '0.17.3' },
 }
 /** Git ignores this folder. */
-export const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))
+const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))
 const START_MS = 60_000
 
 /** Installs a peer if necessary, and starts its server. @returns the reason if it cannot run here */
@@ -35,7 +35,7 @@ export async function startPeer(name: PeerName, dataFolder: string): Promise<Pee
   const hasRedis = (): boolean => spawnSync('redis-server', ['--version']).status === 0
   const noRedis = name === 'bullmq' && !hasRedis() ? 'needs redis-server on the path' : null
   const missing = name === 'dbos' || name === 'graphile' ? noPostgres : noRedis
-  const problem = missing ?? install(PACKAGES[name])
+  const problem = missing ?? install(PACKAGES[name], FOLDER)
   if (problem !== null) return problem
   mkdirSync(dataFolder, { recursive: true })
   const [urls, stop] = await { dbos: postgres, restate, bullmq: redis, graphile: postgres }[name](dataFolder)
@@ -43,16 +43,16 @@ export async function startPeer(name: PeerName, dataFolder: string): Promise<Pee
 }
 
 /** @returns null if the packages are installed */
-export function install(versions: Readonly<Record<string, string>>): string | null {
+export function install(versions: Readonly<Record<string, string>>, folder: string): string | null {
   const wanted = Object.entries(versions).flatMap(([name, version]) => {
-    const file = join(FOLDER, 'node_modules', name, 'package.json')
+    const file = join(folder, 'node_modules', name, 'package.json')
     return existsSync(file) && JSON.parse(readFileSync(file, 'utf8')).version === version ? [] : `${name}@${version}`
   })
   if (wanted.length === 0) return null
-  console.error(`installing ${wanted.join(' ')} in ${FOLDER}`)
-  mkdirSync(FOLDER, { recursive: true })
-  if (!existsSync(join(FOLDER, 'package.json'))) writeFileSync(join(FOLDER, 'package.json'), '{"private":true}')
-  const flags = ['--prefix', FOLDER, '--ignore-scripts', '--no-audit', '--no-fund', '--save-exact']
+  console.error(`installing ${wanted.join(' ')} in ${folder}`)
+  mkdirSync(folder, { recursive: true })
+  if (!existsSync(join(folder, 'package.json'))) writeFileSync(join(folder, 'package.json'), '{"private":true}')
+  const flags = ['--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--save-exact']
   const { status } = spawnSync('npm', ['install', ...flags, ...wanted], { stdio: ['ignore', 'ignore', 'inherit'] })
   return status === 0 ? null : 'could not be installed'
 }
