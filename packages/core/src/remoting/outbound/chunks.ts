@@ -144,7 +144,7 @@ class Partial {
 
   constructor(totalBytes: number) {
     this.totalBytes = totalBytes
-    this.#bytes = new Block(Math.min(FIRST_BYTES, totalBytes)).bytes
+    this.#bytes = this.#bufferFor(0)
   }
 
   /** Size of its buffer: more than has arrived, and at most four times as much. */
@@ -156,12 +156,19 @@ class Partial {
   add({ bytes, start, end }: Encoded): void {
     const length = this.length + end - start
     if (length > this.#bytes.length) {
-      const grown = new Block(Math.min(this.totalBytes, Math.max(length, GROWTH * this.#bytes.length))).bytes
+      const grown = this.#bufferFor(length)
       grown.set(this.#bytes.subarray(0, this.length))
       this.#bytes = grown
     }
     this.#bytes.set(bytes.subarray(start, end), this.length)
     this.length = length
+  }
+
+  /** The sizes count down from the total. Otherwise 1 MiB with a small header would be copied once more, for its last bytes. */
+  #bufferFor(length: number): Uint8Array {
+    let size = this.totalBytes
+    while (size > Math.max(FIRST_BYTES, GROWTH * length)) size = Math.ceil(size / GROWTH)
+    return new Block(size).bytes
   }
 
   get whole(): Encoded {

@@ -478,6 +478,19 @@ function started(): { reassembly: Reassembly; stuck: string[]; time: ReturnType<
   return { reassembly: new Reassembly(timers, (why) => stuck.push(why)), stuck, time }
 }
 
+test('the buffers of a payload grow with what has arrived, and add up to a third more than its size', (t) => {
+  for (const totalBytes of [200_000, MIB / 4 + 2_000, MIB + 2_000, 3_000_000, 16 * MIB]) {
+    const { reassembly } = started()
+    const arrivedAtSize = new Map()
+    for (let at = 0; at + 1_000 < totalBytes; at += 1_000) {
+      reassembly.whole(piece(0, totalBytes, at, 1_000))
+      if (!arrivedAtSize.has(reassembly.heldBytes)) arrivedAtSize.set(reassembly.heldBytes, at + 1_000)
+    }
+    for (const [size, arrived] of arrivedAtSize) t.true(size <= Math.max(MIB / 4, 4 * arrived))
+    t.true([...arrivedAtSize.keys()].reduce((sum, size) => sum + size) <= 1.34 * totalBytes, `${totalBytes} bytes`)
+  }
+})
+
 function piece(stream: number, total: number, offset: number, length: number): Envelope {
   return [Kind.chunk, stream, total, offset, { bytes: new Uint8Array(length), start: 0, end: length }]
 }
