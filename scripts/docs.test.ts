@@ -415,20 +415,30 @@ function startsOf(t: ExecutionContext, page: string, edited: (code: string) => s
   }
 }
 
+/** The page tells its reader to wait for the third replica before a kill. */
+const PRINT_REPLICATED = `setInterval(async () => {
+  const { isReady, nodes, missing, moving } = await store(system).status()
+  if (isReady && nodes.length === 3 && missing + moving === 0) console.log('replicated')
+}, 1_000)`
+
 slowTest(
   'the count of docs/getting-started.md survives kill -9 of its node, and of all nodes [real time]',
   async (t) => {
     t.timeout(170_000)
     const ports = await Promise.all([1, 2, 3].map(freePort))
     const folder = dataFolder(t)
-    const start = startsOf(t, 'docs/getting-started.md', (code) =>
-      withDataIn(folder, code).replace('7001, 7002, 7003', ports.join(', ')),
+    const start = startsOf(
+      t,
+      'docs/getting-started.md',
+      (code) => withDataIn(folder, code).replace('7001, 7002, 7003', ports.join(', ')) + PRINT_REPLICATED,
     )
+    let isReplicated = false
     const counts: number[] = []
     const run = (port: number) => {
       const child = start(port)
       const node = { child, ended: once(child, 'close'), countedBy: 0 }
       createInterface(child.stdout!).on('line', (line) => {
+        isReplicated ||= line === 'replicated'
         const [, count, by] = /^(\d+), counted by node (\d+),/.exec(line) ?? []
         if (count === undefined) return
         counts.push(Number(count))
@@ -444,7 +454,7 @@ slowTest(
     }
 
     let nodes = ports.map(run)
-    await until(() => nodes.every(({ countedBy }) => countedBy !== 0) && counts.length >= 9)
+    await until(() => nodes.every(({ countedBy }) => countedBy !== 0) && counts.length >= 9 && isReplicated)
     const first = nodes[0]!.countedBy
     const [killed] = nodes.splice(ports.indexOf(first), 1)
     killed!.child.kill('SIGKILL')

@@ -315,9 +315,7 @@ test('watch gives the present rows, then each change once [real time]', async (t
 })
 
 test('a batch needs keys of one shard [real time]', async (t) => {
-  const system = await createSystem({ name: 'alone', log: false })
-  t.teardown(() => system.stop())
-  const rows = keyspace<number>(system, 'rows')
+  const rows = await alone<number>(t)
   const changes = Array.from({ length: 20 }, (_, i) => ({ key: `k${i}`, value: i }))
   t.is((await t.throwsAsync(rows.batch(changes), { instanceOf: KeyspaceLimitError }))?.reason, 'shards')
   t.is((await t.throwsAsync(rows.batch([]), { instanceOf: KeyspaceLimitError }))?.reason, 'batch')

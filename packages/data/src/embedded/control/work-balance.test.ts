@@ -120,7 +120,8 @@ test('a type whose handlers compute between two awaits uses every node (P1)', as
   for (const name of world.nodes.keys()) t.true(answers.slice(-200).filter((node) => node === name).length >= 60)
 })
 
-test('a move that waits for a long job does not keep another node from sharing its work (P1)', async (t) => {
+/** Node a is always busy, and its move to b never ends. @returns the targets of the open moves in each second */
+async function movesWhenCIsBusyFrom(fromMs) {
   const nodes = ['a', 'b', 'c', 'd']
   const groups = ['ab', 'ab', 'cd', 'cd'].map((names) => [...names].map((node) => ({ node, id: node })))
   const shards = groups.map((copies, i) => ({ number: i + 1, copies }))
@@ -131,18 +132,27 @@ test('a move that waits for a long job does not keep another node from sharing i
   const leaders = { targets: () => nodes, isDraining: true, move: (_, moves) => requested.push(moves) }
   const balance = new WorkBalance({ clock: { now: () => atMs } }, leaders)
   const usageOf = (node) => {
-    const busyMs = { a: atMs, c: Math.max(0, atMs - 6_000) }[node] ?? 0
+    const busyMs = { a: atMs, c: Math.max(0, atMs - fromMs) }[node] ?? 0
     const work = loads
       .filter(({ leader }) => leader === node)
       .map(({ shard }) => ({ shard, fence: 1, busyMs: busyMs / 2, calls: busyMs / 2 / COST_MS, cuts: [] }))
     return [node, { atMs, busyMs, work }]
   }
-  for (; atMs < 20_000; atMs += 1_000) {
+  for (; atMs < fromMs + 60_000; atMs += 1_000) {
     balance.observe(new Map(nodes.map(usageOf)))
     await balance.step(null, map, loads, async () => true)
   }
-  const targetsAt = (second) => requested[second].map(({ copy }) => copy)
-  t.deepEqual([targetsAt(5), targetsAt(19)], [['b'], ['b', 'd']])
+  return requested.map((moves) => moves.map(({ copy }) => copy))
+}
+
+test('a move that waits for a long job does not keep another node from sharing its work (P1)', async (t) => {
+  const targets = await movesWhenCIsBusyFrom(6_000)
+  t.deepEqual([targets[5], targets[19]], [['b'], ['b', 'd']])
+})
+
+test('a round takes no further moves after two minutes', async (t) => {
+  t.deepEqual((await movesWhenCIsBusyFrom(80_000)).at(-1), ['b', 'd'])
+  t.deepEqual((await movesWhenCIsBusyFrom(125_000)).at(-1), ['b'])
 })
 
 test('several busy types share the nodes (P1)', async (t) => {
