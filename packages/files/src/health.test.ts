@@ -13,6 +13,7 @@ import { Scrubber } from './blocks/scrubber.ts'
 import { startStorage } from './blocks/storage.ts'
 import { cli } from './cli.ts'
 import { FileSystem } from './file-system.ts'
+import { startGateway } from './http/gateway.ts'
 import { joinStoredNames } from './names/rows.ts'
 import { Captured, read, scratch, testCluster, until } from './nodes/test-cluster.ts'
 
@@ -106,6 +107,11 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
   t.like(await files.status(), { isWhole: false, foreign: ['alone'] })
   t.regex((await fileFaults(system))[0].cause, /other names/)
   await t.throwsAsync(files.list(''), { code: 'UNAVAILABLE' })
+  const gateway = await startGateway(files, { port: 0 })
+  t.teardown(() => gateway.close(0))
+  const listing = await fetch(gateway.url, { method: 'PROPFIND', headers: { Depth: '1' } })
+  t.is(listing.status, 503)
+  t.regex(await listing.text(), /lacks the names/)
 })
 
 test('a replica that cannot be opened counts as lost, until it can again', async (t) => {

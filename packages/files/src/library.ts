@@ -1,4 +1,4 @@
-import { Readable } from 'node:stream'
+import { addAbortSignal, Readable } from 'node:stream'
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { FileSystem } from './file-system.ts'
 import { FileSystemError } from './file-system-error.ts'
@@ -72,7 +72,14 @@ export function filesOf(files: FileSystem): Files {
       checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean })
       const name = fileNameOf(path)
       const { type = mediaTypeOf(name), overwrite = true } = options
-      return infoOf(await files.put(name, chunksOf(content), type, { only: (now) => overwrite || now === undefined }))
+      const failure = new AbortController()
+      try {
+        const chunks = chunksOf(content, failure.signal)
+        return infoOf(await files.put(name, chunks, type, { only: (now) => overwrite || now === undefined }))
+      } catch (error) {
+        failure.abort(error)
+        throw error
+      }
     },
     async *read(path, options = {}) {
       checkOptions('files.read', options, { start: is.integer(0), end: is.integer(0), sha256: is.string })
@@ -141,13 +148,13 @@ function isMediaType(value: unknown): string | null {
 /** A stream yields nothing the second time, so a retry would store an empty file. */
 const usedStreams = new WeakSet<object>()
 
-async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
+async function* chunksOf(content: FileContent, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   if (content instanceof Blob) return yield* content.stream()
   const isStream = Symbol.asyncIterator in Object(content)
   if (usedStreams.has(content as object) || (content instanceof Readable && content.readableEnded))
     throw new InvalidOptionError('files.write', 'content', 'a new stream for each attempt', 'a used stream')
   if (isStream) usedStreams.add(content as object)
-  for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
+  for await (const chunk of isStream ? closedOnAbort(content as AsyncIterable<unknown>, signal) : [content]) {
     if (typeof chunk === 'string') yield Buffer.from(chunk)
     // A stream may fill the same buffer again before its block is complete.
     else if (chunk instanceof Uint8Array) yield isStream ? new Uint8Array(chunk) : chunk
@@ -159,4 +166,14 @@ async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
         typeof chunk,
       )
   }
+}
+
+/** An iterator closes its stream only after the pending read, which never ends if the stream hangs. */
+async function* closedOnAbort(stream: AsyncIterable<unknown>, signal: AbortSignal): AsyncGenerator<unknown> {
+  if (stream instanceof Readable) return yield* addAbortSignal(signal, stream)
+  if (!(stream instanceof ReadableStream)) return yield* stream
+  const reader = stream.getReader()
+  // The caller gets the error of the write, which came first.
+  signal.addEventListener('abort', () => void reader.cancel(signal.reason).catch(() => {}))
+  for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value
 }

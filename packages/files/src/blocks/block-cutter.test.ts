@@ -1,5 +1,6 @@
 // [slow]
 import { randomBytes } from 'node:crypto'
+import { PassThrough } from 'node:stream'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { fileSystem } from '../index.ts'
@@ -78,4 +79,24 @@ test.serial('a stalled upload fails only when another one needs its memory, and 
   const [[path, error]] = failed
   t.regex(error.message, /stalled while others waited/)
   await t.throwsAsync(world.during(files.stat(path)), { code: 'NOT_FOUND' })
+})
+
+test.serial('a write that has stalled closes its stream', async (t) => {
+  const { world, files } = await simulated()
+  const bytes = new Uint8Array(100_000)
+  const hanging = () => {
+    const stream = new PassThrough()
+    stream.write(bytes)
+    return stream
+  }
+  const ofNode = hanging()
+  let reason = null
+  const ofWeb = new ReadableStream({ start: (queue) => queue.enqueue(bytes), cancel: (why) => (reason = why) })
+  const failures = [ofNode, ofWeb].map((stream) => t.throwsAsync(files.write('a', stream), { code: 'UNAVAILABLE' }))
+  await world.advance(1_000)
+  for (let i = 0; i < SLOTS; i++) void files.write(`${i}`, hanging())
+
+  await world.during(Promise.all(failures), 16_000)
+  t.true(ofNode.destroyed)
+  t.is(reason?.code, 'UNAVAILABLE')
 })

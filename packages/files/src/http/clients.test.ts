@@ -14,9 +14,18 @@ import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { makeCertificates } from '@troupe/test-tools/certificates'
 import { freePort } from '@troupe/test-tools/free-port'
 import test from 'ava'
+import { blockIdOf } from '../blocks/block.ts'
 import { cli } from '../cli.ts'
 import { FileSystemError } from '../file-system-error.ts'
-import { Captured, read, scratch, startTestCluster, type TestCluster, until } from '../nodes/test-cluster.ts'
+import {
+  Captured,
+  read,
+  scratch,
+  startTestCluster,
+  type TestCluster,
+  testCluster,
+  until,
+} from '../nodes/test-cluster.ts'
 import { type Gateway, startGateway } from './gateway.ts'
 import { CHECKSUMS, withChecksum } from './webdav/owncloud.ts'
 
@@ -109,6 +118,31 @@ test('an upload that stalls gets 408, and neither it nor one that breaks off cha
   await text(send(impatient, half).end())
   t.regex(await text(send(impatient, half)), /^HTTP\/1.1 408.*REQUEST_TIMEOUT/s)
   t.is(String(await read(shared.client, 'stalled')), 'old')
+})
+
+/** A gateway whose uploads go to `put`. */
+async function gatewayWith(t, put, stallMs?) {
+  const started = await startGateway({ locks: shared.cluster.files.locks, put }, { port: 0, stallMs })
+  t.teardown(() => started.close(0))
+  return started
+}
+
+test('an upload that the gateway is too busy to read gets 503', async (t) => {
+  const busy = await gatewayWith(t, () => new Promise(() => {}), 200)
+  const answer = await text(send(busy, 'PUT /busy HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nne'))
+  t.regex(answer, /^HTTP\/1.1 503.*too busy/s)
+})
+
+test('a client can send the rest of an upload that was refused during a pause', async (t) => {
+  const refusing = await gatewayWith(t, async (_, content) => {
+    void content.next().then(() => content.return())
+    throw new FileSystemError('UNAVAILABLE', 'stalled', '')
+  })
+  const body = Buffer.alloc(30_000_000)
+  const socket = send(refusing, `PUT /paused HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n`)
+  await once(socket, 'readable')
+  await once(socket.end(body), 'finish')
+  t.regex(await text(socket), /^HTTP\/1.1 503/)
 })
 
 test('put and get keep empty folders, times and names of 255 bytes', async (t) => {
@@ -223,6 +257,24 @@ testWith(['rclone', 'openssl'], 'rclone sees an edit of the same size and time o
   await sync('files:synced', copy)
   t.deepEqual(await readdir(copy, 'latin1'), await readdir(source, 'latin1'))
   t.is((await stat(join(copy, 'a'))).mtime.toUTCString(), THEN.toUTCString())
+})
+
+testWith(['rclone', 'openssl'], 'a backup by rclone keeps its copy of a lost file, and restores it', async (t) => {
+  const { cluster, client, folder } = await testCluster(t)
+  const rclone = await rcloneFor(t, cluster.url, makeCertificates().ca)
+  const [mirror, replaced] = [await scratch(t), await scratch(t)]
+  const backUp = () => rclone(0, 'sync', '--create-empty-src-dirs', '--backup-dir', replaced, 'files:', mirror)
+  const content = Buffer.alloc(20_000, 'ledger')
+  await client.put('ledger', [content], null)
+  await backUp()
+  for (const path of await readdir(folder, { recursive: true }))
+    if (path.endsWith(blockIdOf(content))) await rm(join(folder, path))
+  t.is((await cluster.files.scrub()).lost.count, 1)
+
+  await backUp()
+  await rclone(0, 'copy', '--create-empty-src-dirs', '--checksum', mirror, 'files:')
+  t.is((await cluster.files.scrub()).lost.count, 0)
+  t.true(content.equals(await read(client, 'ledger')))
 })
 
 testWith(

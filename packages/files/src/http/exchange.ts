@@ -109,7 +109,8 @@ export function answerDuringUpload(request: IncomingMessage, response: ServerRes
   response.write(answer)
   request.once('end', () => response.end())
   request.setTimeout(SILENCE_MS, () => request.destroy())
-  request.resume()
+  // The reader of a stalled upload lets go only at its next chunk. The body then flows only if it has a listener.
+  request.on('data', () => {}).resume()
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {

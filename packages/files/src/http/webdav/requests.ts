@@ -3,7 +3,7 @@ import type { FileSystem } from '../../file-system.ts'
 import { FileSystemError } from '../../file-system-error.ts'
 import { isFolderName, pathOfName } from '../../names/file-name.ts'
 import { locksIn, MAX_LOCK_MS, plain } from '../../names/locks.ts'
-import type { Entry, Folder } from '../../names/names.ts'
+import type { Entry, Folder, Listing } from '../../names/names.ts'
 import type { Lock } from '../../names/rows.ts'
 import {
   badRequest,
@@ -55,22 +55,24 @@ async function answerPropfind(exchange: Exchange): Promise<void> {
     hasChecksums ? withChecksum(files, one, lost.has(one.name)) : one
   const own = await completed(entry, await lostAmong('sha256' in entry ? [entry] : []))
   const present = await files.locks.all()
+  const pageAfter = async (after?: string): Promise<Listing & { readonly lost: ReadonlySet<string> }> => {
+    const listing = await files.list(entry.name, { after, limit: PAGE })
+    return { ...listing, lost: await lostAmong(listing.files) }
+  }
+  // After the status, a failure can only cut the connection.
+  let page = depth === 1 && !('sha256' in entry) ? await pageAfter() : null
   response.writeHead(207, { 'Content-Type': XML_TYPE })
   response.write(`${XML_START}<D:multistatus xmlns:D="DAV:">\n${describe(own, wanted, present)}`)
-  if (depth === 1 && !('sha256' in entry)) {
-    const locksOn = locksIn(entry.name, present)
-    let after: string | undefined
-    do {
-      const page = await files.list(entry.name, { after, limit: PAGE })
-      const lost = await lostAmong(page.files)
-      const children = [...page.folders, ...page.files]
-      for (let at = 0; at < children.length && !response.destroyed; at += BATCH) {
-        const batch = await Promise.all(children.slice(at, at + BATCH).map((child) => completed(child, lost)))
-        const xml = batch.map((child) => describe(child, wanted, locksOn(child.name))).join('')
-        if (!response.destroyed && !response.write(xml)) await drained(response)
-      }
-      after = page.next ?? undefined
-    } while (after !== undefined && !response.destroyed)
+  const locksOn = locksIn(entry.name, present)
+  while (page !== null) {
+    const { lost, next } = page
+    const children = [...page.folders, ...page.files]
+    for (let at = 0; at < children.length && !response.destroyed; at += BATCH) {
+      const batch = await Promise.all(children.slice(at, at + BATCH).map((child) => completed(child, lost)))
+      const xml = batch.map((child) => describe(child, wanted, locksOn(child.name))).join('')
+      if (!response.destroyed && !response.write(xml)) await drained(response)
+    }
+    page = next === null || response.destroyed ? null : await pageAfter(next)
   }
   response.end('</D:multistatus>\n')
 }
