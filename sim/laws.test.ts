@@ -215,7 +215,7 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'a keyspace with asynchronous copies loses acknowledged writes of a primary that fails',
     { ...keyspaceAsynchronous, checkers: [keepsOlderRows(false)] },
     'older rows',
-    23,
+    29,
   ],
   [
     'a lease alone does not prevent two active candidates if one is paused',
@@ -666,6 +666,7 @@ const FIRST_SEEDS = {
   'stream-outlives-forget': 8,
   'followers-stay': 8,
   'clocks-are-not-compared': 59,
+  'lease-ends-early': 9,
 }
 
 test('scenarios find the bugs planted for them', async (t) => {
