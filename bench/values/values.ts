@@ -84,7 +84,7 @@ async function measureOn(
   const figures: Figures[] = []
   for (const kind of quick ? (['keyspace'] as const) : (['keyspace', 'entities'] as const)) {
     // The first pass lets the shards settle.
-    if (!quick) await probed(kind, () => sleep(5_000))
+    await probed(kind, () => sleep(5_000))
     const idle = await probed(kind, () => sleep(quick ? 200 : 3_000))
     const busy = await probed(kind, () => run(nodes[1]!, 'write', kind, quick ? 1 : rounds))
     figures.push({
