@@ -317,6 +317,20 @@ for (const isolation of ['read\\ committed', 'serializable'])
     },
   )
 
+slowTest('a query outlasts a conflict that stays for the time of a slow commit', async (t) => {
+  const schema = newSchema()
+  const database = await databaseOf(t, schema)
+  const { id } = await database.open('cart', 1, 'entities')
+  await admin.query(`
+    CREATE FUNCTION ${schema}.conflict() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      IF clock_timestamp() < (SELECT until FROM ${schema}.rival) THEN RAISE serialization_failure; END IF;
+      RETURN NEW;
+    END $$;
+    CREATE TRIGGER conflict BEFORE UPDATE ON ${schema}.troupe_shards FOR EACH ROW EXECUTE FUNCTION ${schema}.conflict();
+    CREATE TABLE ${schema}.rival AS SELECT clock_timestamp() + interval '800 ms' AS until`)
+  t.true((await claim(database, id, 1)) > 0)
+})
+
 slowTest('the longest key of a row fits in the index, and a large row holds up no other shard', async (t) => {
   const schema = newSchema()
   const { ask } = await nodeOf(t, poolOf({ max: 6 }), { schema, ...PATIENT })

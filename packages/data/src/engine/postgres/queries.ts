@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
+import { pause } from '../../time/sleep.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
 import { TAKE_NODE_LOCK } from './lease-statements.ts'
 
@@ -151,7 +152,11 @@ export class Queries {
         void this.#cancelAbandoned()
         return result
       } catch (cause) {
-        if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) continue
+        if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) {
+          // A conflict can last until the other transaction has synced its commit. The pauses add up to a second.
+          if (attempt > 1 && !this.#system.stopped) await pause(this.#system, 2 ** attempt)
+          continue
+        }
         // `pg` rejects the application's query before it learns the state of the transaction. The server has ignored this query.
         if (attempt < MAX_ATTEMPTS && codeOf(cause) === IN_FAILED_TRANSACTION) {
           warnLimited(this.#system, `${this.#title}: ${LEFT_OPEN}`)
