@@ -202,14 +202,16 @@ slowTest('the blocks of a dead node are copied again, and the extra copies are d
   const { cluster, client, view } = await testCluster(t)
   await client.put('file', [CONTENT], null)
   const before = await view.count()
+  const [block] = await view.blocksOf('file')
+  const owner = LivingStores.of(cluster.observer).order(block!)[0]!
 
-  await cluster.kill('s2')
+  await cluster.kill(owner)
   await until('three copies among the living', async () => {
     if (view.nodes.length !== 4) return false
     return (await view.count({ expected: new Set(await view.blocksOf('file')) })).under.size === 0
   })
-  const lost = before.copies - (await view.count()).copies + (await view.healed())
-  await cluster.restart('s2')
+  await until('a healer reports a copy', async () => (await view.healed()) > 0)
+  await cluster.restart(owner)
   await until('the copies too many are gone', async () => {
     if (view.nodes.length !== 5) return false
     const { copies, under } = await view.count()
@@ -217,7 +219,6 @@ slowTest('the blocks of a dead node are copied again, and the extra copies are d
   })
 
   t.like(before, { blocks: 6, copies: 18, under: new Set() })
-  t.true(lost > 0)
   t.true((await read(client, 'file')).equals(CONTENT))
 })
 
