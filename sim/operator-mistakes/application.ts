@@ -137,7 +137,7 @@ export class Application {
 
   /** The answer of `/readyz`. @returns the reasons why it is not ready */
   async unreadiness(): Promise<string[]> {
-    const checks = await checkReadiness(this.#system, {}, false)
+    const checks = await checkReadiness(this.#system, {})
     return checks.flatMap(({ name, isReady, reason }) => (isReady ? [] : `${name}: ${reason}`))
   }
 

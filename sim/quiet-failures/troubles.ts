@@ -149,7 +149,7 @@ function setLinksOf({ cluster, names }: Scene, name: string, model: typeof SITE)
 async function untilReady(scene: Scene, name: string): Promise<void> {
   const { cluster, records } = scene
   for (const untilMs = cluster.nowMs + READY_MS; ; await cluster.sleep(200)) {
-    const failed = (await checkReadiness(records.services.get(name)!.system, {}, false)).find(({ isReady }) => !isReady)
+    const failed = (await checkReadiness(records.services.get(name)!.system, {})).find(({ isReady }) => !isReady)
     if (failed === undefined) return
     if (cluster.nowMs > untilMs) return violate(scene, 'a node becomes ready', `${name}: ${failed.reason}`)
   }

@@ -13,7 +13,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { internalsOf, type KeyedActor, textsOf } from '@troupe/core/internal'
+import { internalsOf, type KeyedActor, textsOf, within } from '@troupe/core/internal'
 import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
@@ -22,7 +22,6 @@ import { type ActorLoad, LoadMeter } from './load-meter.ts'
 import { findQueueOverview, findRunTrouble, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeHealth, NodeReport, ProcessFigures } from './report.ts'
-import { within } from './time-limit.ts'
 
 /** The messages of consoles to a node. */
 export interface ConsoleAgent {

@@ -10,7 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { checkSystem, nodeOf, statusParts } from '@troupe/core/internal'
+import { checkSystem, nodeOf, statusParts, within } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -28,7 +28,6 @@ import { partsOf } from './parts.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
 import { json, streamEvents, streamLatest, text } from './responses.ts'
-import { within } from './time-limit.ts'
 
 export interface ConsoleOptions {
   /** Default 0: any free port. */
@@ -313,7 +312,7 @@ class Routes {
   }
 
   async #answerReadiness(response: ServerResponse, isTrusted: boolean): Promise<void> {
-    const checks = await checkReadiness(this.#system, this.#checks, this.#agent.isStopping)
+    const checks = await checkReadiness(this.#system, this.#checks)
     const isReady = checks.every((check) => check.isReady)
     // The reasons may say more than a stranger should know.
     json(response, isReady ? 200 : 503, isTrusted ? { isReady, checks } : { isReady })

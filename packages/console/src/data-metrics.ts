@@ -1,8 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
+import { within } from '@troupe/core/internal'
 import type { EntitiesView, KeyspaceView, OutboxView, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
 import { findQueueOverview, findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'
-import { within } from './time-limit.ts'
 
 /** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
 const STATUS_MS = 5_000

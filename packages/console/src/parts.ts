@@ -1,10 +1,9 @@
 import type { ActorSystem } from '@troupe/core'
-import { type StatusPart, statusParts } from '@troupe/core/internal'
+import { type StatusPart, statusParts, within } from '@troupe/core/internal'
 import type { BackupsView, DroppedView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
 import type { QueueOverview, QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
 import type { Fault } from './health/fault.ts'
 import { troubleOf } from './health/work-faults.ts'
-import { within } from './time-limit.ts'
 
 /** The certificate of a node. The times are by the wall clock. */
 export interface CertificateView {

@@ -8,6 +8,8 @@ export interface StatusPart<Kind extends string = string, View = unknown> {
   readonly kind: Kind
   readonly name: string
   read(): View | Promise<View>
+  /** For a part that can keep its node from taking requests. @returns null if the part is ready */
+  whyNotReady?(view: View): string | null
   /** For a part with an actor for each key. */
   readonly keyed?: KeyedPart
   /** Answers a query of the part's page in the dashboard, with plain data. @returns null if there is no such thing */

@@ -23,7 +23,9 @@ export abstract class DroppedTypes {
   constructor(system: ActorSystem) {
     this.system = system
     const read = async (): Promise<DroppedView> => ({ isReady: this.isReady, types: await this.list() })
-    this.#part = { kind: 'dropped', name: 'stored types', read }
+    const whyNotReady = ({ isReady }: DroppedView): string | null =>
+      isReady ? null : 'their replicas have not started yet'
+    this.#part = { kind: 'dropped', name: 'stored types', read, whyNotReady }
   }
 
   /** False while this node has replicas that neither its program nor the store has started. */

@@ -25,7 +25,7 @@ import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
 import type { ShardMap } from '../shards/shard-map.ts'
 import type { Operations } from '../shards/status.ts'
 import { stopWithCluster } from '../shards/stop-barrier.ts'
-import type { KeyspaceView } from '../shards/views.ts'
+import { type KeyspaceView, whyNotReady } from '../shards/views.ts'
 import { WritePause } from '../shards/write-pause.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { keyspaceClient } from './client/client.ts'
@@ -192,6 +192,7 @@ export function joinKeyspace<V>(
   const part = {
     kind: 'keyspace',
     name,
+    whyNotReady,
     read: async (): Promise<KeyspaceView> => ({
       ...(await ref.ask('status', undefined)),
       // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.

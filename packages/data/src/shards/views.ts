@@ -200,3 +200,10 @@ export interface SuspectView {
   /** False while it is held back; absent if that is unknown. */
   readonly isRunning?: boolean
 }
+
+/** The reason for which a keyspace keeps its node from taking requests, or null. */
+export function whyNotReady({ isReady, problem, waiting, isKept }: KeyspaceView): string | null {
+  // The program does not need a type that it has dropped, so the node only waits for replicas that catch up.
+  if (isReady || (isKept && problem)) return null
+  return problem ?? waiting ?? 'the keyspace is not ready yet'
+}

@@ -164,7 +164,8 @@ class Schedule {
     const maker = actor(this.#makers, () => ({ isUnverified: (backup) => this.#series.unverified === backup }))
     system.register(this.#makers, system.spawn(maker, { name: `troupe-backup-maker-${name}` }))
     system.extension(scheduled).push(this.#series)
-    system.extension(statusParts).add({ kind: 'backups', name, read: () => this.#view })
+    const whyNotReady = ({ waiting }: BackupsView): string | null => waiting ?? null
+    system.extension(statusParts).add({ kind: 'backups', name, read: () => this.#view, whyNotReady })
   }
 
   async start(mayRestore: boolean): Promise<BackupSummary | null> {

@@ -12,6 +12,7 @@ import { type ActorRef, Deferrals, internalsOf, statusParts } from '@troupe/core
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
+import { whyNotReady } from '../../shards/views.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '../engine.ts'
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
@@ -123,7 +124,7 @@ export class EngineNode {
     this.spaces.set(name, space)
     internalsOf(system).declareStore(holdsData)
     stopWithCluster(system)
-    system.extension(statusParts).add({ kind: 'keyspace', name, read: () => space.view() })
+    system.extension(statusParts).add({ kind: 'keyspace', name, read: () => space.view(), whyNotReady })
     void this.refresh()
     // The owner of a shard decides when alarms are due, so it needs the time of the cluster.
     if (!clock.isCompared) void clock.compared().then(() => this.refresh())

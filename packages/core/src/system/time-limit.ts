@@ -1,4 +1,4 @@
-import type { ActorSystem } from '@troupe/core'
+import type { ActorSystem } from './actor-system.ts'
 
 /** Settles as `work` does, or as `onLate` does after `ms`. The work is not cancelled. */
 export async function within<T, L>(

@@ -1,0 +1,56 @@
+// Decides whether a node can take requests. `/readyz` and the platform of a drill both ask here.
+import type { ActorSystem } from './actor-system.ts'
+import { internalsOf } from './internals.ts'
+import { statusParts } from './status-parts.ts'
+import { within } from './time-limit.ts'
+
+/** Checks a dependency of the program. A string, an error or `false` means that it is unavailable. */
+export type ReadinessCheck = () => boolean | string | undefined | Promise<boolean | string | undefined>
+
+/** The result of one check. */
+export interface CheckResult {
+  readonly name: string
+  readonly isReady: boolean
+  /** Why it is not ready; empty if it is. */
+  readonly reason: string
+}
+
+/** Rewrites the reason of a failed check. `kind` is `member`, or that of the status part whose `view` has failed. */
+type Explain = (reason: string, kind: string, view?: unknown) => string
+
+/** How long a check may take, in ms. Kubernetes waits for 1 s by default. */
+const CHECK_MS = 800
+
+/** Runs the checks of the node, of its status parts, and of the program. The node is ready if all pass. */
+export function readinessOf(
+  system: ActorSystem,
+  checks: Readonly<Record<string, ReadinessCheck>>,
+  explain: Explain = (reason) => reason,
+): Promise<readonly CheckResult[]> {
+  const own: Record<string, ReadinessCheck> = {
+    running: () => internalsOf(system).stopPhases.passed === null || 'this node is stopping',
+  }
+  if (system.members.length > 0)
+    own.member = () => {
+      const state = system.members.find(({ uid }) => uid === system.uid)?.state ?? 'unknown'
+      return state === 'up' || explain(`this node is not up in its cluster: its state is "${state}"`, 'member')
+    }
+  for (const part of system.extension(statusParts))
+    own[`${part.kind} ${part.name}`] = async () => {
+      if (part.whyNotReady === undefined) return true
+      const view = await part.read()
+      const reason = part.whyNotReady(view)
+      return reason === null || explain(reason, part.kind, view)
+    }
+  return Promise.all(Object.entries({ ...own, ...checks }).map(([name, check]) => run(system, name, check)))
+}
+
+async function run(system: ActorSystem, name: string, check: ReadinessCheck): Promise<CheckResult> {
+  try {
+    const result = await within(system, CHECK_MS, check(), () => `no answer within ${CHECK_MS} ms`)
+    if (result === true || result === undefined) return { name, isReady: true, reason: '' }
+    return { name, isReady: false, reason: result === false ? 'the check returned false' : result }
+  } catch (error) {
+    return { name, isReady: false, reason: error instanceof Error ? error.message : String(error) }
+  }
+}
