@@ -10,6 +10,8 @@ export interface Load {
   readonly warmUpMs?: number
   /** Sends one request, which counts as answered if its promise resolves. `index` counts from 0. */
   request(index: number): Promise<unknown>
+  /** Called before each request. The load ends early if it returns true. @internal */
+  until?(): boolean
 }
 
 /** The outcome of the requests that a {@link Load} has sent in its measured time. */
@@ -35,6 +37,8 @@ export interface Timeline {
 export class OpenLoop {
   /** The end of the measured time. */
   readonly endMs: number
+  /** Whether `until` has ended the load. */
+  isCutShort = false
   readonly #load: Load
   readonly #time: Timeline
   readonly #startMs: number
@@ -48,7 +52,7 @@ export class OpenLoop {
   /** @throws {UnknownOptionError | InvalidOptionError} */
   constructor(load: Load, time: Timeline) {
     const required = { perSecond: is.number(0.001), forMs: is.number(1), request: is.function }
-    requireOptions('offer', load, required, { warmUpMs: is.number(0) })
+    requireOptions('offer', load, required, { warmUpMs: is.number(0), until: is.function })
     this.#load = load
     this.#time = time
     this.#startMs = time.now()
@@ -83,6 +87,8 @@ export class OpenLoop {
     const { perSecond, forMs, warmUpMs = 0 } = this.#load
     if (1_000 * index >= perSecond * (warmUpMs + forMs)) return
     this.#time.at(this.#dueMs(index), () => {
+      this.isCutShort = this.#load.until?.() === true
+      if (this.isCutShort) return
       this.#schedule(index + 1)
       void this.#send(index)
     })
@@ -108,7 +114,8 @@ export class OpenLoop {
   }
 }
 
-function causeOf(error: unknown): string {
+/** The key under which a report counts an error. */
+export function causeOf(error: unknown): string {
   if (error instanceof AskError) return error.reason
   return error instanceof Error ? error.name : typeof error
 }

@@ -50,6 +50,7 @@ export class World {
   readonly #loop: EventLoop
   readonly #machineContext: MachineContext
   readonly #machines = new Map<string, Machine>()
+  readonly #retired = new Set<string>()
   /** Objects that live outside of all machines, by the function that created them. */
   readonly #outsideObjects = new Map<(clock: Clock) => object, object>()
   /**
@@ -154,6 +155,12 @@ export class World {
   /** Stops the system of a machine gracefully. Resolves when its process has ended; a `boot` meanwhile waits for that. */
   stop(name: string): Promise<void> {
     return this.#machine(name).stop()
+  }
+
+  /** Wipes a machine, and leaves it out of the `others` of later starts. @internal */
+  retire(name: string): void {
+    this.wipe(name)
+    this.#retired.add(name)
   }
 
   /** Returns a copy of the files of a machine, up or down. */
@@ -292,7 +299,7 @@ export class World {
    */
   async offer(load: Load): Promise<LoadReport> {
     const loop = new OpenLoop(load, { now: () => this.#loop.turnNowUs / 1000, at: (atMs, task) => this.at(atMs, task) })
-    await this.advance(loop.endMs - this.nowMs)
+    await this.#findings.check(() => this.run(loop.endMs, () => loop.isCutShort))
     await this.#findings.check(() => this.run(loop.endMs + DRAIN_MS, () => loop.pending === 0))
     return loop.report()
   }
@@ -345,7 +352,7 @@ export class World {
 
   #others(name: string): readonly string[] {
     const others = [...this.#machines.values()].filter((other) => other.name !== name && !other.isClient)
-    return others.map((other) => addressOf(other.name))
+    return others.filter((other) => !this.#retired.has(other.name)).map((other) => addressOf(other.name))
   }
 
   #outsideObject<T extends object>(make: (clock: Clock) => T): T {

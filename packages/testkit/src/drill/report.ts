@@ -1,0 +1,83 @@
+import type { DrillOptions } from './drill-options.ts'
+import type { Cause } from './events.ts'
+import type { Request } from './traffic.ts'
+
+/** Answers must be normal this soon after the cause of an unplanned event has ended. */
+const MAX_RECOVERY_MS = 30_000
+const MIN_CAPACITY_SHARE = 0.85
+
+/** The cost of an event, from its start until the cluster is normal again. */
+export interface DrillReport {
+  /** With those of a batch. */
+  readonly requests: number
+  readonly failed: number
+  /** The failed requests, by the `reason` of an `AskError` or the name of another error. */
+  readonly failures: Readonly<Record<string, number>>
+  /** The longest time to an answer or a failure, without the requests of a batch. */
+  readonly longestWaitMs: number
+  /** The result of `countLost`; null without that option, or if it has failed. */
+  readonly lost: number | null
+  readonly repeatedSteps: number
+  readonly repeatedLoads: number
+  /** The traffic between the nodes, beyond the usual amount for the time or the requests. */
+  readonly copiedBytes: number
+  /** The time from the start of the event until all nodes are ready and all answers are normal; `Infinity` for never. */
+  readonly normalAfterMs: number
+  /** The answers per second in the second half of an overload, divided by `capacity`; null for other events. */
+  readonly capacityShare: number | null
+  /** The figures that exceed the budget of the event. It is empty if the cluster has passed. */
+  readonly overBudget: {
+    /** The failed requests that did not need a failed part. */
+    readonly failed?: number
+    readonly lost?: number
+    /** The steps that a planned event has repeated, although they have not outlasted the timeout of a stop. */
+    readonly repeatedSteps?: number
+    /** The time from the end of an unplanned event to the last request that has failed or was slow. */
+    readonly recoveryMs?: number
+    readonly capacityShare?: number
+    /** The problem that the cluster has not solved by itself. */
+    readonly operator?: string
+  }
+}
+
+/** The observations by which an event is judged. */
+export interface Evidence {
+  readonly cause: Cause
+  readonly startMs: number
+  readonly failed: readonly Request[]
+  readonly lost: number | null
+  readonly needlessSteps: number
+  /** `Infinity` if the answers never became normal, which is one of the `problems`. */
+  readonly recoveryMs: number
+  readonly problems: readonly string[]
+}
+
+/** Applies the budget of a planned or an unplanned event. */
+export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['mayFail']): DrillReport['overBudget'] {
+  const { cause, startMs, lost, needlessSteps, recoveryMs, problems } = evidence
+  const isExcused = ({ index, node, sentMs }: Request): boolean => {
+    if (cause.kind !== 'fault') return cause.kind === 'overload'
+    return node === cause.downNode || mayFail?.({ index, part: cause.part, afterMs: sentMs - startMs }) === true
+  }
+  const failed = evidence.failed.filter((request) => !isExcused(request)).length
+  const isLate = cause.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)
+  return {
+    ...(failed > 0 && { failed }),
+    ...(lost !== null && lost > 0 && { lost }),
+    ...(cause.kind === 'planned' && needlessSteps > 0 && { repeatedSteps: needlessSteps }),
+    ...(isLate && { recoveryMs: Math.round(recoveryMs) }),
+    ...(cause.kind === 'overload' &&
+      cause.capacityShare < MIN_CAPACITY_SHARE && { capacityShare: cause.capacityShare }),
+    ...(problems.length > 0 && { operator: problems.join('; ') }),
+  }
+}
+
+export function countByReason(failed: readonly Request[]): Readonly<Record<string, number>> {
+  const counts = new Map<string, number>()
+  for (const { failure } of failed) counts.set(failure!, (counts.get(failure!) ?? 0) + 1)
+  return Object.fromEntries(counts)
+}
+
+export function longestWaitMs(requests: readonly Request[]): number {
+  return requests.reduce((longest, { sentMs, endedMs }) => Math.max(longest, endedMs - sentMs), 0)
+}

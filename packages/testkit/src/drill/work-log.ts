@@ -1,0 +1,71 @@
+import { is, requireOptions } from '@troupe/core'
+import type { SimulatedNode } from '../simulation/simulated-node.ts'
+import type { World } from '../simulation/world.ts'
+
+/** Tells a drill about the costly work of a node, so that it can count the repetitions. */
+export interface WorkMeter {
+  /**
+   * Stands for a step or a job that waits `ms` for another service. A second call with its `id` is a repetition.
+   *
+   * @param stopTimeoutMs the time that a graceful stop gives it. Default 10,000, as for a step. A queue job has 25,000
+   */
+  step(id: string, ms: number, stopTimeoutMs?: number): Promise<void>
+  /** Counts a load of a cache. A second call with its `key` is a repetition. */
+  load(key: string): void
+}
+
+/** The process of a node. `stopAtMs` is the time at which it was told to stop, or `Infinity`. */
+type Worker = { readonly node: SimulatedNode; readonly stopAtMs: number }
+
+interface Attempt {
+  readonly worker: Worker
+  readonly endMs: number
+  readonly stopTimeoutMs: number
+}
+
+/** Counts the repeated work of all nodes. */
+export class WorkLog {
+  repeatedSteps = 0
+  /** The repeated steps that have not outlasted the timeout of a stop. */
+  needlessSteps = 0
+  repeatedLoads = 0
+  readonly #world: World
+  readonly #attempts = new Map<string, Attempt>()
+  readonly #loaded = new Set<string>()
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** Sets the counts to 0. Earlier work still makes later work a repetition. */
+  reset(): void {
+    this.repeatedSteps = 0
+    this.needlessSteps = 0
+    this.repeatedLoads = 0
+  }
+
+  meterOf(worker: Worker): WorkMeter {
+    return {
+      step: (id, ms, stopTimeoutMs = 10_000) => {
+        const checks = { id: is.string, ms: is.number(0), stopTimeoutMs: is.number(0) }
+        requireOptions('meter.step', { id, ms, stopTimeoutMs }, checks)
+        this.#begin(id, { worker, endMs: this.#world.nowMs + ms, stopTimeoutMs })
+        return new Promise((resolve) => worker.node.runtime.scheduler.after(ms, resolve))
+      },
+      load: (key) => {
+        if (this.#loaded.has(key)) this.repeatedLoads++
+        this.#loaded.add(key)
+      },
+    }
+  }
+
+  #begin(id: string, attempt: Attempt): void {
+    const previous = this.#attempts.get(id)
+    this.#attempts.set(id, attempt)
+    if (previous === undefined) return
+    this.repeatedSteps++
+    const timedOutAtMs = previous.worker.stopAtMs + previous.stopTimeoutMs
+    const hasOutlasted = previous.endMs >= timedOutAtMs && this.#world.nowMs >= timedOutAtMs
+    if (!hasOutlasted) this.needlessSteps++
+  }
+}
