@@ -1,0 +1,43 @@
+import type { DrillEvent, DrillOptions } from '@troupe/testkit'
+import { EVENTS, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
+import { actors } from './programs/actors.ts'
+import { balanced, balancedBySettings } from './programs/balanced.ts'
+import { cached, expiring } from './programs/cached.ts'
+import { entitiesOnDisks, entitiesOnEngine } from './programs/entities.ts'
+import { files } from './programs/files.ts'
+import { pool } from './programs/pool.ts'
+import { replicas } from './programs/replicas.ts'
+import { work } from './programs/work.ts'
+
+/** One program in one event. */
+export interface Cell {
+  readonly program: string
+  readonly event: DrillEvent
+  /** Creates the program with a fresh database and ledger. */
+  readonly create: () => DrillOptions<unknown>
+}
+
+const WITHOUT_DISK = EVENTS.filter((event) => event !== 'full-disk')
+
+export const CELLS: readonly Cell[] = [
+  ...cellsOf('actors', actors, WITHOUT_DISK),
+  ...cellsOf('pool', pool, WITHOUT_DISK),
+  ...cellsOf('balancer', balanced, WITHOUT_DISK),
+  // It differs from `balancer` only when the number of seeds changes.
+  ...cellsOf('settings', balancedBySettings, ['surge-update', 'scale']),
+  ...cellsOf('cache', cached, WITHOUT_DISK),
+  // Its load needs all owners to be warm, so it cannot lose a node.
+  ...cellsOf('expiring', expiring, ['slow-database']),
+  ...cellsOf('replicas', replicas, WITHOUT_DISK),
+  ...cellsOf('entities', entitiesOnDisks, EVENTS),
+  ...cellsOf('engine', entitiesOnEngine, WITHOUT_DISK),
+  ...cellsOf('work', work, EVENTS),
+  ...cellsOf('files', files, EVENTS),
+]
+
+/** Leaves out the events for which the program has no option, such as a slow database without a database. */
+function cellsOf(program: string, create: Cell['create'], events: readonly DrillEvent[]): readonly Cell[] {
+  const options = create()
+  const applies = (event: DrillEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in options
+  return events.filter(applies).map((event) => ({ program, event, create }))
+}

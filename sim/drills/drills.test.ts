@@ -1,0 +1,80 @@
+// [slow]
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { CELLS } from './cells.ts'
+import { main } from './command.ts'
+import { readRecord, regressionsOf, worstOf } from './record.ts'
+
+function recordFile(t, record = {}) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-drills-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'record.json'), JSON.stringify(record))
+  return join(folder, 'record.json')
+}
+
+async function command(file, line) {
+  const lines = []
+  const print = (text) => lines.push(text)
+  const status = await main(line.split(' '), file, { out: print, err: print, isTerminal: false })
+  return { status, text: lines.join('\n') }
+}
+
+test('the record names only cells that exist', (t) => {
+  const cells = CELLS.map(({ program, event }) => `${program} ${event}`)
+  const recorded = [...readRecord(join(import.meta.dirname, 'over-budget.json')).keys()]
+  t.deepEqual(
+    recorded.filter((name) => !cells.includes(name)),
+    [],
+  )
+})
+
+test('a figure is a regression if it is not recorded, or clearly worse', (t) => {
+  const recorded = { failed: 100, capacityShare: 0.5 }
+  t.deepEqual(regressionsOf({ failed: 120, capacityShare: 0.45 }, recorded), [])
+  t.deepEqual(regressionsOf({ failed: 150, capacityShare: 0.3 }, recorded), ['failed', 'capacityShare'])
+  t.deepEqual(regressionsOf({ lost: 1, operator: 'stuck' }, recorded), ['lost', 'operator'])
+  t.deepEqual(regressionsOf({ failed: 1, capacityShare: 0.84 }), ['failed', 'capacityShare'])
+  t.deepEqual(regressionsOf({ recoveryMs: 90_000 }, { operator: true }), [])
+})
+
+test('a record keeps the worse of two figures', (t) => {
+  const worst = worstOf({ failed: 5, capacityShare: 0, operator: 'stuck' }, { failed: 9, lost: 1, capacityShare: 0.4 })
+  t.deepEqual(worst, { failed: 9, lost: 1, capacityShare: 0, operator: true })
+})
+
+test.serial('the command fails for a miss until it is recorded', async (t) => {
+  const file = recordFile(t)
+  const first = await command(file, 'pool overload --from abc')
+  t.is(first.status, 1)
+  t.regex(
+    first.text,
+    /a new miss; to repeat it: npm run drill -- pool overload --from abc\+0 --verbose\n1 drills, 1 over budget$/,
+  )
+  await command(file, 'pool overload --from abc+0 --record')
+  t.like(await command(file, 'pool overload --from abc'), { status: 0 })
+})
+
+test.serial('the command names a recorded cell that is within its budget', async (t) => {
+  const { status, text } = await command(
+    recordFile(t, { 'pool crash': { failed: 1 } }),
+    'pool crash --seeds 2 --jobs 1',
+  )
+  t.is(status, 0)
+  t.regex(text, /within budget on these seeds: pool crash\n2 drills, 0 over budget$/)
+})
+
+test('the command refuses wrong arguments', async (t) => {
+  const wrong = {
+    crahs: /did you mean crash/,
+    'pool full-disk': /does not apply/,
+    '--seeds 0': /positive integer/,
+    '--form 1': /--form/,
+  }
+  for (const [line, message] of Object.entries(wrong)) {
+    const { status, text } = await command(recordFile(t), line)
+    t.is(status, 2)
+    t.regex(text, message)
+  }
+})

@@ -1,0 +1,93 @@
+import { store } from '@troupe/data'
+import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { BlockId } from '../../../packages/files/src/blocks/block.ts'
+import type { Age } from '../../../packages/files/src/blocks/blocks.ts'
+import { startStorage } from '../../../packages/files/src/blocks/storage.ts'
+import { FileSystem } from '../../../packages/files/src/file-system.ts'
+import { type Files, filesOf } from '../../../packages/files/src/library.ts'
+import { joinStoredNames } from '../../../packages/files/src/names/rows.ts'
+import { Drive } from '../../files/drive.ts'
+import { countMissing, DATA, joinCluster, range, untilFailover } from '../program.ts'
+
+/** Too large to be stored with its name. */
+const UPLOAD_BYTES = 25_000
+
+const isUpload = (index: number): boolean => index % 2 === 0
+
+/** The file system on three hosts. Half of the requests upload a file, and half download one. The batch downloads the archive. */
+export function files(): DrillOptions<Files> {
+  const nodes = new Map<string, SimulatedNode>()
+  const drives = new Map<string, Drive>()
+  const archive = range(DATA.values).map((i) => `archive/${i}`)
+  const thumbnails = range(20).map((i) => `thumbnails/${i}`)
+  return {
+    // This is `fileSystem` with a `folder`, whose real files a simulation cannot have.
+    async start(node) {
+      const system = await joinCluster(node)
+      store(system, { disk: node.disk })
+      nodes.set(node.name, node)
+      const blocks = drives.get(node.name) ?? new SharedDrive(() => nodes.get(node.name)!)
+      drives.set(node.name, blocks)
+      const names = joinStoredNames(system, true)
+      startStorage(system, { names, blocks })
+      return filesOf(new FileSystem({ system, names }))
+    },
+    async prepare(files) {
+      for (const path of [...archive, ...thumbnails]) await upload(files, path)
+    },
+    request: (files, index) =>
+      isUpload(index)
+        ? upload(files, `uploads/${index}`)
+        : download(files, thumbnails[(index >> 1) % thumbnails.length]!),
+    async countLost(files, answered) {
+      const paths = [...archive, ...answered.filter(isUpload).map((index) => `uploads/${index}`)]
+      const listed = new Set<string>()
+      for (const folder of ['archive/', 'uploads/']) for await (const { path } of files.list(folder)) listed.add(path)
+      return countMissing(
+        paths,
+        async (path) =>
+          listed.has(path) &&
+          download(files, path).then(
+            () => true,
+            () => false,
+          ),
+      )
+    },
+    perSecond: 1,
+    // Each host sends its uploads over each of its links.
+    capacity: (2 * 3 * DATA.bytesPerSecond) / UPLOAD_BYTES,
+    bytesPerSecond: DATA.bytesPerSecond,
+    batch: { size: archive.length, inFlight: 64, request: (files, index) => download(files, archive[index]!) },
+    mayFail: untilFailover,
+  }
+}
+
+function contentOf(path: string): Buffer {
+  return Buffer.alloc(path.startsWith('archive/') ? DATA.valueBytes : UPLOAD_BYTES, `${path} `)
+}
+
+function upload(files: Files, path: string): Promise<unknown> {
+  return files.write(path, contentOf(path))
+}
+
+async function download(files: Files, path: string): Promise<void> {
+  const chunks: Uint8Array[] = []
+  for await (const chunk of files.read(path)) chunks.push(chunk)
+  if (!Buffer.concat(chunks).equals(contentOf(path))) throw new Error(`${path} has wrong bytes`)
+}
+
+/** Blocks that share their space with the disk of their node. */
+class SharedDrive extends Drive {
+  readonly #node: () => SimulatedNode
+
+  constructor(node: () => SimulatedNode) {
+    super(node)
+    this.#node = node
+  }
+
+  override async write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean> {
+    const { freeBytes } = await this.#node().disk.room!()
+    this.isFull = freeBytes < bytes.length
+    return super.write(id, bytes, age)
+  }
+}

@@ -1,0 +1,67 @@
+import { protocol } from '@troupe/core'
+import { type Entities, entities, entity, store } from '@troupe/data'
+import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
+import { DATA, joinCluster, range, sleep, untilFailover } from '../program.ts'
+
+const STEP_MS = 45_000
+const JOB_STOP_TIMEOUT_MS = 25_000
+const PREVIEW_MS = 100
+/** Of this many requests, one starts a run and one adds a job. */
+const CYCLE = 20
+
+type Project = { preview: () => void }
+type Export = { run: (clip: Uint8Array | null) => void }
+
+interface App {
+  readonly node: SimulatedNode
+  readonly projects: Entities<Project>
+  readonly exports: Workflows<Export>
+  readonly encodings: Queue<string>
+}
+
+/** A workflow and a queue whose work waits 45 s for another service, beside an entity type that takes the CPU time. */
+export function work(): DrillOptions<App> {
+  const done = new Set<string>()
+  return {
+    async start(node, meter) {
+      const system = await joinCluster(node)
+      store(system, { disk: node.disk })
+      const project = entity(protocol<Project>('project'), () => ({ preview: () => node.compute(PREVIEW_MS) }))
+      const exportFilm = workflow(protocol<Export>('export'), async (ctx, clip) => {
+        if (clip !== null) return
+        await ctx.step('render', () => meter.step(ctx.key, STEP_MS))
+        await ctx.step('notify', () => void done.add(ctx.key))
+      })
+      const encodings = queue<string>(system, 'encodings')
+      encodings.work(
+        async (id, { signal }) => {
+          await meter.step(id, STEP_MS, JOB_STOP_TIMEOUT_MS)
+          if (!signal.aborted) done.add(id)
+        },
+        { concurrency: 50 },
+      )
+      return { node, projects: entities(system, project), exports: workflows(system, exportFilm), encodings }
+    },
+    // Finished runs are kept for a week, with their inputs.
+    async prepare({ exports }) {
+      for (const i of range(DATA.values)) await exports.run(`finished-${i}`, new Uint8Array(DATA.valueBytes))
+    },
+    request({ projects, exports, encodings }, index) {
+      if (index % CYCLE === 0) return exports.start(`work-${index}`, null)
+      if (index % CYCLE === 1) return encodings.add(`work-${index}`)
+      return projects.get(`project-${index % DATA.values}`).ask('preview')
+    },
+    async countLost({ node }, answered) {
+      const unfinished = (): number =>
+        answered.filter((index) => index % CYCLE < 2 && !done.has(`work-${index}`)).length
+      for (let waitedMs = 0; waitedMs < 4 * STEP_MS && unfinished() > 0; waitedMs += 1_000) await sleep(node, 1_000)
+      return unfinished()
+    },
+    perSecond: 2,
+    capacity: ((3 * 1_000) / PREVIEW_MS) * (CYCLE / (CYCLE - 2)),
+    bytesPerSecond: DATA.bytesPerSecond,
+    batch: { size: 200, inFlight: 20, request: ({ exports }, index) => exports.start(`batch-${index}`, null) },
+    mayFail: untilFailover,
+  }
+}

@@ -1,0 +1,21 @@
+/** A child process of `npm run drill`. It answers each task with its outcome. */
+import { type DrillReport, drill } from '@troupe/testkit'
+import { CELLS } from './cells.ts'
+
+export interface Task {
+  /** An index of `CELLS`. */
+  readonly cell: number
+  readonly seed: number | string
+}
+
+export type Outcome = { readonly report: DrillReport } | { readonly error: string }
+
+process.on('disconnect', () => process.exit())
+process.on('message', async ({ cell, seed }: Task) => {
+  const { event, create } = CELLS[cell]!
+  const outcome: Outcome = await drill(event, { ...create(), seed }).then(
+    (report) => ({ report }),
+    (error: Error) => ({ error: error.stack ?? String(error) }),
+  )
+  process.send!(outcome)
+})
