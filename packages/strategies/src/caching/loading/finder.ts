@@ -6,6 +6,7 @@ import type { Count } from '../cache-protocol.ts'
 import { type Cached, Loaded } from '../cached.ts'
 import type { ReadStrategy, ReadVerdict } from '../patterns/read-strategy.ts'
 import { signalFor } from '../signal-for.ts'
+import { MAX_LOCK_POLLS } from '../stores/shared/load-locks.ts'
 import type { SharedStore } from '../stores/shared/shared-store.ts'
 import { Flight } from './flight.ts'
 import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
@@ -248,35 +249,52 @@ export class Finder {
     })
     const { shared } = this.#entries
     if (shared !== null) return void this.#finishShared(shared, results, loader)
-    for (const result of results) this.#finish(result, result.cached, loader)
+    for (const result of results) void this.#finish(result, result.cached, loader)
     this.launch(loader)
   }
 
-  /** Checks first what other caches have done during the load. */
-  async #finishShared(shared: SharedStore, results: readonly LoadResult[], loader: Loader): Promise<void> {
+  /** Checks first what other caches have done during the load. @param polls how often the locks of these loads were busy */
+  async #finishShared(shared: SharedStore, results: readonly LoadResult[], loader: Loader, polls = 0): Promise<void> {
     const checkedAtMs = this.#entries.stamp()
-    const [checked, stored] = await Promise.all([
-      shared.afterLoad(results.map(({ flight, cached }) => ({ ticket: flight.ticket!, cached }))),
-      this.#entries.getMany(results.map(({ flight }) => flight.key)),
-    ])
-    if (this.#ctx.signal.aborted) return
+    const loads = results.map(({ flight, cached }) => ({ ticket: flight.ticket!, cached }))
+    const versions = loads.map(({ ticket }) => ticket.keyVersions[0] ?? null)
+    const [locks, [checked, stored]] = await shared.locks.acquire(versions, () =>
+      Promise.all([shared.afterLoad(loads), this.#entries.getMany(loads.map(({ ticket }) => ticket.key))]),
+    )
+    const blocked: LoadResult[] = []
     for (const [i, result] of results.entries()) {
       const { flight } = result
-      const other = stored[i]
-      if (flight.isOver) continue
-      const isNew = other !== undefined && other.storedAtMs !== flight.previous?.storedAtMs
-      if (isNew && other.freshUntilMs > checkedAtMs && !this.#entries.isInvalidated(other, checkedAtMs)) {
-        // Another cache was faster. Its value stays, because readers may have seen it.
-        this.#loads.land(flight)
-        this.#count('misses', flight.key, flight.waiting)
-        flight.found(other)
-      } else this.#finish(result, checked[i]!, loader)
+      let storing: Promise<void> | undefined
+      if (!this.#ctx.signal.aborted && !flight.isOver && !this.#adopt(flight, stored[i], checkedAtMs)) {
+        if (locks[i] !== 'busy') storing = Promise.resolve(this.#finish(result, checked[i]!, loader))
+        else if (polls < MAX_LOCK_POLLS) blocked.push(result)
+        else {
+          // The holder has crashed or stalled. Its value may be older, and must not appear after this one.
+          void shared.invalidateLoaded(flight.key)
+          void this.#finish(result, null, loader)
+        }
+      }
+      if (locks[i] === 'held') void shared.locks.release(versions[i]!, storing)
     }
+    if (this.#ctx.signal.aborted) return
     this.launch(loader)
+    if (blocked.length === 0) return
+    await shared.locks.pause(polls)
+    if (!this.#ctx.signal.aborted) await this.#finishShared(shared, blocked, loader, polls + 1)
+  }
+
+  /** Answers with the value of a cache that was faster, because readers may have seen it. @returns false if there is none */
+  #adopt(flight: Flight, other: Cached | undefined, checkedAtMs: number): boolean {
+    if (other === undefined || other.storedAtMs === flight.previous?.storedAtMs) return false
+    if (other.freshUntilMs <= checkedAtMs || this.#entries.isInvalidated(other, checkedAtMs)) return false
+    this.#loads.land(flight)
+    this.#count('misses', flight.key, flight.waiting)
+    flight.found(other)
+    return true
   }
 
   /** Stores a loaded value, and answers its gets. @param entry null if another cache has invalidated the value */
-  #finish({ flight, cached }: LoadResult, entry: Cached | null, loader: Loader): void {
+  #finish({ flight, cached }: LoadResult, entry: Cached | null, loader: Loader): void | Promise<void> {
     const { key } = flight
     const isCurrent = this.#loads.land(flight)
     const isValid = entry !== null && !flight.isOvertaken && !this.#entries.isInvalidated(cached, flight.startedAtMs)
@@ -286,8 +304,9 @@ export class Finder {
       // A read of the store that is in progress would give later gets the previous value.
       this.#lookups.delete(key)
       this.#overlaps?.stored(key)
-      void this.#entries.put(key, entry)
-      return void flight.found(cached)
+      const storing = this.#entries.put(key, entry)
+      flight.found(cached)
+      return storing
     }
     this.#count('discarded', key, 1)
     if (!isCurrent && flight.waiting > 0) this.#distrustSecondLoad(key)

@@ -54,6 +54,7 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
  * are still read, replaced and deleted. Other keys with such names are not changed. A version is named `NAMESPACE 1 3 NAME`.
  */
 class RedisServer implements ValueServer {
+  readonly isOrdered = true
   readonly #client: RedisClient
   readonly #namespace: string
   readonly #prefix: string

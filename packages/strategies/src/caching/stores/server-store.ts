@@ -50,7 +50,7 @@ export class ServerStore<V> implements CacheStore<V> {
     })
     this.name = name
     this.#client = new ServerClient(server, breaker, runtime.scheduler)
-    this.sharedVersions = versionsOn(this.#client, runtime, listeners)
+    this.sharedVersions = versionsOn(this.#client, server, runtime, listeners)
   }
 
   async get(key: string, nowMs: number): Promise<V | undefined> {
@@ -105,9 +105,15 @@ export class ServerStore<V> implements CacheStore<V> {
   }
 }
 
-function versionsOn(client: ServerClient, { ids }: Runtime, listeners: Set<FailureListener>): Versions {
+function versionsOn(
+  client: ServerClient,
+  { isOrdered = false }: ValueServer,
+  { ids, scheduler }: Runtime,
+  listeners: Set<FailureListener>,
+): Versions {
   const decoder = new TextDecoder()
   return {
+    isOrdered,
     unique: () => ids.next(),
     async get(names) {
       const found = await client.get(names.map((name) => VERSION + name))
@@ -118,6 +124,7 @@ function versionsOn(client: ServerClient, { ids }: Runtime, listeners: Set<Failu
     delete: (name) => client.delete(VERSION + name),
     increment: (name) => client.increment(VERSION + name),
     prolong: (name, ttlMs) => client.prolong(VERSION + name, ttlMs),
+    pause: (ms) => new Promise((resolve) => void scheduler.after(ms, resolve)),
     catchUp: () => client.catchUp(),
     onFailure(listener, signal) {
       listeners.add(listener)

@@ -8,6 +8,8 @@ export const VERSION = 'v'
 
 /** A key-value server. Each call and each step of a walk may fail or never settle. Calls for one name take effect in order. */
 export interface ValueServer {
+  /** Whether calls for different names take effect in order too. */
+  readonly isOrdered?: boolean
   get(names: readonly string[]): Promise<readonly (Uint8Array | null)[]>
   /** @param ttlMs how long the server must keep the value; null for no limit */
   set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown>

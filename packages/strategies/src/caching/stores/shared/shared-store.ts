@@ -1,6 +1,7 @@
 import type { Cached, StoreFor } from '../../cached.ts'
 import type { TagTimes } from '../../tag-times.ts'
 import { InvalidationLog } from './invalidation-log.ts'
+import { LoadLocks } from './load-locks.ts'
 import { GENERATION, type Shareable, UNUSED_TTL_MS, type Versions } from './versions.ts'
 
 /** Values of versions, in the order of their names. Null stands for one that is unknown, and matches nothing. */
@@ -39,6 +40,7 @@ const MAX_DISCARDED = 10_000
 export class SharedStore implements StoreFor<unknown> {
   readonly name: string
   readonly time: 'monotonic' | 'wall'
+  readonly locks: LoadLocks
   readonly #store: StoreFor<unknown> & Shareable
   readonly #versions: Versions
   readonly #log: InvalidationLog
@@ -57,6 +59,7 @@ export class SharedStore implements StoreFor<unknown> {
   constructor(store: StoreFor<unknown> & Shareable, versions: Versions, tags: TagTimes, stamp: () => number) {
     this.name = store.name
     this.time = store.time
+    this.locks = new LoadLocks(versions)
     this.#store = store
     this.#versions = versions
     this.#log = new InvalidationLog(versions)

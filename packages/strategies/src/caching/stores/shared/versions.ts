@@ -3,6 +3,8 @@
  * a result is undefined if the server is unavailable.
  */
 export interface Versions {
+  /** Whether calls for different names take effect in order too. */
+  readonly isOrdered: boolean
   /** A string that no cache has used before. */
   unique(): string
   get(names: readonly string[]): Promise<readonly (string | null)[] | undefined>
@@ -15,6 +17,8 @@ export interface Versions {
   increment(name: string): Promise<number | undefined>
   /** Lets an existing name live at least so long. */
   prolong(name: string, ttlMs: number | null): Promise<unknown>
+  /** Waits before the next poll. */
+  pause(ms: number): Promise<void>
   /** Tries now to delete what has changed during an outage. @returns whether that has worked; null if nothing has changed */
   catchUp(): Promise<boolean> | null
   /** Calls `listener` for each failed or bypassed call of the store, until `signal` is aborted. */

@@ -1,0 +1,74 @@
+import { createSystem } from '@troupe/core'
+import { manualRuntime } from '@troupe/core/testing'
+import test from 'ava'
+import { within } from '../../../testing/within.ts'
+import { cache } from '../../index.ts'
+import { ServerStore } from '../server-store.ts'
+import { ENTRY } from './server-client.ts'
+
+/** Caches on one server. Each load returns the value of the source at its start, and all loads of a cache take equally long. */
+async function stage(isOrdered) {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime })
+  const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
+  const items = new Map()
+  const source = { value: 1, loads: 0 }
+  const open = ({ loadMs, storeMs }) => {
+    const server = {
+      isOrdered,
+      get: async (names) => names.map((name) => items.get(name) ?? null),
+      async set(name, bytes) {
+        if (name.startsWith(ENTRY)) await sleep(storeMs)
+        items.set(name, bytes)
+      },
+      async add(name, bytes) {
+        if (!isOrdered && name.includes('lock:')) await sleep(3)
+        if (!items.has(name)) items.set(name, bytes)
+      },
+      delete: async (names) => names.filter((name) => items.delete(name)).length,
+      increment: null,
+    }
+    const load = async () => {
+      const { value } = source
+      source.loads++
+      await sleep(loadMs)
+      return value
+    }
+    const ref = system.spawn(cache(new ServerStore('model', server, { runtime }), { load }))
+    const seen = []
+    return { seen, read: async () => seen.push(await ref.ask('get', 'k')) }
+  }
+  /** The source changes between the starts of two loads, and the server is not told. */
+  const race = async (first, second) => {
+    const reading = first.read()
+    await runtime.advance(1)
+    source.value = 2
+    await within(runtime, Promise.all([reading, second.read()]))
+    await runtime.advance(300)
+    for (const each of [second, first]) await within(runtime, each.read())
+    await runtime.advance(300)
+  }
+  return { items, source, open, race }
+}
+
+for (const isOrdered of [true, false]) {
+  const server = isOrdered ? 'an ordered server' : 'an unordered server'
+
+  test(`loads that end together on ${server} agree on one value, and leave no lock (C2)`, async (t) => {
+    for (let loadMs = 14; loadMs <= 26; loadMs++) {
+      const { items, source, open, race } = await stage(isOrdered)
+      const [a, b] = [open({ loadMs, storeMs: 5 }), open({ loadMs: 19, storeMs: 2 })]
+      await race(a, b)
+      t.is(new Set([...a.seen, ...b.seen]).size, 1, `with a load of ${loadMs} ms, a read ${a.seen} and b ${b.seen}`)
+      t.is(source.loads, 2)
+      t.false([...items.keys()].some((name) => name.includes('lock:')))
+    }
+  })
+
+  test(`a load invalidates the value of a cache that stalls while it stores on ${server} (C2)`, async (t) => {
+    const { open, race } = await stage(isOrdered)
+    const [a, b] = [open({ loadMs: 10, storeMs: 240 }), open({ loadMs: 20, storeMs: 1 })]
+    await race(a, b)
+    t.deepEqual({ a: a.seen, b: b.seen }, { a: [1, 2], b: [2, 2] })
+  })
+}
