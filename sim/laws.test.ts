@@ -48,7 +48,9 @@ slowTest(
 )
 
 slowTest('a node rebuilds a log that is corrupt again after its repair', async (t) => {
-  t.deepEqual((await simulate({ scenario: badDay, seed: 15_100_911, turnLimitMs: 60_000 })).violations, [])
+  // This seed corrupts the log twice in a run without `defaults`.
+  const scenario = { ...badDay, defaults: [undefined] }
+  t.deepEqual((await simulate({ scenario, seed: 15_100_911, turnLimitMs: 60_000 })).violations, [])
 })
 
 interface Monitor {

@@ -44,14 +44,16 @@ export async function join(
   terms: Partial<CreateSystemOptions> = {},
 ): Promise<ActorSystem> {
   const minMembers = (node.others.length + 1) / 2 + 1
+  const { defaults } = { defaults: node.defaults, ...terms }
+  // With `defaults`, the majority is that of the listed seeds.
+  const countsSeeds = defaults !== undefined && terms.seeds === undefined
   const membership = {
     ...MEMBERSHIP,
-    ...(terms.defaults === undefined && { minMembers: Math.floor(minMembers) }),
+    ...(!countsSeeds && { minMembers: Math.floor(minMembers) }),
     ...options,
   }
   const times = { heartbeatMs: 250, disconnectGraceMs: 2_000 }
-  // With `defaults`, the majority is that of the seeds.
-  const seeds = terms.defaults === undefined ? node.others : [node.address, ...node.others]
+  const seeds = countsSeeds ? [node.address, ...node.others] : node.others
   const system = await node.createSystem({ seeds, ...times, membership, ...terms })
   const run = system.uid
   node.note('run', { run, node: node.name })

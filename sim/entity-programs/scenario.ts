@@ -1,6 +1,7 @@
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 import { Director, startNode, storageOf } from './director.ts'
 import { drawProgram } from './generator.ts'
 import { partsOf, printed, pruned } from './program.ts'

@@ -70,10 +70,10 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const blocks = site.drives.get(name) ?? new Drive(() => site.nodes.get(name)!)
   site.drives.set(name, blocks)
   const engine = site.hasEngine ? faultyEngine(node, DURATION_MS - TIMEOUT_MS, TIMEOUT_MS) : null
+  const minMembers = Math.floor((node.others.length + 1) / 2) + 1
   const system = await node.createSystem({
-    defaults: '0.3',
     ...(engine === null
-      ? { seeds: [node.address, ...node.others], membership: {} }
+      ? { seeds: [node.address, ...node.others], membership: node.defaults === undefined ? { minMembers } : {} }
       : { membership: engine.membership }),
   })
   store(system, engine === null ? { disk: node.disk } : { engine })

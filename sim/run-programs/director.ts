@@ -42,7 +42,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const { hasEngine, idleMs, limits } = shared.terms
   const engine = hasEngine ? node.outside(memoryEngine) : null
   const membership = engine?.membership ?? { minMembers: 1, foundAfterMs: 10 }
-  const system = await node.createSystem({ defaults: '0.3', membership })
+  const system = await node.createSystem({ membership })
   store(system, engine === null ? { disk: node.disk } : { engine })
   shared.orders = workflows(system, orderOf(shared), { ...limits, idleMs, shards: 1 })
 }

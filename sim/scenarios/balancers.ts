@@ -20,14 +20,9 @@ import {
   LeastLoaded,
   RoundRobin,
 } from '@troupe/strategies/balancing'
-import {
-  type Checker,
-  type SimulatedClient,
-  type SimulatedCluster,
-  type SimulatedNode,
-  scenario,
-} from '@troupe/testkit'
+import type { Checker, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { isLinked } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 interface Order {
   readonly op: number

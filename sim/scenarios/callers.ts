@@ -2,10 +2,11 @@ import { AskError, type Caller, type Clock, protocol, ReplyError, type Visitor }
 import type { ClientSystem } from '@troupe/core/client'
 import { entities, entitiesOf, entity } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
-import { type SimulatedClient, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedClient, SimulatedNode } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
 import { spreadOf } from '../faults/cpu-load.ts'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 
 /** Each line names its author, so that a handler can compare `ctx.caller` with the truth. */
 interface Room {

@@ -1,4 +1,4 @@
-import { type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import {
   agree,
   goneForGood,
@@ -9,6 +9,7 @@ import {
   wrongMembers,
 } from '../checks/members.ts'
 import { Sides } from '../faults/sides.ts'
+import { scenario } from '../scenario.ts'
 
 const DURATION_MS = 30_000
 

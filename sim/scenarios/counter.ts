@@ -1,5 +1,6 @@
 import { actor, protocol } from '@troupe/core'
-import { counterInterval, scenario } from '@troupe/testkit'
+import { counterInterval } from '@troupe/testkit'
+import { scenario } from '../scenario.ts'
 
 interface Counter {
   add: (n: number) => number

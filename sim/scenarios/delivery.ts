@@ -1,4 +1,4 @@
-import { scenario } from '@troupe/testkit'
+import { scenario } from '../scenario.ts'
 import { effectivelyOnce, shopIsOpen, trade, tradeGoesOn } from '../workloads/deliveries.ts'
 
 /**

@@ -1,6 +1,7 @@
 import { type Discovery, hash32 } from '@troupe/core'
-import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
 import { agree, join, type MemberNote, wrongMembers } from '../checks/members.ts'
+import { scenario } from '../scenario.ts'
 
 /** All nodes are announced within this time, in ms. */
 const ANNOUNCED_MS = 3_000

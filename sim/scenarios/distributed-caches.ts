@@ -6,10 +6,10 @@ import {
   type Scenario,
   type SimulatedClient,
   type SimulatedNode,
-  scenario,
   versionedSessions,
 } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 
 const NAMES = ['n1', 'n2', 'n3'] as const
 const KEYS = ['x', 'y'] as const

@@ -8,8 +8,9 @@ import {
   StaleContextError,
   type SystemEvent,
 } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
+import { scenario } from '../scenario.ts'
 
 interface Work {
   readonly id: number

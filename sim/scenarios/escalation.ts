@@ -1,6 +1,7 @@
 import { type Actor, actor, oneForOne, protocol, type SpawnOptions, type SystemEvent } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
+import { scenario } from '../scenario.ts'
 
 interface Level {
   fail: () => void

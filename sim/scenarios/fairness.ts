@@ -1,7 +1,8 @@
 import { type Actor, actor, protocol, type Ref } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
 import { WorkingTime } from '../faults/working-time.ts'
+import { scenario } from '../scenario.ts'
 
 interface Flood {
   again: () => void

@@ -1,4 +1,4 @@
-import { linearizable, type SimulatedCluster, scenario } from '@troupe/testkit'
+import { linearizable, type SimulatedCluster } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
 import { withTrueStatus } from '../checks/true-status.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
@@ -6,6 +6,7 @@ import { DURATION_MS, siteOf, startNode, useFiles } from '../files/application.t
 import { auditFiles } from '../files/laws.ts'
 import { pairModel } from '../files/model.ts'
 import { planTroubles } from '../files/troubles.ts'
+import { scenario } from '../scenario.ts'
 
 const SETTLE_MS = 600_000
 const planned = new WeakSet<SimulatedCluster>()

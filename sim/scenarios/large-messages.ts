@@ -1,6 +1,7 @@
 import { type Actor, actor, type Context, protocol, type Ref, type Terminated } from '@troupe/core'
-import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 const KIB = 1024
 /** Most small messages that are sent behind a large one. */

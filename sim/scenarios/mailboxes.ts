@@ -9,9 +9,10 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
 import { type Item, MailboxModel } from '../checks/mailbox-model.ts'
+import { scenario } from '../scenario.ts'
 
 interface Message extends Item {
   /** Duration of its handler, in ms; 0 returns at once. */

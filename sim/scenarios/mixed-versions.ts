@@ -1,5 +1,6 @@
 import { DIALECT, type Dialect } from '@troupe/core/testing'
-import { type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedNode } from '@troupe/testkit'
+import { scenario } from '../scenario.ts'
 import { remoteWatch, startWatching } from './remote-watch.ts'
 
 /** A feature bit that this version does not know. */

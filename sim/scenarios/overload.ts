@@ -1,14 +1,8 @@
 import { type Actor, actor, bounded, type Overflow, protocol, type Ref, type Terminated } from '@troupe/core'
-import {
-  type Checker,
-  type HistoryEvent,
-  type Scenario,
-  type SimulatedCluster,
-  type SimulatedNode,
-  scenario,
-} from '@troupe/testkit'
+import type { Checker, HistoryEvent, Scenario, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { allHaveEnded, firstViolation, Harness } from '../checks/harness.ts'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 
 interface Item {
   readonly id: string

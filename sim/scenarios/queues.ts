@@ -1,7 +1,7 @@
-import { scenario } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
 import { withTrueStatus } from '../checks/true-status.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 import { auditQueue, POISONED_DRAIN_MS, startQueue, useQueue } from '../workloads/queue-desk.ts'
 
 const faultyQueue = scenario({

@@ -1,8 +1,9 @@
 import type { Disk, DiskFile } from '@troupe/core'
 import { diskRaftStorage } from '@troupe/strategies/consensus'
 import type { SimulatedNode } from '@troupe/testkit'
-import { counterInterval, scenario } from '@troupe/testkit'
+import { counterInterval } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 import { add, readSums, startSum } from '../workloads/raft-sum.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const

@@ -1,6 +1,7 @@
 import { diskRaftStorage } from '@troupe/strategies/consensus'
-import { linearizable, registerModel, scenario } from '@troupe/testkit'
+import { linearizable, registerModel } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
+import { scenario } from '../scenario.ts'
 import { actOnRegisters, haveAll, readAll, startMember } from '../workloads/raft-registers.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3', 'n4', 'n5'] as const

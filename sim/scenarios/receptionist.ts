@@ -1,6 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import { type SimulatedCluster, scenario } from '@troupe/testkit'
+import type { SimulatedCluster } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks, runOf } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 interface Room {
   name: () => string

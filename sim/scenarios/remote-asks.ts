@@ -1,6 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import { type Checker, type HistoryEvent, type SimulatedClient, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedClient, SimulatedNode } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 /** An order: work for `workMs`, then answer `op`, or ask `next` for it. */
 interface Order {

@@ -1,8 +1,9 @@
 import { type ActorSystem, actor, protocol, type Ref, type Terminated, type Transport } from '@troupe/core'
 import type { Dialect } from '@troupe/core/testing'
-import { type Checker, type HistoryEvent, type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { isLinked, noteLinks, noteStalls, notingDials, runOf } from '../checks/link-notes.ts'
 import { type Notice, type Seen, type Terms, Watches } from '../checks/watches.ts'
+import { scenario } from '../scenario.ts'
 
 const TERMS: Terms = { graceMs: 4_000, heartbeatMs: 250, healedMs: 12_000 }
 /** Largest number of subjects of a node at one time. */

@@ -1,4 +1,4 @@
-import { type Checker, type SimulatedCluster, scenario } from '@troupe/testkit'
+import type { Checker, SimulatedCluster } from '@troupe/testkit'
 import {
   agree,
   goneForGood,
@@ -10,6 +10,7 @@ import {
   wrongMembers,
 } from '../checks/members.ts'
 import { Sides, shuffled } from '../faults/sides.ts'
+import { scenario } from '../scenario.ts'
 
 const DURATION_MS = 25_000
 

@@ -1,9 +1,12 @@
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { Director, startNode } from '../run-programs/director.ts'
+import { ALL_DEFAULTS, scenario } from '../scenario.ts'
 
 /** Generated programs of starts, signals, operators' actions, outages and restarts agree with the table of a run's states, on both stores. */
 export const runPrograms: Scenario = scenario({
   name: 'run-programs',
+  // The reference model has the states of runs with `defaults`. The scenario `workflows` covers runs without.
+  defaults: ALL_DEFAULTS.filter((release) => release !== undefined),
   nodes: 1,
   // The program has its own faults. It runs in `settle`.
   faults: false,

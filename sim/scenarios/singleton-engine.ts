@@ -1,6 +1,6 @@
-import { scenario } from '@troupe/testkit'
 import { goneForGood } from '../checks/members.ts'
 import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
+import { scenario } from '../scenario.ts'
 import { enter } from '../workloads/singletons.ts'
 import { singleton } from './singleton.ts'
 

@@ -1,6 +1,6 @@
-import { scenario } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
 import { nothingLost, oneAtATime } from '../checks/singleton-laws.ts'
+import { scenario } from '../scenario.ts'
 import { askDesk, enter, fallSilent, stay } from '../workloads/singletons.ts'
 
 /** Singleton on nodes that leave: it moves to another node each time. No message to it is lost (law 16). */

@@ -1,6 +1,7 @@
 import { actor, OfferError, protocol, type Ref } from '@troupe/core'
-import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks, notes, runOf, systemsOf } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 const KIB = 1024
 /** Size of an item, in bytes: large enough that the limit in bytes applies before the one in messages. */

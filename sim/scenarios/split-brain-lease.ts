@@ -1,7 +1,7 @@
 import { keepLeaseHolder } from '@troupe/core'
-import { scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, neverBothSides, wrongMembers } from '../checks/members.ts'
 import { DistantLease } from '../faults/distant-lease.ts'
+import { scenario } from '../scenario.ts'
 
 /**
  * Partitioned cluster with a lease outside of it: the lease is slow, and unreachable at times. At most one side

@@ -1,6 +1,7 @@
-import { type SimulatedCluster, scenario } from '@troupe/testkit'
+import type { SimulatedCluster } from '@troupe/testkit'
 import { wrongMembers } from '../checks/members.ts'
 import { partitionByHearsay } from '../faults/hearsay.ts'
+import { scenario } from '../scenario.ts'
 import { splitBrain } from './split-brain.ts'
 
 const DURATION_MS = 20_000

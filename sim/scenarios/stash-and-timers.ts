@@ -8,8 +8,9 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
+import { scenario } from '../scenario.ts'
 
 /** A numbered message. */
 interface Numbered {

@@ -1,7 +1,8 @@
 import type { Link, Random } from '@troupe/core'
-import { type Checker, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { Checker, SimulatedNode } from '@troupe/testkit'
 import { cbor, challenge, proofOf, sealed, unsealed } from '../../packages/core/src/testing/network/raw-peer.ts'
 import { askAll, isLinked, type LinkNote, noteLinks, notes } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 import { Talker, talker } from './pair-order.ts'
 
 /** Node that runs the intruder, which does not know the secret. */

@@ -10,9 +10,10 @@ import {
   type Supervision,
   type SystemEvent,
 } from '@troupe/core'
-import { type Scenario, scenario } from '@troupe/testkit'
+import type { Scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
 import { RestartModel } from '../checks/restart-model.ts'
+import { scenario } from '../scenario.ts'
 
 interface Worker {
   work: (takesMs: number) => void

@@ -1,6 +1,7 @@
-import { type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
+import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { agree, goneForGood, join, noFalseDowns, wrongMembers } from '../checks/members.ts'
 import { resolving, swapAddresses } from '../faults/addresses.ts'
+import { scenario } from '../scenario.ts'
 
 const DURATION_MS = 15_000
 const SWAP_MS = 3_000

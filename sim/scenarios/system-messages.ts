@@ -1,7 +1,8 @@
-import { type Checker, type HistoryEvent, type SimulatedCluster, scenario } from '@troupe/testkit'
+import type { Checker, HistoryEvent, SimulatedCluster } from '@troupe/testkit'
 import { isLinked, type LinkNote, runOf, systemsOf } from '../checks/link-notes.ts'
 import { SystemWire, systemTap } from '../checks/system-wire.ts'
 import { lingering, tapped } from '../checks/wire-tap.ts'
+import { scenario } from '../scenario.ts'
 import { Observer, remoteWatch, startWatching, watching } from './remote-watch.ts'
 
 /** Delay between the end of a link at this side and the end of its socket, in ms. */

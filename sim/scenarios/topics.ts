@@ -1,7 +1,8 @@
 import { actor, protocol } from '@troupe/core'
 import { topic, topics as topicsOf } from '@troupe/core/cluster'
-import { type Checker, type SimulatedCluster, scenario } from '@troupe/testkit'
+import type { Checker, SimulatedCluster } from '@troupe/testkit'
 import { isLinked, noteLinks, systemsOf } from '../checks/link-notes.ts'
+import { scenario } from '../scenario.ts'
 
 interface Bulletin {
   readonly from: string

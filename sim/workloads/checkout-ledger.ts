@@ -69,6 +69,7 @@ export class Ledger {
   #tokens = 0
   /** The keys of the runs that have met code with `defaults` that blocks them or their child. They free their slot of `runConcurrency`. */
   readonly blocked: Set<string> = new Set()
+  readonly #chargeNames = new Map<string, Set<string>>()
   /** The times during which the functions of the audited runs were open. */
   readonly #spans: { readonly run: RunRecord; readonly fromMs: number; readonly untilMs: number }[] = []
 
@@ -109,6 +110,13 @@ export class Ledger {
     // A child that fails undoes its own steps, before its parent knows.
     const later = name === 'pack' ? undefined : [...run.effects.values()].find((one) => rankOf(one) > rankOf(name))
     this.#check(later === undefined, 'W4', run, `undid ${name} before ${later}`)
+  }
+
+  /** A run has reached the renamed step. @param isStrict whether this code has `defaults`, and knows only this name of the step */
+  charged(key: string, name: string, isStrict: boolean): void {
+    const names = this.#chargeNames.get(key) ?? new Set<string>()
+    this.#chargeNames.set(key, names.add(name))
+    if (isStrict && names.size > 1) this.blocked.add(key)
   }
 
   /** Checks a status. A rollback may block a run for a missing added step only if that step is unmarked, or must be undone. */

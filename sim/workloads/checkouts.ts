@@ -13,6 +13,7 @@ import { agree, join } from '../checks/members.ts'
 import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
+import { ALL_DEFAULTS } from '../scenario.ts'
 import { Ledger, marksAudit, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
 /**
@@ -62,7 +63,7 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
     { foundAfterMs: 100 },
     {
       ...(engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership }),
-      ...(hasDefaults(node) && { defaults: '0.3' }),
+      ...(hasDefaults(node) && { defaults: node.defaults ?? ALL_DEFAULTS.at(-1)! }),
     },
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
@@ -84,9 +85,9 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   system.register(Desk, system.spawn(desk))
 }
 
-/** Each deployment turns `defaults` on or off, so nodes with and without it share a cluster. */
+/** If the seed draws no `defaults`, the even versions set them, so nodes with and without it share a cluster. */
 function hasDefaults(node: SimulatedNode): boolean {
-  return Number(node.version) % 2 === 0
+  return node.defaults !== undefined || Number(node.version) % 2 === 0
 }
 
 function program(node: SimulatedNode) {
@@ -133,7 +134,9 @@ function program(node: SimulatedNode) {
       }
       return call(run, name, attempt, () => ledger.apply(run, name, attempt.id))
     }
-    return ctx.step(name === 'charge' && version === 3 ? 'pay' : name, work, {
+    const stepName = name === 'charge' && version === 3 ? 'pay' : name
+    if (name === 'charge') ledger.charged(plan.key, stepName, hasDefaults(node) && version % 2 === 1)
+    return ctx.step(stepName, work, {
       retryIf: ({ message }) => message !== 'refused',
       ...(!name.startsWith('quote') && undoOptions(run, name, ({ id }) => id)),
       ...(name === 'charge' && version % 2 === 0 && { formerly: 'pay' }),

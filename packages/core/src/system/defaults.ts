@@ -59,6 +59,11 @@ const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = {
   },
 }
 
+/** All values of the option `defaults`, the oldest first. */
+export function defaultsReleases(): DefaultsRelease[] {
+  return Object.keys(BY_RELEASE) as DefaultsRelease[]
+}
+
 export function defaultsOf(release: DefaultsRelease | undefined): Defaults {
   return release === undefined ? ORIGINAL : BY_RELEASE[release]
 }
@@ -66,6 +71,6 @@ export function defaultsOf(release: DefaultsRelease | undefined): Defaults {
 /** Checks the option `defaults`. */
 export function isDefaultsRelease(value: unknown): string | null {
   if (typeof value === 'string' && Object.hasOwn(BY_RELEASE, value)) return null
-  const known = Object.keys(BY_RELEASE).map((release) => `'${release}'`)
+  const known = defaultsReleases().map((release) => `'${release}'`)
   return `the string ${known.join(' or ')} in this version of Troupe, or omitted for the defaults of earlier releases`
 }

@@ -1,4 +1,5 @@
-import { checkOptions, is } from '@troupe/core'
+import { checkOptions, type DefaultsRelease, is } from '@troupe/core'
+import { isDefaultsRelease } from '@troupe/core/internal'
 import type { LinkModel, MessageFault, NetworkEvent } from '@troupe/transport-memory/simulated'
 import type { DiskAtlas } from './disk/disk-atlas.ts'
 import type { DiskModel } from './disk/disk-model.ts'
@@ -13,6 +14,8 @@ export interface WorldOptions {
    * `fifo`: all happens in the order in which it became due. Default `explore`.
    */
   readonly mode?: 'fifo' | 'explore'
+  /** The option `defaults` of each system that does not set its own. Default: none. */
+  readonly defaults?: DefaultsRelease
   /** Model of the links. */
   readonly network?: LinkModel
   /** Returns the fault of the n-th frame from one machine to another. */
@@ -50,6 +53,7 @@ export function checkWorldOptions(options: WorldOptions): void {
   checkOptions('World', options, {
     seed: (value) => (typeof value === 'number' ? is.integer(0)(value) : is.string(value)),
     mode: is.oneOf('fifo', 'explore'),
+    defaults: isDefaultsRelease,
     network: is.object,
     messageFaults: is.function,
     observe: is.function,

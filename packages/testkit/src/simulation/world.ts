@@ -81,6 +81,7 @@ export class World {
       random: this.random,
       explores: mode === 'explore',
       restartMs,
+      defaults: options.defaults,
       others: (name) => this.#others(name),
       recorded: (node, f, value) => {
         const event: HistoryEvent = { process: `${node}:notes`, type: 'info', f, value, at: this.nowMs }
