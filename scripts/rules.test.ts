@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { mapFaults } from './maps.ts'
-import { ambient, cycles, directions, escapes, exclusive, extensions, wrapped } from './rules.ts'
+import { ambient, cycles, directions, escapes, exclusive, extensions, rounding, wrapped } from './rules.ts'
 import { type Source, scan } from './source-scan.ts'
 
 // Plain JavaScript, because the configuration of AVA loads it.
@@ -32,6 +32,13 @@ test('no files import each other by value in a circle, and no directories of pac
 })
 test('only the runtime uses clocks, random numbers, timers and files', (t) => {
   clean(t, ambient(sources))
+})
+test('simulated code uses only arithmetic that all releases of Node round alike', (t) => {
+  const problems = (text: string): number => rounding([scan('sim/a.ts', text)]).length
+
+  t.is(problems('a ** b; 0.2 ** b; a ** 2.5; a **= b; Math.pow(a, b); Math.tanh(a)'), 6)
+  t.is(problems('2 ** n; a ** 2; Math.exp(a)'), 0)
+  clean(t, rounding(sources))
 })
 test('cbor-x, rxjs, ws and modules of Node have one user each', (t) => {
   clean(t, wrapped(sources))

@@ -317,6 +317,29 @@ export function ambient(sources: readonly Source[]): string[] {
   })
 }
 
+/** Any `**` but a square, or a power of 2 or 1024. Give those a whole exponent, so that they are exact. */
+const POWER = /(?<!(?<![\w.])(?:2n?|1024) )\*\*(?! 2(?![\w.]))|\bMath\.pow\b/g
+/** The functions that engines may round as they like, except those whose results power.test.ts pins. */
+const APPROXIMATED = /\bMath\.(?:a?(?:sin|cos|tan)h?|atan2|expm1|log1p|log10|hypot)\b/g
+
+/** A seed has the same hash on each release of Node, so code that simulations run avoids arithmetic that may differ in a bit. */
+export function rounding(sources: readonly Source[]): string[] {
+  return each(sources, ({ path, code }, report) => {
+    if (packageOf(path) === undefined && !path.startsWith('sim/')) return
+    if (path.endsWith('.test.ts') || path.startsWith('packages/testkit/src/explorer/space-time')) return
+    for (const match of code.matchAll(POWER))
+      report(
+        lineAt(code, match.index),
+        `${match[0]} differs between releases of Node; use power of @troupe/core/internal`,
+      )
+    for (const match of code.matchAll(APPROXIMATED))
+      report(
+        lineAt(code, match.index),
+        `${match[0]} may differ between releases of Node; pin it in power.test.ts, and allow it in APPROXIMATED`,
+      )
+  })
+}
+
 /**
  * cbor-x stands behind one file, ws behind one package, rxjs and what Node has behind entries of core: each can
  * be replaced in one place, and whoever imports core alone loads neither rxjs nor anything of Node.

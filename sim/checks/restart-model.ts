@@ -1,3 +1,5 @@
+import { power } from '@troupe/core/internal'
+
 /** Limits and waits of restarts. */
 export interface RestartModelOptions {
   readonly maxRestarts: number
@@ -28,7 +30,7 @@ export class RestartModel {
       return nowMs - failedMs < withinMs || nowMs - failedMs - waits < withinMs / 2
     })
     if (recent.length >= maxRestarts) return { directive: 'stop', delayMs: 0 }
-    const delayMs = Math.min(maxMs, minMs * factor ** this.#streak(nowMs, (minMs + maxMs) / 2))
+    const delayMs = Math.min(maxMs, minMs * power(factor, this.#streak(nowMs, (minMs + maxMs) / 2)))
     this.#restarts.push({ failedMs: nowMs, upMs: nowMs + delayMs })
     return { directive: 'restart', delayMs }
   }

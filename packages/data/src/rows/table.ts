@@ -113,7 +113,7 @@ const DIGIT = 2 ** 14
 /** Encodes an integer from 0 to 2 ** 53 as four characters that sort like the numbers. */
 export function ordered(number: number): string {
   return String.fromCharCode(
-    number / DIGIT ** 3,
+    number / DIGIT ** 2 / DIGIT,
     (number / DIGIT ** 2) % DIGIT,
     (number / DIGIT) % DIGIT,
     number % DIGIT,

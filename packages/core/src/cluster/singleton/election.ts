@@ -1,4 +1,5 @@
 import type { Context } from '../../actor/context.ts'
+import { power } from '../../runtime/power.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import type { Member } from '../../system/members.ts'
 import type { Peers, SingletonManager } from './messages.ts'
@@ -226,7 +227,7 @@ const MAX_AHEAD_MS = 10 * 365 * 24 * 3_600_000
 export function nextTenure(known: number, clock: Clock, refusals = 0): number {
   const wallMs = Math.floor(clock.wall())
   const next = Math.max(known + 1, wallMs)
-  return refusals === 0 ? next : Math.max(next, Math.min(next + 16 ** refusals, wallMs + MAX_AHEAD_MS))
+  return refusals === 0 ? next : Math.max(next, Math.min(next + power(16, refusals), wallMs + MAX_AHEAD_MS))
 }
 
 /**

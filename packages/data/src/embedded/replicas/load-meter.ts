@@ -1,3 +1,4 @@
+import { power } from '@troupe/core/internal'
 import type { Load } from '../../rows/operations.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 
@@ -23,7 +24,7 @@ export class LoadMeter {
   add(load: Load, nowMs: number): void {
     const last = this.#last ?? load
     const tookMs = Math.max(1, nowMs - this.#atMs)
-    const weight = 1 - (1 - SMOOTHING) ** (tookMs / 1_000)
+    const weight = 1 - power(1 - SMOOTHING, tookMs / 1_000)
     const smooth = (before: number, count: number): number => before + weight * ((1_000 * count) / tookMs - before)
     const { rows, bytes, writes, reads } = load
     const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))

@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { defined, power } from '@troupe/core/internal'
 
 /** How the share of a target grows when it returns. */
 export interface SlowStartOptions {
@@ -43,7 +43,7 @@ export class SlowStart {
   share(backForMs: number): number {
     const { windowMs, aggression, minShare } = this.#settings
     if (backForMs >= windowMs) return 1
-    return Math.max(minShare, (backForMs / windowMs) ** (1 / aggression))
+    return Math.max(minShare, power(backForMs / windowMs, 1 / aggression))
   }
 }
 

@@ -1,4 +1,5 @@
 import { checkOptions, is, type Random } from '@troupe/core'
+import { power } from '@troupe/core/internal'
 import type { BalancingStrategy, Target } from '../strategy.ts'
 import { checkedRandom } from './checked-random.ts'
 import { PerTarget } from './per-target.ts'
@@ -58,5 +59,5 @@ export class LeastRequest implements BalancingStrategy {
 
 /** The weight of a target, reduced by its requests in flight. */
 function presentWeight({ weight, inFlight }: Target, bias: number): number {
-  return weight / (bias === 1 ? inFlight + 1 : (inFlight + 1) ** bias)
+  return weight / power(inFlight + 1, bias)
 }
