@@ -188,9 +188,6 @@ importers:
       pg:
         specifier: 8.23.1
         version: 8.23.1
-      playwright-core:
-        specifier: 1.65.1
-        version: 1.65.1
       redis:
         specifier: 5.12.5
         version: 5.12.5(@opentelemetry/api@1.10.0)

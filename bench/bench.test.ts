@@ -167,17 +167,6 @@ test('a bench fails if a message is lost', async (t) => {
   t.is(error.message, 'pingpong: 9999 of 10000 operations were counted')
 })
 
-slowTest('the bench of fairness measures the delay of timers and sockets during a flood, and its cost', async (t) => {
-  const { status, out, err } = await called('fairness', '--quick', '--rounds=1', '--json')
-
-  t.is(status, 0, err)
-  const { lateMs, throughput } = JSON.parse(out)
-  t.deepEqual(Object.keys(lateMs).slice(0, 3), ['setTimeout', 'context.after', 'socket echo'])
-  // Not the delay itself, which depends on the load of the machine.
-  for (const what of Object.keys(lateMs).slice(0, 3)) t.true(lateMs[what].samples > 0, what)
-  t.true(throughput > 0)
-})
-
 slowTest('scale counts the answers of a simulated cluster against its nodes and its load', async (t) => {
   const { status, out, err } = await called('scale', '--quick', '--json')
 
@@ -195,13 +184,6 @@ slowTest('a short soak leaks nothing', async (t) => {
   const { operations, grownBytes, toleranceBytes } = JSON.parse(out)
   t.true(operations > 0)
   t.true(grownBytes <= toleranceBytes)
-})
-
-test('the bench of the checker verifies its verdicts', async (t) => {
-  const { status, out, err } = await called('checker', '--quick', '--rounds=1', '--json')
-
-  t.is(status, 0, err)
-  for (const { name, min } of JSON.parse(out).rows as { name: string; min: number }[]) t.true(min > 0, name)
 })
 
 slowTest(
@@ -259,24 +241,6 @@ slowTest('the bench of connections compares idle and new connections with bare s
   const { idle, ours, bare, timesBare } = JSON.parse(out)
   t.is(idle.count, 50)
   t.true(ours.allMs > 0 && bare.allMs > 0 && timesBare > 0)
-})
-
-slowTest('the bench of a room compares streams to pages with a bare broadcast', async (t) => {
-  const { status, out, err } = await called('room', '--quick', '--rounds=1', '--json')
-
-  t.is(status, 0, err)
-  const { pages, rows } = JSON.parse(out)
-  t.deepEqual([pages, rows.length], [20, 2])
-  t.true(rows[1].ratio > 0)
-})
-
-slowTest('the bench of the cache server compares it with Redis, or says what is missing', async (t) => {
-  const { status, out, err } = await called('cache-server', '--quick', '--rounds=1', '--json')
-
-  t.is(status, 0, err)
-  const { rows, skipped } = JSON.parse(out)
-  if (skipped !== undefined) t.regex(skipped, /^skipped: there is no redis-/)
-  else t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 4)
 })
 
 slowTest('the bench of replicas measures a lost backup and a distant one [real time]', async (t) => {

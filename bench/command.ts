@@ -5,30 +5,23 @@ import type { Bench, Report } from './bench.ts'
 import { bundleSize } from './browser/bundle-size.ts'
 import { cacheActor } from './cache/actor.ts'
 import { cache } from './cache/cache.ts'
-import { cacheServer } from './cache-server/cache-server.ts'
-import { checker } from './checker/checker.ts'
 import { connections } from './connections/connections.ts'
-import { dashboard } from './dashboard/dashboard.ts'
 import { entities } from './entities/entities.ts'
-import { fairness } from './fairness/fairness.ts'
 import { fileCosts } from './file-system/file-costs.ts'
 import { fileSystem } from './file-system/file-system.ts'
 import { growth } from './growth/growth.ts'
 import { hello } from './hello.ts'
-import { lists } from './lists/lists.ts'
 import { membership } from './membership/membership.ts'
 import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
 import { hops, path } from './path/path.ts'
 import { postgresBench } from './postgres/postgres.ts'
-import { raft } from './raft/raft.ts'
 import { remote } from './remote/remote.ts'
 import { backup } from './replication/backup.ts'
 import { keyspace } from './replication/keyspace.ts'
 import { keyspaceChanges } from './replication/keyspace-changes.ts'
 import { replicas } from './replication/replicas.ts'
 import { replication } from './replication/replication.ts'
-import { room } from './room/room.ts'
 import { scale } from './scale/scale.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
@@ -45,7 +38,6 @@ const benches: readonly Bench[] = [
   remote,
   path,
   hops,
-  raft,
   keyspace,
   keyspaceChanges,
   backup,
@@ -57,7 +49,6 @@ const benches: readonly Bench[] = [
   replication,
   replicas,
   slowReceiver,
-  fairness,
   soak,
   outages,
   membership,
@@ -66,17 +57,12 @@ const benches: readonly Bench[] = [
   threads,
   types,
   values,
-  lists,
   postgresBench,
   connections,
-  room,
-  checker,
   balance,
   cache,
   cacheActor,
   bundleSize,
-  dashboard,
-  cacheServer,
 ]
 
 /** Options of all benches. */

@@ -6,9 +6,9 @@ test('a comparison is the geometric mean over the common workloads, with the wor
   const figure = (opsPerCpuSecond: number): Figure => ({ opsPerCpuSecond, spread: 0, opsPerSecond: 0, samples: [] })
 
   const summary = summarize({
-    ring: { troupe: figure(8), bare: figure(4), nact: figure(2), xstate: figure(4) },
-    bank: { troupe: figure(8), bare: figure(16), erlang: figure(2) },
-    bounded: { bare: figure(1) },
+    ask: { troupe: figure(8), bare: figure(4), nact: figure(2), xstate: figure(4) },
+    create: { troupe: figure(8), bare: figure(16), erlang: figure(2) },
+    fanIn: { bare: figure(1) },
   })
 
   t.deepEqual(summary, {
@@ -17,13 +17,13 @@ test('a comparison is the geometric mean over the common workloads, with the wor
     worstVsBeforeWorkload: null,
     vsBare: 1,
     worstVsBare: 0.5,
-    worstVsBareWorkload: 'bank',
+    worstVsBareWorkload: 'create',
     vsErlang: 4,
     worstVsErlang: 4,
-    worstVsErlangWorkload: 'bank',
+    worstVsErlangWorkload: 'create',
     vsBestPeer: 2,
     worstVsBestPeer: 2,
-    worstVsBestPeerWorkload: 'ring',
+    worstVsBestPeerWorkload: 'ask',
   })
 })
 

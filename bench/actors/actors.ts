@@ -6,7 +6,7 @@ import { runSample } from './run-sample.ts'
 import { PEERS } from './summary.ts'
 import { WORKLOADS } from './workloads.ts'
 
-const COLUMNS: readonly string[] = ['troupe', 'bare', ...PEERS, 'writable', 'erlang']
+const COLUMNS: readonly string[] = ['troupe', 'bare', ...PEERS, 'erlang']
 const ROWS = [...WORKLOADS, 'idle'] as const
 
 /** Compares the same workloads in Troupe, a bare loop and other runtimes, by CPU time. */

@@ -8,7 +8,6 @@ const LOADERS: Record<string, () => Promise<{ readonly runtime: Runtime }>> = {
   comedy: () => import('./peers/comedy.ts'),
   xstate: () => import('./peers/xstate.ts'),
   effect: () => import('./peers/effect.ts'),
-  writable: () => import('./peers/writable.ts'),
 }
 
 export async function load(name: string): Promise<Runtime> {

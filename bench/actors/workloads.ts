@@ -16,28 +16,12 @@ export interface Size {
   readonly each: number
 }
 
-export const WORKLOADS = [
-  'pingpong',
-  'counting',
-  'ring',
-  'big',
-  'chameneos',
-  'create',
-  'fanIn',
-  'fanOut',
-  'bank',
-  'ask',
-  'asks',
-  'async',
-  'bounded',
-] as const
+export const WORKLOADS = ['pingpong', 'create', 'fanIn', 'ask', 'asks'] as const
 
 export type WorkloadName = (typeof WORKLOADS)[number]
 
 /** Number of asks in flight in `asks`. */
 export const IN_FLIGHT = 1_000
-/** Capacity of the mailbox in `bounded`. */
-export const CAPACITY = 1_024
 
 /** @param quick a tenth of the work, to test the bench */
 export function workload(name: WorkloadName, quick: boolean): Workload {
@@ -49,28 +33,14 @@ export function workload(name: WorkloadName, quick: boolean): Workload {
 /** Actors, operations each, unit. A pass takes 3 to 30 ms in a bare loop and up to a second in the slowest peer. */
 const SIZES: Record<WorkloadName, readonly [actors: number, each: number, unit: string]> = {
   pingpong: [2, 50_000, 'message'],
-  counting: [1, 200_000, 'message'],
-  ring: [100, 1_000, 'hop'],
-  big: [100, 1_000, 'message'],
-  chameneos: [100, 20_000, 'meeting'],
   create: [1, 40_000, 'actor'],
   fanIn: [100, 1_000, 'message'],
-  fanOut: [100, 1_000, 'message'],
-  bank: [1_000, 50_000, 'transfer'],
   ask: [1, 20_000, 'ask'],
   asks: [1, 50_000, 'ask'],
-  async: [100, 500, 'message'],
-  bounded: [1, 100_000, 'message'],
 }
 
 /** Number of operations where it is not actors times operations each. */
 const OPERATIONS: Partial<Record<WorkloadName, (actors: number, each: number) => number>> = {
-  // A ping and a pong for each.
-  big: (actors, each) => 2 * actors * each,
-  chameneos: (_actors, meetings) => meetings,
   // An item to the sink and a message to itself for each.
   fanIn: (actors, each) => 2 * actors * each,
-  // One more message per round, from the hub to itself.
-  fanOut: (actors, each) => (actors + 1) * each,
-  bank: (_actors, transfers) => transfers,
 }

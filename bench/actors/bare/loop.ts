@@ -72,37 +72,3 @@ export function ask<A, K extends keyof A & string, Q extends Asked<Payload<A, K>
 ): Promise<Q[1]> {
   return new Promise((reply) => tell(actor, name, { value, reply } as Payload<A, K>))
 }
-
-/** Handles one message at a time, also async ones. It has a queue only while a handler is pending. */
-export abstract class AsyncActor {
-  protected busy = false
-  /** Alternating names and payloads. */
-  #waiting: unknown[] | null = null
-  #next = 0
-  readonly #settled = (): void => this.#proceed()
-
-  /** Queues a message. Handlers call it while the actor is busy. */
-  protected wait(name: string, payload: unknown): void {
-    if (this.#waiting === null) this.#waiting = [name, payload]
-    else this.#waiting.push(name, payload)
-  }
-
-  /** Makes the actor busy until an async handler has ended. */
-  protected until(handled: Promise<void>): void {
-    this.busy = true
-    void handled.then(this.#settled)
-  }
-
-  #proceed(): void {
-    this.busy = false
-    const waiting = this.#waiting
-    while (waiting !== null && this.#next < waiting.length) {
-      const at = this.#next
-      this.#next += 2
-      ;(this as object as Receiver)[waiting[at] as string]!(waiting[at + 1])
-      if (this.busy) return
-    }
-    this.#waiting = null
-    this.#next = 0
-  }
-}

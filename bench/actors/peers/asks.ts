@@ -1,6 +1,6 @@
-import { Gate, type Pass, type Prepare } from '../runtime.ts'
+import type { Pass, Prepare } from '../runtime.ts'
 import { IN_FLIGHT, type Size } from '../workloads.ts'
-import { type Behaviour, type Kit, spawn, spawnAll } from './kit.ts'
+import { type Behaviour, type Kit, spawn } from './kit.ts'
 
 class Echo implements Behaviour<never> {
   asked = 0
@@ -37,61 +37,5 @@ export function inFlight<R>(kit: Kit<R>): Prepare {
       }
       return echo.asked
     }
-  }
-}
-
-export function asyncHandlers<R>(kit: Kit<R>): Prepare {
-  return async ({ actors, each }: Size): Promise<Pass> => {
-    const gate = new Gate()
-    const sink = await spawn(kit, new Sink(gate, actors))
-    const workers = await spawnAll(
-      kit,
-      Array.from({ length: actors }, () => new Worker(kit, sink, each)),
-    )
-    return () =>
-      gate.pass(() => {
-        for (let i = 1; i <= each; i++) for (const ref of workers) kit.tell(ref, i)
-      })
-  }
-}
-
-class Worker<R> implements Behaviour<number> {
-  readonly #kit: Kit<R>
-  readonly #sink: R
-  readonly #last: number
-  #count = 0
-
-  constructor(kit: Kit<R>, sink: R, last: number) {
-    this.#kit = kit
-    this.#sink = sink
-    this.#last = last
-  }
-
-  async receive(number: number): Promise<void> {
-    await null
-    this.#count++
-    if (number !== this.#last) return
-    this.#kit.tell(this.#sink, this.#count)
-    this.#count = 0
-  }
-}
-
-class Sink implements Behaviour<number> {
-  readonly #gate: Gate
-  readonly #workers: number
-  #heard = 0
-  #sum = 0
-
-  constructor(gate: Gate, workers: number) {
-    this.#gate = gate
-    this.#workers = workers
-  }
-
-  receive(count: number): void {
-    this.#sum += count
-    if (++this.#heard < this.#workers) return
-    this.#gate.open(this.#sum)
-    this.#heard = 0
-    this.#sum = 0
   }
 }

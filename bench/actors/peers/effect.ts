@@ -1,6 +1,5 @@
 import { Effect, Fiber, Queue } from 'effect'
-import { Gate, type Pass, type Runtime } from '../runtime.ts'
-import { CAPACITY, type Size } from '../workloads.ts'
+import type { Runtime } from '../runtime.ts'
 import { idleOf } from './idle.ts'
 import { type Behaviour, type Kit, withDeadline } from './kit.ts'
 import { workloadsOf } from './workloads.ts'
@@ -48,23 +47,4 @@ const kit: Kit<Process> = {
   },
 }
 
-/** A bounded queue, which suspends a producer when it is full. */
-function bounded({ each }: Size): Pass {
-  const gate = new Gate()
-  const queue = Effect.runSync(Queue.bounded<number>(CAPACITY))
-  const consume = Effect.gen(function* () {
-    for (let count = 1; ; count = count === each ? 1 : count + 1) {
-      yield* Queue.take(queue)
-      if (count === each) gate.open(count)
-    }
-  })
-  Effect.runFork(consume)
-  // The fastest of several measured forms of these two loops.
-  const produce = (): Effect.Effect<void> => {
-    let i = 0
-    return Effect.whileLoop({ while: () => i < each, body: () => Queue.offer(queue, i++), step: () => {} })
-  }
-  return () => gate.pass(() => void Effect.runFork(produce()))
-}
-
-export const runtime: Runtime = { workloads: { ...workloadsOf(kit), bounded }, idle: idleOf(kit) }
+export const runtime: Runtime = { workloads: workloadsOf(kit), idle: idleOf(kit) }

@@ -1,5 +1,5 @@
-import { actor, type Handlers, protocol, type Ref } from '@troupe/core'
-import { Gate, type Pass } from '../runtime.ts'
+import { actor, type Handlers, protocol } from '@troupe/core'
+import type { Pass } from '../runtime.ts'
 import { IN_FLIGHT, type Size } from '../workloads.ts'
 import { system } from './system.ts'
 
@@ -44,75 +44,3 @@ export function inFlight({ each }: Size): Pass {
     return ref.ask('count')
   }
 }
-
-export function asyncHandlers({ actors, each }: Size): Pass {
-  const gate = new Gate()
-  const sinkRef = system.spawn(sink, { args: { gate, workers: actors } })
-  const args: WorkerArgs = { sink: sinkRef, last: each }
-  const workers = Array.from({ length: actors }, () => system.spawn(worker, { args }))
-  return () =>
-    gate.pass(() => {
-      for (let i = 1; i <= each; i++) for (const ref of workers) ref.tell('work', i)
-    })
-}
-
-interface Worker {
-  work: (number: number) => void
-}
-
-interface WorkerArgs {
-  readonly sink: Ref<Sink>
-  readonly last: number
-}
-
-class WorkerActor implements Handlers<Worker> {
-  readonly #sink: Ref<Sink>
-  readonly #last: number
-  #count = 0
-
-  constructor({ sink, last }: WorkerArgs) {
-    this.#sink = sink
-    this.#last = last
-  }
-
-  async work(number: number): Promise<void> {
-    await null
-    this.#count++
-    if (number !== this.#last) return
-    this.#sink.tell('finished', this.#count)
-    this.#count = 0
-  }
-}
-
-const worker = actor(protocol<Worker>('worker'), (_context, args: WorkerArgs) => new WorkerActor(args))
-
-interface Sink {
-  finished: (count: number) => void
-}
-
-interface SinkArgs {
-  readonly gate: Gate
-  readonly workers: number
-}
-
-class SinkActor implements Handlers<Sink> {
-  readonly #gate: Gate
-  readonly #workers: number
-  #heard = 0
-  #sum = 0
-
-  constructor({ gate, workers }: SinkArgs) {
-    this.#gate = gate
-    this.#workers = workers
-  }
-
-  finished(count: number): void {
-    this.#sum += count
-    if (++this.#heard < this.#workers) return
-    this.#gate.open(this.#sum)
-    this.#heard = 0
-    this.#sum = 0
-  }
-}
-
-const sink = actor(protocol<Sink>('sink'), (_context, args: SinkArgs) => new SinkActor(args))

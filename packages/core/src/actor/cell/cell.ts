@@ -154,7 +154,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return true
   }
 
-  /** The tells of a burst need none of the checks below (`npm run bench -- actors --only=counting`). */
+  /** The tells of a burst need none of the checks below (`npm run bench -- tell`). */
   private enqueueQueued(head: Head, payload: unknown): boolean {
     const { waiting } = this
     const isPlain = typeof head === 'string' && (this.mode & QUEUED) !== 0 && this.host.tracing === null

@@ -118,7 +118,7 @@ export class Sender {
 
   /**
    * Sends a tell immediately, in a frame of its own. With thousands of receivers, queueing and sending in two passes would load
-   * each connection into the CPU's cache twice (`npm run bench -- room`).
+   * each connection into the CPU's cache twice, as when an entity streams a line to 5,000 pages.
    *
    * @returns false if the message has to go through `tell`
    * @throws {NotSerializableError}
