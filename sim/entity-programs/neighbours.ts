@@ -1,4 +1,12 @@
-import { type ActorSystem, type AnyRef, actor, protocol, type Ref, SystemStoppedError } from '@troupe/core'
+import {
+  type ActorSystem,
+  type AnyRef,
+  actor,
+  protocol,
+  type Ref,
+  SystemStoppedError,
+  stopOnFailure,
+} from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
 import type { Interpreted } from './interpreter.ts'
 import type { Journal, Message, Turn } from './journal.ts'
@@ -139,7 +147,7 @@ export class Neighbours {
   #spawn(delayMs: number, sent: Message | null, act: () => void): AnyRef {
     const name = `child-${++this.#spawned}`
     const args = [delayMs, () => void (this.#children.delete(name) && act())] as const
-    const ref = this.#ctx.spawn(delayed, { name, args })
+    const ref = this.#ctx.spawn(delayed, { name, args, supervise: stopOnFailure })
     this.#children.set(name, { ref, sent })
     return ref
   }

@@ -1,4 +1,12 @@
-import { type ActorSystem, actor, protocol, type Ref, type Terminated, type Transport } from '@troupe/core'
+import {
+  type ActorSystem,
+  actor,
+  protocol,
+  type Ref,
+  stopOnFailure,
+  type Terminated,
+  type Transport,
+} from '@troupe/core'
 import type { Dialect } from '@troupe/core/testing'
 import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { isLinked, noteLinks, noteStalls, notingDials, runOf } from '../checks/link-notes.ts'
@@ -97,7 +105,7 @@ const keeper = actor(Keeper, (context, node: SimulatedNode) => {
   const breeding = context.every(300, 'breed')
   return {
     breed: () => {
-      if (context.children.length < MOST_SUBJECTS) context.spawn(subject, { args: node })
+      if (context.children.length < MOST_SUBJECTS) context.spawn(subject, { args: node, supervise: stopOnFailure })
     },
     rest: () => {
       breeding.cancel()
