@@ -13,8 +13,8 @@ import { work } from './programs/work.ts'
 export interface Cell {
   readonly program: string
   readonly event: DrillEvent
-  /** Creates the program with a fresh database and ledger. */
-  readonly create: () => DrillOptions<unknown>
+  /** Creates the program with a fresh database and ledger. It sends no cheap requests in an overload, whose answers would hide a collapse. */
+  readonly create: (event: DrillEvent) => DrillOptions<unknown>
 }
 
 const WITHOUT_DISK = EVENTS.filter((event) => event !== 'full-disk')
@@ -22,7 +22,7 @@ const WITHOUT_DISK = EVENTS.filter((event) => event !== 'full-disk')
 export const CELLS: readonly Cell[] = [
   ...cellsOf('actors', actors, WITHOUT_DISK),
   ...cellsOf('pool', pool, WITHOUT_DISK),
-  ...cellsOf('balancer', balanced, WITHOUT_DISK),
+  ...cellsOf('balancer', () => balanced(), WITHOUT_DISK),
   // It differs from `balancer` only when the number of seeds changes.
   ...cellsOf('settings', balancedBySettings, ['surge-update', 'scale']),
   ...cellsOf('cache', cached, WITHOUT_DISK),
@@ -37,7 +37,6 @@ export const CELLS: readonly Cell[] = [
 
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */
 function cellsOf(program: string, create: Cell['create'], events: readonly DrillEvent[]): readonly Cell[] {
-  const options = create()
-  const applies = (event: DrillEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in options
+  const applies = (event: DrillEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in create(event)
   return events.filter(applies).map((event) => ({ program, event, create }))
 }

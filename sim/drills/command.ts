@@ -34,7 +34,12 @@ interface Arguments {
 }
 
 /** Runs `npm run drill -- ARGS`. @returns the exit status */
-export async function main(args: readonly string[], recordFile: string, printer: Printer): Promise<number> {
+export async function main(
+  args: readonly string[],
+  recordFile: string,
+  printer: Printer,
+  runner: typeof runTasks = runTasks,
+): Promise<number> {
   let options: Arguments
   try {
     options = parseArguments(args)
@@ -48,7 +53,7 @@ export async function main(args: readonly string[], recordFile: string, printer:
   }
 
   const record = readRecord(recordFile)
-  const rows = await run(options, printer)
+  const rows = await run(options, printer, runner)
   printer.out(`${tableOf(rows)}\n`)
   const missed = rows.filter(({ report }) => report === null || Object.keys(report.overBudget).length > 0)
   if (options.verbose) for (const row of rows) explain(row, printer)
@@ -93,9 +98,9 @@ function select(words: readonly string[]): readonly Cell[] {
   return cells
 }
 
-async function run({ tasks, jobs }: Arguments, printer: Printer): Promise<readonly Row[]> {
+async function run({ tasks, jobs }: Arguments, printer: Printer, runner: typeof runTasks): Promise<readonly Row[]> {
   let done = 0
-  const outcomes = await runTasks(tasks, jobs, () => {
+  const outcomes = await runner(tasks, jobs, () => {
     if (printer.isTerminal) printer.err(`\r${++done} of ${tasks.length} drills`)
   })
   if (printer.isTerminal) printer.err('\r\x1b[K')
@@ -111,7 +116,8 @@ async function run({ tasks, jobs }: Arguments, printer: Printer): Promise<readon
 function explain({ name, seed, report }: Row, { out }: Printer): void {
   if (report === null) return
   if (report.failed > 0) out(`${name}, seed ${seed}: ${JSON.stringify(report.failures)}`)
-  if (report.overBudget.operator !== undefined) out(`${name}, seed ${seed}: ${report.overBudget.operator}`)
+  for (const [what, text] of Object.entries(report.overBudget))
+    if (typeof text === 'string') out(`${name}, seed ${seed}, ${what}: ${text}`)
 }
 
 /** @returns null for a miss that is known */

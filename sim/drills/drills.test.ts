@@ -14,10 +14,10 @@ function recordFile(t, record = {}) {
   return join(folder, 'record.json')
 }
 
-async function command(file, line) {
+async function command(file, line, runner) {
   const lines = []
   const print = (text) => lines.push(text)
-  const status = await main(line.split(' '), file, { out: print, err: print, isTerminal: false })
+  const status = await main(line.split(' '), file, { out: print, err: print, isTerminal: false }, runner)
   return { status, text: lines.join('\n') }
 }
 
@@ -36,6 +36,7 @@ test('a figure is a regression if it is not recorded, or clearly worse', (t) => 
   t.deepEqual(regressionsOf({ failed: 150, capacityShare: 0.3 }, recorded), ['failed', 'capacityShare'])
   t.deepEqual(regressionsOf({ lost: 1, operator: 'stuck' }, recorded), ['lost', 'operator'])
   t.deepEqual(regressionsOf({ failed: 1, capacityShare: 0.84 }), ['failed', 'capacityShare'])
+  t.deepEqual(regressionsOf({ unreadable: 'no quorum' }, { operator: true }), ['unreadable'])
   t.deepEqual(regressionsOf({ recoveryMs: 90_000 }, { operator: true }), [])
 })
 
@@ -46,14 +47,17 @@ test('a record keeps the worse of two figures', (t) => {
 
 test.serial('the command fails for a miss until it is recorded', async (t) => {
   const file = recordFile(t)
-  const first = await command(file, 'pool overload --from abc')
+  const failing = (failed) => async () => [{ report: { requests: 900, failed, overBudget: { failed } } }]
+  const first = await command(file, 'pool overload --from abc', failing(50))
   t.is(first.status, 1)
   t.regex(
     first.text,
     /a new miss; to repeat it: npm run drill -- pool overload --from abc\+0 --verbose\n1 drills, 1 over budget$/,
   )
-  await command(file, 'pool overload --from abc+0 --record')
-  t.like(await command(file, 'pool overload --from abc'), { status: 0 })
+  await command(file, 'pool overload --from abc+0 --record', failing(50))
+  t.like(await command(file, 'pool overload --from abc', failing(55)), { status: 0 })
+  t.like(await command(file, 'pool overload', failing(90)), { status: 1 })
+  t.like(await command(file, 'pool overload', async () => [{ error: 'broken' }]), { status: 1 })
 })
 
 test.serial('the command names a recorded cell that is within its budget', async (t) => {

@@ -2,12 +2,14 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { DrillReport } from '@troupe/testkit'
 
-/** The text of `operator` varies with the seed, so only the need for one is recorded. */
-export type Miss = Omit<DrillReport['overBudget'], 'operator'> & { readonly operator?: true }
+/** The texts of problems vary with the seed, so they are recorded as `true`. */
+export type Miss = Omit<DrillReport['overBudget'], Problem> & { readonly [Name in Problem]?: true }
+type Problem = 'unreadable' | 'operator'
+const PROBLEMS: readonly Problem[] = ['unreadable', 'operator']
 
 /** A recorded figure may grow by this factor plus its slack, because any change of the code shifts the timing of a run. */
 const TOLERANCE = 1.25
-const SLACK = { failed: 10, lost: 10, repeatedSteps: 5, recoveryMs: 5_000 } as const
+const SLACK = { failed: 10, lost: 0, repeatedSteps: 5, recoveryMs: 5_000 } as const
 const CAPACITY_SLACK = 0.1
 const COSTS = Object.keys(SLACK) as readonly (keyof typeof SLACK)[]
 
@@ -33,8 +35,7 @@ export function regressionsOf(measured: DrillReport['overBudget'], recorded: Mis
   })
   const minShare = recorded.capacityShare === undefined ? 1 : recorded.capacityShare - CAPACITY_SLACK
   if (measured.capacityShare !== undefined && measured.capacityShare < minShare) worse.push('capacityShare')
-  if (measured.operator !== undefined && !recorded.operator) worse.push('operator')
-  return worse
+  return [...worse, ...PROBLEMS.filter((name) => measured[name] !== undefined && !recorded[name])]
 }
 
 export function worstOf(measured: DrillReport['overBudget'], recorded: Miss = {}): Miss {
@@ -43,6 +44,6 @@ export function worstOf(measured: DrillReport['overBudget'], recorded: Miss = {}
   return {
     ...Object.fromEntries(costs.filter(([, figure]) => figure > 0)),
     ...(capacityShare < 1 && { capacityShare }),
-    ...((measured.operator !== undefined || recorded.operator) && { operator: true }),
+    ...Object.fromEntries(PROBLEMS.filter((name) => name in measured || name in recorded).map((name) => [name, true])),
   }
 }

@@ -33,7 +33,7 @@ export function tableOf(rows: readonly Row[]): string {
 function textsOf({ name, seed, report }: Row): readonly string[] {
   const figures = Object.values(FIGURES).map((figureOf) => (report === null ? '-' : String(figureOf(report))))
   const misses = Object.entries(report?.overBudget ?? {}).map(([what, figure]) =>
-    what === 'operator' ? what : `${what} ${figure}`,
+    typeof figure === 'string' ? what : `${what} ${figure}`,
   )
   return [name, String(seed), ...figures, report === null ? 'error' : misses.join(', ')]
 }

@@ -13,7 +13,7 @@ export type Outcome = { readonly report: DrillReport } | { readonly error: strin
 process.on('disconnect', () => process.exit())
 process.on('message', async ({ cell, seed }: Task) => {
   const { event, create } = CELLS[cell]!
-  const outcome: Outcome = await drill(event, { ...create(), seed }).then(
+  const outcome: Outcome = await drill(event, { ...create(event), seed }).then(
     (report) => ({ report }),
     (error: Error) => ({ error: error.stack ?? String(error) }),
   )

@@ -1,6 +1,6 @@
 import { type Protocol, protocol, type Ref, SeededRandom } from '@troupe/core'
 import { type Cache, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
-import type { DrillOptions } from '@troupe/testkit'
+import type { DrillEvent, DrillOptions } from '@troupe/testkit'
 import { Database } from '../database.ts'
 import { joinCluster, range } from '../program.ts'
 
@@ -10,10 +10,11 @@ const EXPIRING_KEYS = 160
 type Prices = Ref<Pick<Cache<number>, 'get' | 'getMany' | 'set'>>
 
 /** A distributed cache before a database. Of five requests, one writes, two read a new key, and two read a popular one. */
-export function cached(): DrillOptions<Prices> {
+export function cached(event: DrillEvent): DrillOptions<Prices> {
   const database = new Database(200)
   const isWrite = (index: number): boolean => index % 5 === 0
-  const isHit = (index: number): boolean => index % 5 > 2
+  const queriesOfFive = event === 'overload' ? 5 : 3
+  const isHit = (index: number): boolean => index % 5 >= queriesOfFive
   let hits = 0
   return {
     start: ownerAndReader(database),
@@ -27,7 +28,7 @@ export function cached(): DrillOptions<Prices> {
     countLost: (_, answered) =>
       answered.filter((index) => isWrite(index) && database.rows.get(`offer-${index}`) !== index).length,
     perSecond: 15,
-    capacity: (database.perSecond * 5) / 3,
+    capacity: (database.perSecond * 5) / queriesOfFive,
     batch: { size: 500, inFlight: 8, request: (prices, index) => prices.ask('get', `exported-${index}`) },
     slowDatabase: () => database.slowDown(),
     mayFail: ({ index, part }) => part === 'database' && !isHit(index),

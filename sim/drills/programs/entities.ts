@@ -1,6 +1,6 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity, memoryEngine, query, store } from '@troupe/data'
-import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
 import { countMissing, DATA, joinCluster, PRODUCTION, range, untilFailover } from '../program.ts'
 
 const EDIT_MS = 100
@@ -13,8 +13,8 @@ type Article = {
 type App = { readonly articles: Entities<Article>; readonly node: SimulatedNode }
 
 /** Entities on the nodes' disks. */
-export function entitiesOnDisks(): DrillOptions<App> {
-  return wiki(DATA.valueBytes, async (node) => {
+export function entitiesOnDisks(event: DrillEvent): DrillOptions<App> {
+  return wiki(event, DATA.valueBytes, async (node) => {
     const system = await joinCluster(node)
     store(system, { disk: node.disk })
     return system
@@ -22,8 +22,8 @@ export function entitiesOnDisks(): DrillOptions<App> {
 }
 
 /** Entities in the simulated PostgreSQL. Their data stay in the database, so they are small. */
-export function entitiesOnEngine(): DrillOptions<App> {
-  const program = wiki(1, async (node) => {
+export function entitiesOnEngine(event: DrillEvent): DrillOptions<App> {
+  const program = wiki(event, 1, async (node) => {
     const engine = node.outside(memoryEngine)
     const system = await node.createSystem({ ...PRODUCTION, membership: engine.membership })
     store(system, { engine })
@@ -32,11 +32,16 @@ export function entitiesOnEngine(): DrillOptions<App> {
   return { ...program, slowDatabase: ({ node }) => node.outside(memoryEngine).inject('slow') }
 }
 
-const isEdit = (index: number): boolean => index % 2 === 0
-const keyOf = (index: number): string => (isEdit(index) ? `article-${(index / 2) % DATA.values}` : 'front-page')
-
 /** Half of the requests edit an article, which takes CPU time, and half read the front page. The batch imports articles. */
-function wiki(attachedBytes: number, join: (node: SimulatedNode) => Promise<ActorSystem>): DrillOptions<App> {
+function wiki(
+  event: DrillEvent,
+  attachedBytes: number,
+  join: (node: SimulatedNode) => Promise<ActorSystem>,
+): DrillOptions<App> {
+  const editOneIn = event === 'overload' ? 1 : 2
+  const isEdit = (index: number): boolean => index % editOneIn === 0
+  const keyOf = (index: number): string =>
+    isEdit(index) ? `article-${(index / editOneIn) % DATA.values}` : 'front-page'
   return {
     async start(node) {
       const article = entity(protocol<Article>('article'), (ctx) => {
@@ -60,17 +65,20 @@ function wiki(attachedBytes: number, join: (node: SimulatedNode) => Promise<Acto
       const article = articles.get(keyOf(index))
       return isEdit(index) ? article.ask('edit', index) : article.ask('read')
     },
-    async countLost({ articles }, answered) {
+    async countLost({ articles }, answered, imported) {
       const edits = new Set<number>()
       const lostImages = await countMissing(range(DATA.values), async (i) => {
         const article = await articles.get(`article-${i}`).ask('read')
         for (const id of article.edits) edits.add(id)
         return article.bytes === attachedBytes
       })
-      return lostImages + answered.filter((index) => isEdit(index) && !edits.has(index)).length
+      const lostImports = await countMissing(imported, async (index) =>
+        (await articles.get(`imported-${index}`).ask('read')).edits.includes(index),
+      )
+      return lostImages + lostImports + answered.filter((index) => isEdit(index) && !edits.has(index)).length
     },
     perSecond: 4,
-    capacity: (2 * 3 * 1_000) / EDIT_MS,
+    capacity: (editOneIn * 3 * 1_000) / EDIT_MS,
     bytesPerSecond: DATA.bytesPerSecond,
     batch: {
       size: 400,

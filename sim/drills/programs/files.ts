@@ -1,21 +1,22 @@
 import { store } from '@troupe/data'
-import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
 import type { BlockId } from '../../../packages/files/src/blocks/block.ts'
 import type { Age } from '../../../packages/files/src/blocks/blocks.ts'
 import { startStorage } from '../../../packages/files/src/blocks/storage.ts'
 import { FileSystem } from '../../../packages/files/src/file-system.ts'
 import { type Files, filesOf } from '../../../packages/files/src/library.ts'
 import { joinStoredNames } from '../../../packages/files/src/names/rows.ts'
+import { FileSystemError } from '../../../packages/files/src/file-system-error.ts'
 import { Drive } from '../../files/drive.ts'
 import { countMissing, DATA, joinCluster, range, untilFailover } from '../program.ts'
 
 /** Too large to be stored with its name. */
-const UPLOAD_BYTES = 25_000
-
-const isUpload = (index: number): boolean => index % 2 === 0
+const UPLOAD_BYTES = 50_000
 
 /** The file system on three hosts. Half of the requests upload a file, and half download one. The batch downloads the archive. */
-export function files(): DrillOptions<Files> {
+export function files(event: DrillEvent): DrillOptions<Files> {
+  const uploadOneIn = event === 'overload' ? 1 : 2
+  const isUpload = (index: number): boolean => index % uploadOneIn === 0
   const nodes = new Map<string, SimulatedNode>()
   const drives = new Map<string, Drive>()
   const archive = range(DATA.values).map((i) => `archive/${i}`)
@@ -41,23 +42,13 @@ export function files(): DrillOptions<Files> {
         : download(files, thumbnails[(index >> 1) % thumbnails.length]!),
     async countLost(files, answered) {
       const paths = [...archive, ...answered.filter(isUpload).map((index) => `uploads/${index}`)]
-      const listed = new Set<string>()
-      for (const folder of ['archive/', 'uploads/']) for await (const { path } of files.list(folder)) listed.add(path)
-      return countMissing(
-        paths,
-        async (path) =>
-          listed.has(path) &&
-          download(files, path).then(
-            () => true,
-            () => false,
-          ),
-      )
+      return countMissing(paths, (path) => isStored(files, path))
     },
     perSecond: 1,
     // Each host sends its uploads over each of its links.
-    capacity: (2 * 3 * DATA.bytesPerSecond) / UPLOAD_BYTES,
+    capacity: (uploadOneIn * 3 * DATA.bytesPerSecond) / UPLOAD_BYTES,
     bytesPerSecond: DATA.bytesPerSecond,
-    batch: { size: archive.length, inFlight: 64, request: (files, index) => download(files, archive[index]!) },
+    batch: { size: archive.length, inFlight: 100, request: (files, index) => download(files, archive[index]!) },
     mayFail: untilFailover,
   }
 }
@@ -74,6 +65,17 @@ async function download(files: Files, path: string): Promise<void> {
   const chunks: Uint8Array[] = []
   for await (const chunk of files.read(path)) chunks.push(chunk)
   if (!Buffer.concat(chunks).equals(contentOf(path))) throw new Error(`${path} has wrong bytes`)
+}
+
+async function isStored(files: Files, path: string): Promise<boolean> {
+  try {
+    await download(files, path)
+    return true
+  } catch (error) {
+    if (error instanceof FileSystemError && (error.code === 'NOT_FOUND' || error.message.includes('intact replica')))
+      return false
+    throw error
+  }
 }
 
 /** Blocks that share their space with the disk of their node. */

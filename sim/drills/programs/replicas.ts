@@ -33,8 +33,11 @@ export function replicas(): DrillOptions<Ref<Group>> {
       for (const id of initial) await write(group, id, DATA.valueBytes)
     },
     request: (group, index) => write(group, `note-${index}`),
-    countLost: (group, answered) =>
-      countMissing([...initial, ...answered.map((index) => `note-${index}`)], (id) => group.ask('query', id)),
+    countLost: (group, answered, imported) =>
+      countMissing(
+        [...initial, ...answered.map((index) => `note-${index}`), ...imported.map((index) => `imported-${index}`)],
+        (id) => group.ask('query', id),
+      ),
     perSecond: 5,
     // The primary and the backups apply a batch of writes in turn.
     capacity: 1_000 / (2 * APPLY_MS),

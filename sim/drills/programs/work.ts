@@ -1,14 +1,12 @@
 import { protocol } from '@troupe/core'
 import { type Entities, entities, entity, store } from '@troupe/data'
-import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
-import { DATA, joinCluster, range, sleep, untilFailover } from '../program.ts'
+import { countMissing, DATA, joinCluster, range, sleep, untilFailover } from '../program.ts'
 
 const STEP_MS = 45_000
 const JOB_STOP_TIMEOUT_MS = 25_000
 const PREVIEW_MS = 100
-/** Of this many requests, one starts a run and one adds a job. */
-const CYCLE = 20
 
 type Project = { preview: () => void }
 type Export = { run: (clip: Uint8Array | null) => void }
@@ -21,7 +19,9 @@ interface App {
 }
 
 /** A workflow and a queue whose work waits 45 s for another service, beside an entity type that takes the CPU time. */
-export function work(): DrillOptions<App> {
+export function work(event: DrillEvent): DrillOptions<App> {
+  // Of this many requests, one starts a run and one adds a job.
+  const cycle = event === 'overload' ? 200 : 20
   const done = new Set<string>()
   return {
     async start(node, meter) {
@@ -30,13 +30,13 @@ export function work(): DrillOptions<App> {
       const project = entity(protocol<Project>('project'), () => ({ preview: () => node.compute(PREVIEW_MS) }))
       const exportFilm = workflow(protocol<Export>('export'), async (ctx, clip) => {
         if (clip !== null) return
-        await ctx.step('render', () => meter.step(ctx.key, STEP_MS))
+        await ctx.step('render', ({ signal }) => meter.step(ctx.key, STEP_MS, { signal }))
         await ctx.step('notify', () => void done.add(ctx.key))
       })
       const encodings = queue<string>(system, 'encodings')
       encodings.work(
         async (id, { signal }) => {
-          await meter.step(id, STEP_MS, JOB_STOP_TIMEOUT_MS)
+          await meter.step(id, STEP_MS, { signal, stopTimeoutMs: JOB_STOP_TIMEOUT_MS })
           if (!signal.aborted) done.add(id)
         },
         { concurrency: 50 },
@@ -48,18 +48,25 @@ export function work(): DrillOptions<App> {
       for (const i of range(DATA.values)) await exports.run(`finished-${i}`, new Uint8Array(DATA.valueBytes))
     },
     request({ projects, exports, encodings }, index) {
-      if (index % CYCLE === 0) return exports.start(`work-${index}`, null)
-      if (index % CYCLE === 1) return encodings.add(`work-${index}`)
+      if (index % cycle === 0) return exports.start(`work-${index}`, null)
+      if (index % cycle === 1) return encodings.add(`work-${index}`)
       return projects.get(`project-${index % DATA.values}`).ask('preview')
     },
-    async countLost({ node }, answered) {
-      const unfinished = (): number =>
-        answered.filter((index) => index % CYCLE < 2 && !done.has(`work-${index}`)).length
+    async countLost({ node, exports }, answered, inBatch) {
+      const lostRuns = await countMissing(
+        range(DATA.values),
+        async (i) => (await exports.get(`finished-${i}`).status()) !== null,
+      )
+      const accepted = [
+        ...answered.filter((index) => index % cycle < 2).map((index) => `work-${index}`),
+        ...inBatch.map((index) => `batch-${index}`),
+      ]
+      const unfinished = (): number => accepted.filter((id) => !done.has(id)).length
       for (let waitedMs = 0; waitedMs < 4 * STEP_MS && unfinished() > 0; waitedMs += 1_000) await sleep(node, 1_000)
-      return unfinished()
+      return lostRuns + unfinished()
     },
     perSecond: 2,
-    capacity: ((3 * 1_000) / PREVIEW_MS) * (CYCLE / (CYCLE - 2)),
+    capacity: ((3 * 1_000) / PREVIEW_MS) * (cycle / (cycle - 2)),
     bytesPerSecond: DATA.bytesPerSecond,
     batch: { size: 200, inFlight: 20, request: ({ exports }, index) => exports.start(`batch-${index}`, null) },
     mayFail: untilFailover,

@@ -26,8 +26,10 @@ export interface DrillOptions<App> {
   readonly bytesPerSecond?: number
   /** The program's own check of readiness, in addition to those of `/readyz`. */
   isReady?(app: App): boolean | Promise<boolean>
-  /** Counts the acknowledged writes that are missing in the end. It gets the indexes of all answered requests. */
-  countLost?(app: App, answered: readonly number[]): number | Promise<number>
+  /** Counts the acknowledged writes that are missing in the end. It gets the indexes of the answered requests. */
+  countLost?(app: App, answered: readonly number[], answeredInBatch: readonly number[]): number | Promise<number>
+  /** The drill ends when the cluster has been normal for this long. Default 35,000. */
+  readonly stableMs?: number
   /** The most requests per second that all nodes together can answer. `rush` and `overload` need it. */
   readonly capacity?: number
   /** The event `batch` sends `size` requests from one node, `inFlight` at a time. */
@@ -71,6 +73,7 @@ export function checkDrill<App>(event: DrillEvent, options: DrillOptions<App>): 
     isReady: is.function,
     countLost: is.function,
     capacity: (value) => is.number(options.perSecond)(value),
+    stableMs: is.number(1),
     batch: is.object,
     slowDatabase: is.function,
     victim: is.function,

@@ -72,6 +72,20 @@ test.serial('a drill ends a rollout at a node that does not become ready', async
   t.is(report.normalAfterMs, Number.POSITIVE_INFINITY)
 })
 
+test.serial('a drill reports a node that loses its readiness within stableMs after the event', async (t) => {
+  const broken = new Set()
+  const onStart = (node) => node.incarnation > 1 && node.system.after(50_000, () => broken.add(node))
+  const options = cluster({ onStart, isReady: (node) => !broken.has(node) })
+  t.deepEqual((await drill('crash', options)).overBudget, {})
+  t.regex((await drill('crash', { ...options, stableMs: 60_000 })).overBudget.operator, /^n1 is not ready/)
+})
+
+test.serial('a drill ends a batch that hangs, and audits its answered requests', async (t) => {
+  const batch = { size: 1_000, inFlight: 2, request: async (_, index) => index < 5 || new Promise(() => {}) }
+  const report = await drill('batch', cluster({ nodes: 1, batch, countLost: (_, __, answered) => answered.length }))
+  t.deepEqual(report.overBudget, { failed: 2, lost: 5 })
+})
+
 test.serial('a drill kills a process whose stop hangs', async (t) => {
   const onStart = ({ system }) => system.onStop('before-stop', 'hang', () => new Promise(() => {}), { timeoutMs: 1e9 })
   const { normalAfterMs } = await drill('surge-update', cluster({ nodes: 1, onStart }))
@@ -92,9 +106,9 @@ for (const [what, end] of [
   })
 
 test.serial('a drill excuses a repeated step only if it has outlasted the timeout of a stop', async (t) => {
-  const restart = (stopMs, stepMs) => {
+  const restart = (stopMs, stepMs, options) => {
     const onStart = (node, meter) => {
-      void meter.step(node.name, stepMs)
+      void meter.step(node.name, stepMs, options)
       meter.load('price')
       node.system.onStop('before-stop', 'wait', () => sleep(node, stopMs), { timeoutMs: 60_000 })
     }
@@ -103,6 +117,8 @@ test.serial('a drill excuses a repeated step only if it has outlasted the timeou
   const outlasted = await restart(10_000, 300_000)
   t.like(outlasted, { repeatedSteps: 3, repeatedLoads: 3 })
   t.deepEqual(outlasted.overBudget, {})
+  const { signal } = new AbortController()
+  t.deepEqual((await restart(30_000, 45_000, { signal })).overBudget, { repeatedSteps: 3 })
   t.deepEqual((await restart(0, 300_000)).overBudget, { repeatedSteps: 3 })
   t.deepEqual((await restart(10_000, 25_000)).overBudget, { repeatedSteps: 3 })
 })
@@ -194,7 +210,7 @@ test.serial('a drill counts the bytes of a copy, which takes as long as its link
 test.serial('a drill does not pass if the writes cannot be counted', async (t) => {
   t.like(await drill('crash', cluster({ countLost: fail })), {
     lost: null,
-    overBudget: { operator: '"countLost" has failed (broken)' },
+    overBudget: { unreadable: 'broken' },
   })
   await t.throwsAsync(drill('crash', cluster({ countLost: () => {} })), { message: /countLost/ })
 })

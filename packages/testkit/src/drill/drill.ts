@@ -2,26 +2,33 @@ import { is, requireOptions } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 import { DrillError } from './drill-error.ts'
 import { checkDrill, type DrillEvent, type DrillOptions } from './drill-options.ts'
-import { SCRIPTS, type Site } from './events.ts'
+import { SCRIPTS, type DrillContext } from './events.ts'
 import { Platform } from './platform.ts'
-import { countByReason, type DrillReport, longestWaitMs, overBudget } from './report.ts'
-import { PATIENCE_MS, type Request, Traffic } from './traffic.ts'
+import { countByReason, type DrillReport, type Evidence, longestWaitMs, overBudget } from './report.ts'
+import { PROGRESS_DEADLINE_MS, type Request, Traffic } from './traffic.ts'
 
 /** Shards may have to split and move before they carry the usual load. */
 const MAX_WARM_UP_MS = 60_000
 const ROUND_MS = 10_000
 /** An answer within this time is normal, however quick the baseline was. */
 const NORMAL_WAIT_MS = 1_000
-/** The answers are normal once they have been so for this long. It exceeds the budget of a recovery, so a relapse within that shows. */
-const CALM_MS = 35_000
-/** The longest wait for that. */
-const WATCH_MS = 180_000
+/** The default of `stableMs`. It exceeds the budget of a recovery, so a relapse within that shows. */
+const STABLE_MS = 35_000
+/** A cluster needs an operator if it is ready, and still abnormal after this time. */
+const GIVE_UP_MS = 150_000
 
 /** The cluster under its usual load. */
 interface Baseline {
   readonly normalWaitMs: number
   readonly bytesPerMs: number
   readonly busiest: string
+}
+
+/** The times since which all nodes are ready, and all answers are normal. `Infinity` comes with a problem. */
+interface Recovery {
+  readonly readyMs: number
+  readonly answersMs: number
+  readonly problems: readonly string[]
 }
 
 /**
@@ -40,53 +47,40 @@ export async function drill<App>(event: DrillEvent, options: DrillOptions<App>):
   const { world, work } = platform
   await deploy(platform, options)
   const baseline = await measureBaseline(platform, traffic)
-  const site: Site<App> = { platform, traffic, options, busiest: baseline.busiest }
+  const context: DrillContext<App> = { platform, traffic, options, busiest: baseline.busiest }
 
   const startMs = world.nowMs
   work.reset()
   platform.sentBytes.clear()
-  const cause = await SCRIPTS[event](site)
+  const result = await SCRIPTS[event](context)
+  const { isStuck = false, quietMs = 0 } = result.kind === 'planned' ? result : {}
   const endMs = world.nowMs
-
-  const isStuck = cause.kind === 'planned' && cause.isStuck === true
-  const isReady = !isStuck && (await traffic.until(() => platform.areAllReady))
-  const readyMs = isReady ? world.nowMs : Number.POSITIVE_INFINITY
-  const problems = isReady ? [] : [platform.whyNotReady()]
-  const calmMs = await watchAnswers(site, endMs, baseline)
-  if (!Number.isFinite(calmMs)) problems.push('the answers do not return to normal')
+  if (!isStuck) await traffic.until(() => platform.areAllReady)
+  const { readyMs, answersMs, problems } = await watchRecovery(context, endMs, baseline)
   await traffic.drain()
 
   const interactive = traffic.requests.filter(({ endedMs }) => endedMs >= startMs)
   const requests = [...interactive, ...traffic.batch]
   const failed = requests.filter(({ failure }) => failure !== null)
-  const usualBytes =
-    baseline.bytesPerMs * Math.max(world.nowMs - startMs, (1_000 * requests.length) / options.perSecond)
-  const copiedBytes = Math.max(0, Math.round(totalOf(platform.sentBytes) - usualBytes))
+  const usualMs = Math.max(world.nowMs - startMs - quietMs, (1_000 * requests.length) / options.perSecond)
+  const copiedBytes = Math.max(0, Math.round(totalOf(platform.sentBytes) - baseline.bytesPerMs * usualMs))
   const { repeatedLoads } = work
 
   // The audit loads keys of its own, and may wait for steps that are yet to be repeated.
-  const lost = await audit(site, problems)
-  const evidence = {
-    cause,
-    startMs,
-    failed,
-    lost,
-    needlessSteps: work.needlessSteps,
-    recoveryMs: calmMs - endMs,
-    problems,
-  }
-  const quietMs = cause.kind === 'planned' ? (cause.quietMs ?? 0) : 0
+  const audited = await audit(context)
+  const { needlessSteps, repeatedSteps } = work
+  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs: answersMs - endMs, problems }
   return {
     requests: requests.length,
     failed: failed.length,
     failures: countByReason(failed),
     longestWaitMs: Math.round(longestWaitMs(interactive)),
-    lost,
-    repeatedSteps: work.repeatedSteps,
+    lost: audited.lost,
+    repeatedSteps,
     repeatedLoads,
     copiedBytes,
-    normalAfterMs: Math.round(Math.max(readyMs, calmMs) - startMs - quietMs),
-    capacityShare: cause.kind === 'overload' ? cause.capacityShare : null,
+    normalAfterMs: Math.round(Math.max(readyMs, answersMs) - startMs - quietMs),
+    capacityShare: result.kind === 'overload' ? result.capacityShare : null,
     overBudget: overBudget(evidence, options.mayFail),
   }
 }
@@ -98,8 +92,8 @@ async function deploy<App>(platform: Platform<App>, options: DrillOptions<App>):
   for (const name of Array.from({ length: nodes }, () => platform.add())) platform.start(name)
   await world.until(
     'the nodes did not start',
-    () => platform.areAllReady || world.nowMs >= PATIENCE_MS,
-    2 * PATIENCE_MS,
+    () => platform.areAllReady || world.nowMs >= PROGRESS_DEADLINE_MS,
+    2 * PROGRESS_DEADLINE_MS,
   )
   requireReady(platform, 'ten virtual minutes after its start')
 
@@ -145,35 +139,63 @@ async function measureBaseline<App>(platform: Platform<App>, traffic: Traffic<Ap
   }
 }
 
-/** @returns the time from which all answers were normal, at least `fromMs`; `Infinity` if there is none */
-async function watchAnswers<App>(
-  { platform, traffic }: Site<App>,
-  fromMs: number,
-  baseline: Baseline,
-): Promise<number> {
+/** Runs the usual load until the cluster is stable, or needs an operator. @param endMs the end of the event */
+async function watchRecovery<App>(
+  context: DrillContext<App>,
+  endMs: number,
+  { normalWaitMs }: Baseline,
+): Promise<Recovery> {
+  const { platform, traffic } = context
+  const { stableMs = STABLE_MS } = context.options
   const { world } = platform
-  const { normalWaitMs } = baseline
   const isAbnormal = ({ sentMs, endedMs, failure }: Request): boolean =>
     failure !== null || Math.min(endedMs, world.nowMs) - sentMs > normalWaitMs
-  const calmMs = (): number => Math.max(fromMs, traffic.requests.findLast(isAbnormal)?.sentMs ?? 0)
-  // A node that has just become ready has yet to show its answers.
-  const earliestMs = world.nowMs
-  const isCalm = (): boolean => world.nowMs - normalWaitMs >= Math.max(earliestMs, calmMs()) + CALM_MS
-  return (await traffic.until(isCalm, WATCH_MS + normalWaitMs)) ? calmMs() : Number.POSITIVE_INFINITY
+  const giveUpAtMs = world.nowMs + Math.max(GIVE_UP_MS, stableMs)
+  // The platform has already given up on a node that is not ready now.
+  const isStuck = !platform.areAllReady
+  let whyNotReady = platform.whyNotReady()
+  let readyMs = world.nowMs
+  let answersMs = endMs
+  await traffic.until(
+    () => {
+      if (!isStuck && !platform.areAllReady) {
+        readyMs = world.nowMs
+        whyNotReady = platform.whyNotReady()
+      }
+      answersMs = Math.max(endMs, traffic.requests.findLast(isAbnormal)?.sentMs ?? 0)
+      const normalMs = Math.max(readyMs, answersMs)
+      return normalMs > giveUpAtMs || world.nowMs - normalWaitMs >= normalMs + stableMs
+    },
+    PROGRESS_DEADLINE_MS + 2 * stableMs,
+  )
+
+  const problems: string[] = []
+  if (isStuck || readyMs > giveUpAtMs) {
+    problems.push(whyNotReady)
+    readyMs = Number.POSITIVE_INFINITY
+  }
+  if (answersMs > giveUpAtMs) {
+    problems.push('the answers do not return to normal')
+    answersMs = Number.POSITIVE_INFINITY
+  }
+  return { readyMs, answersMs, problems }
 }
 
-/** Counts the lost writes. Adds to `problems` if they cannot be read. */
-async function audit<App>({ platform, traffic, options }: Site<App>, problems: string[]): Promise<number | null> {
+/** Counts the lost writes, over unlimited links. */
+async function audit<App>({
+  platform,
+  traffic,
+  options,
+}: DrillContext<App>): Promise<Pick<Evidence, 'lost' | 'unreadable'>> {
   const { countLost } = options
-  if (countLost === undefined) return null
-  const answered = traffic.requests.filter(({ failure }) => failure === null).map(({ index }) => index)
-  const counted = await callAny(platform, (app) => countLost(app, answered))
-  if (counted.status === 'rejected') {
-    problems.push(`"countLost" has failed (${toError(counted.reason).message})`)
-    return null
-  }
+  if (countLost === undefined) return { lost: null }
+  platform.world.network.setModel({})
+  const answered = (requests: readonly Request[]): readonly number[] =>
+    requests.filter(({ failure }) => failure === null).map(({ index }) => index)
+  const counted = await callAny(platform, (app) => countLost(app, answered(traffic.requests), answered(traffic.batch)))
+  if (counted.status === 'rejected') return { lost: null, unreadable: toError(counted.reason).message }
   requireOptions('drill', { 'countLost()': counted.value }, { 'countLost()': is.integer(0) })
-  return counted.value
+  return { lost: counted.value }
 }
 
 /** Runs `work` on a ready node, without load. */
@@ -183,7 +205,10 @@ async function callAny<App, T>(
 ): Promise<PromiseSettledResult<T>> {
   const [instance] = platform.ready
   if (instance === undefined) return { status: 'rejected', reason: new Error('no node is ready') }
-  const [result] = await platform.world.during(Promise.allSettled([instance.call(work, PATIENCE_MS)]), 2 * PATIENCE_MS)
+  const [result] = await platform.world.during(
+    Promise.allSettled([instance.call(work, PROGRESS_DEADLINE_MS)]),
+    2 * PROGRESS_DEADLINE_MS,
+  )
   return result
 }
 

@@ -17,7 +17,7 @@ const SCALED_MS = 120_000
 const NEW_VERSION = '2'
 
 /** A cluster that is ready, and has served its usual load. */
-export interface Site<App> {
+export interface DrillContext<App> {
   readonly platform: Platform<App>
   readonly traffic: Traffic<App>
   readonly options: DrillOptions<App>
@@ -26,44 +26,51 @@ export interface Site<App> {
 }
 
 /** The facts of an event that decide its budget. */
-export type Cause =
+export type EventResult =
   | { readonly kind: 'planned'; readonly isStuck?: boolean; readonly quietMs?: number }
   | { readonly kind: 'fault'; readonly part: string; readonly downNode?: string }
   | { readonly kind: 'overload'; readonly capacityShare: number }
 
 /** Each performs an event under load, and resolves when its cause has ended. */
-export const SCRIPTS: Readonly<Record<DrillEvent, <App>(site: Site<App>) => Promise<Cause>>> = {
-  'rolling-restart': (site) =>
-    eachNode(site, async (name) => {
-      await site.traffic.during(site.platform.stop(name))
-      await site.traffic.run(RESTART_MS)
-      return start(site, [name], NEW_VERSION)
+export const SCRIPTS: Readonly<Record<DrillEvent, <App>(context: DrillContext<App>) => Promise<EventResult>>> = {
+  'rolling-restart': (context) =>
+    eachNode(context, async (name) => {
+      await context.traffic.during(context.platform.stop(name))
+      await context.traffic.run(RESTART_MS)
+      return start(context, [name], NEW_VERSION)
     }),
 
-  'surge-update': (site) =>
-    eachNode(site, async (name) => {
-      if (!(await start(site, [site.platform.add()], NEW_VERSION))) return false
-      await retire(site, name)
+  'surge-update': (context) =>
+    eachNode(context, async (name) => {
+      if (!(await start(context, [context.platform.add()], NEW_VERSION))) return false
+      await retire(context, name)
       return true
     }),
 
-  'replace-machines': (site) =>
-    eachNode(site, async (name) => {
-      await retire(site, name)
-      await site.traffic.run(RESTART_MS)
-      return start(site, [site.platform.add()])
+  'replace-machines': (context) =>
+    eachNode(context, async (name) => {
+      await retire(context, name)
+      await context.traffic.run(RESTART_MS)
+      return start(context, [context.platform.add()])
     }),
 
-  async scale(site) {
-    const added = [site.platform.add(), site.platform.add()]
-    if (!(await start(site, added))) return { kind: 'planned', isStuck: true }
-    await site.traffic.run(SCALED_MS)
-    for (const name of added.reverse()) await retire(site, name)
+  async scale(context) {
+    const added = [context.platform.add(), context.platform.add()]
+    if (!(await start(context, added))) return { kind: 'planned', isStuck: true }
+    await context.traffic.run(SCALED_MS)
+    for (const name of added.reverse()) {
+      if (!(await context.traffic.until(() => context.platform.areAllReady))) return { kind: 'planned', isStuck: true }
+      await retire(context, name)
+    }
     return { kind: 'planned' }
   },
 
-  async rush({ traffic, options }) {
+  async rush({ platform, traffic, options }) {
+    platform.isQuiet = true
     await traffic.run(QUIET_MS, QUIET_PER_SECOND)
+    platform.isQuiet = false
+    // The usual traffic is known only for the usual load.
+    platform.sentBytes.clear()
     await traffic.run(PEAK_MS, Math.max(options.perSecond, RUSH_SHARE * options.capacity!))
     return { kind: 'planned', quietMs: QUIET_MS }
   },
@@ -73,19 +80,19 @@ export const SCRIPTS: Readonly<Record<DrillEvent, <App>(site: Site<App>) => Prom
     return { kind: 'planned' }
   },
 
-  async crash(site) {
-    const part = victimOf(site)
-    site.platform.kill(part)
-    await site.traffic.run(FAULT_MS)
-    site.platform.start(part)
+  async crash(context) {
+    const part = victimOf(context)
+    context.platform.kill(part)
+    await context.traffic.run(FAULT_MS)
+    context.platform.start(part)
     return { kind: 'fault', part, downNode: part }
   },
 
-  async pause(site) {
-    const part = victimOf(site)
-    site.platform.world.pause(part)
-    await site.traffic.run(FAULT_MS)
-    site.platform.world.resume(part)
+  async pause(context) {
+    const part = victimOf(context)
+    context.platform.world.pause(part)
+    await context.traffic.run(FAULT_MS)
+    context.platform.world.resume(part)
     return { kind: 'fault', part, downNode: part }
   },
 
@@ -109,33 +116,40 @@ export const SCRIPTS: Readonly<Record<DrillEvent, <App>(site: Site<App>) => Prom
     return { kind: 'overload', capacityShare: Math.floor((100 * perSecond) / capacity) / 100 }
   },
 
-  async 'full-disk'(site) {
-    const part = victimOf(site)
-    site.platform.setDiskFull(part, true)
-    await site.traffic.run(FAULT_MS)
-    site.platform.setDiskFull(part, false)
+  async 'full-disk'(context) {
+    const part = victimOf(context)
+    context.platform.setDiskFull(part, true)
+    await context.traffic.run(FAULT_MS)
+    context.platform.setDiskFull(part, false)
     return { kind: 'fault', part }
   },
 }
 
 /** @param change resolves with false if the nodes have not become ready, which ends the rollout */
-async function eachNode<App>({ platform }: Site<App>, change: (name: string) => Promise<boolean>): Promise<Cause> {
+async function eachNode<App>(
+  { platform }: DrillContext<App>,
+  change: (name: string) => Promise<boolean>,
+): Promise<EventResult> {
   for (const name of platform.names) if (!(await change(name))) return { kind: 'planned', isStuck: true }
   return { kind: 'planned' }
 }
 
 /** @returns whether all nodes have become ready */
-function start<App>({ platform, traffic }: Site<App>, names: readonly string[], version?: string): Promise<boolean> {
+function start<App>(
+  { platform, traffic }: DrillContext<App>,
+  names: readonly string[],
+  version?: string,
+): Promise<boolean> {
   for (const name of names) platform.start(name, version)
   return traffic.until(() => platform.areAllReady)
 }
 
-async function retire<App>({ platform, traffic }: Site<App>, name: string): Promise<void> {
+async function retire<App>({ platform, traffic }: DrillContext<App>, name: string): Promise<void> {
   await traffic.during(platform.stop(name))
   platform.remove(name)
 }
 
-function victimOf<App>({ platform, options, busiest }: Site<App>): string {
+function victimOf<App>({ platform, options, busiest }: DrillContext<App>): string {
   const victim = options.victim === undefined ? busiest : options.victim(platform.ready[0]!.app)
   requireOptions('drill', { 'victim()': victim }, { 'victim()': is.oneOf(...platform.names) })
   return victim

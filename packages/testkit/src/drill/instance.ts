@@ -3,8 +3,8 @@ import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 import type { DrillOptions } from './drill-options.ts'
 
-/** A ready node gets no more requests when it has passed no probe for this long: three probes, as on Kubernetes. */
-const UNREADY_AFTER_MS = 3_500
+/** A ready node gets no more requests after this many failed probes in a row. */
+const MAX_FAILED_PROBES = 3
 /** A process is not live when it has answered no probe for this long. */
 const DEAD_AFTER_MS = 60_000
 /** A stop first waits this long for the requests in progress, as that of `startServer` does. */
@@ -21,7 +21,8 @@ export class Instance<App> {
   /** Each rejects a call in progress. */
   readonly #calls = new Set<(error: Error) => void>()
   #onDrained: (() => void) | null = null
-  #readyAtMs = Number.NEGATIVE_INFINITY
+  /** The probes since the last one that has passed. The latest may be in progress. */
+  #probes = Number.POSITIVE_INFINITY
   #liveAtMs: number
 
   constructor(world: World, node: SimulatedNode, app: App, isReady: DrillOptions<App>['isReady']) {
@@ -43,17 +44,19 @@ export class Instance<App> {
 
   /** A process that is stopping or gone refuses connections, so a load balancer skips it before its probes fail. */
   get isReady(): boolean {
-    return this.#world.nowMs - this.#readyAtMs < UNREADY_AFTER_MS && this.#onDrained === null && !this.hasExited
+    const isStopping = this.#onDrained !== null
+    return this.#probes <= MAX_FAILED_PROBES && !isStopping && !this.hasExited
   }
 
   probe(): void {
     const { system, runtime } = this.node
+    this.#probes++
     runtime.scheduler.after(0, async () => {
       this.#liveAtMs = this.#world.nowMs
       const checks = await readinessOf(system, this.#isReady ? { isReady: () => this.#isReady!(this.app) } : {})
       const failed = checks.filter(({ isReady }) => !isReady)
       this.whyNotReady = failed.map(({ name, reason }) => `${name}: ${reason}`).join(', ')
-      if (failed.length === 0) this.#readyAtMs = this.#world.nowMs
+      if (failed.length === 0) this.#probes = 0
     })
   }
 

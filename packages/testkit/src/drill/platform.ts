@@ -7,6 +7,8 @@ import { Instance } from './instance.ts'
 import { WorkLog } from './work-log.ts'
 
 const PROBE_EVERY_MS = 1_000
+/** Probes would otherwise take much of the real time of a quiet hour. */
+const QUIET_PROBE_EVERY_MS = 10_000
 /** The time from the exit of a process to the start of the next one. */
 export const RESTART_MS = 3_000
 /** A process is killed this long after it was told to stop, as in the manual's file for Kubernetes. */
@@ -29,6 +31,7 @@ export class Platform<App> {
   readonly work: WorkLog
   /** The bytes that each node has sent to the others. */
   readonly sentBytes: Map<string, number> = new Map()
+  isQuiet = false
   readonly #options: DrillOptions<App>
   readonly #slots = new Map<string, Slot<App>>()
   #added = 0
@@ -128,7 +131,7 @@ export class Platform<App> {
   }
 
   #probe(): void {
-    this.world.at(this.world.nowMs + PROBE_EVERY_MS, () => this.#probe())
+    this.world.at(this.world.nowMs + (this.isQuiet ? QUIET_PROBE_EVERY_MS : PROBE_EVERY_MS), () => this.#probe())
     for (const slot of this.#slots.values()) {
       const { instance } = slot
       if (instance === null) continue

@@ -1,5 +1,5 @@
 import type { DrillOptions } from './drill-options.ts'
-import type { Cause } from './events.ts'
+import type { EventResult } from './events.ts'
 import type { Request } from './traffic.ts'
 
 /** Answers must be normal this soon after the cause of an unplanned event has ended. */
@@ -30,9 +30,11 @@ export interface DrillReport {
     /** The failed requests that did not need a failed part. */
     readonly failed?: number
     readonly lost?: number
+    /** The error with which `countLost` has failed. */
+    readonly unreadable?: string
     /** The steps that a planned event has repeated, although they have not outlasted the timeout of a stop. */
     readonly repeatedSteps?: number
-    /** The time from the end of an unplanned event to the last request that has failed or was slow. */
+    /** The time from the end of an unplanned event until the last failed or slow request was sent. */
     readonly recoveryMs?: number
     readonly capacityShare?: number
     /** The problem that the cluster has not solved by itself. */
@@ -42,10 +44,11 @@ export interface DrillReport {
 
 /** The observations by which an event is judged. */
 export interface Evidence {
-  readonly cause: Cause
+  readonly result: EventResult
   readonly startMs: number
   readonly failed: readonly Request[]
   readonly lost: number | null
+  readonly unreadable?: string
   readonly needlessSteps: number
   /** `Infinity` if the answers never became normal, which is one of the `problems`. */
   readonly recoveryMs: number
@@ -54,20 +57,21 @@ export interface Evidence {
 
 /** Applies the budget of a planned or an unplanned event. */
 export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['mayFail']): DrillReport['overBudget'] {
-  const { cause, startMs, lost, needlessSteps, recoveryMs, problems } = evidence
+  const { result, startMs, lost, unreadable, needlessSteps, recoveryMs, problems } = evidence
   const isExcused = ({ index, node, sentMs }: Request): boolean => {
-    if (cause.kind !== 'fault') return cause.kind === 'overload'
-    return node === cause.downNode || mayFail?.({ index, part: cause.part, afterMs: sentMs - startMs }) === true
+    if (result.kind !== 'fault') return result.kind === 'overload'
+    return node === result.downNode || mayFail?.({ index, part: result.part, afterMs: sentMs - startMs }) === true
   }
   const failed = evidence.failed.filter((request) => !isExcused(request)).length
-  const isLate = cause.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)
+  const isLate = result.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)
   return {
     ...(failed > 0 && { failed }),
     ...(lost !== null && lost > 0 && { lost }),
-    ...(cause.kind === 'planned' && needlessSteps > 0 && { repeatedSteps: needlessSteps }),
+    ...(unreadable !== undefined && { unreadable }),
+    ...(result.kind === 'planned' && needlessSteps > 0 && { repeatedSteps: needlessSteps }),
     ...(isLate && { recoveryMs: Math.round(recoveryMs) }),
-    ...(cause.kind === 'overload' &&
-      cause.capacityShare < MIN_CAPACITY_SHARE && { capacityShare: cause.capacityShare }),
+    ...(result.kind === 'overload' &&
+      result.capacityShare < MIN_CAPACITY_SHARE && { capacityShare: result.capacityShare }),
     ...(problems.length > 0 && { operator: problems.join('; ') }),
   }
 }

@@ -6,7 +6,7 @@ import type { Platform } from './platform.ts'
 /** The load balancer waits this long for an answer, as nginx does. */
 const TIMEOUT_MS = 60_000
 /** The longest wait for anything else. Kubernetes gives up on a rollout after this time. */
-export const PATIENCE_MS = 600_000
+export const PROGRESS_DEADLINE_MS = 600_000
 
 export interface Request {
   readonly index: number
@@ -40,7 +40,7 @@ export class Traffic<App> {
   }
 
   /** Runs the usual load until a condition holds, which is checked once a second. @returns false after `withinMs` */
-  async until(holds: () => boolean, withinMs: number = PATIENCE_MS): Promise<boolean> {
+  async until(holds: () => boolean, withinMs: number = PROGRESS_DEADLINE_MS): Promise<boolean> {
     const { world } = this.#platform
     const { perSecond } = this.#options
     let calls = 0
@@ -56,17 +56,20 @@ export class Traffic<App> {
     while (!isOver) await this.until(() => isOver)
   }
 
-  /** Resolves when each request of the batch has an outcome. */
+  /** Resolves when the batch has ended. A sender gives up after a request that has no outcome in time, or finds no node. */
   async sendBatch(batch: NonNullable<DrillOptions<App>['batch']>): Promise<void> {
     const sender = async (): Promise<void> => {
-      while (this.batch.length < batch.size) await this.#send(this.batch, this.#platform.ready[0], batch, PATIENCE_MS)
+      while (this.batch.length < batch.size) {
+        const { failure } = await this.#send(this.batch, this.#platform.ready[0], batch, PROGRESS_DEADLINE_MS)
+        if (failure === 'no-answer' || failure === 'no-ready-node') return
+      }
     }
     await Promise.all(Array.from({ length: Math.min(batch.inFlight, batch.size) }, sender))
   }
 
   /** Lets time pass without load, until each request has an outcome. */
   drain(): Promise<void> {
-    return this.#platform.world.until('the requests did not end', () => this.#pending === 0, PATIENCE_MS)
+    return this.#platform.world.until('the requests did not end', () => this.#pending === 0, PROGRESS_DEADLINE_MS)
   }
 
   /** Resolves before the answer, because `offer` would otherwise pause the load at its end until all requests are answered. */
@@ -80,7 +83,7 @@ export class Traffic<App> {
     instance: Instance<App> | undefined,
     source: Pick<DrillOptions<App>, 'request'>,
     timeoutMs: number,
-  ): Promise<void> {
+  ): Promise<Request> {
     const { world } = this.#platform
     const node = instance?.node.name ?? null
     const request: Request = {
@@ -101,5 +104,6 @@ export class Traffic<App> {
     }
     request.endedMs = world.nowMs
     this.#pending--
+    return request
   }
 }

@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 
@@ -7,9 +7,14 @@ export interface WorkMeter {
   /**
    * Stands for a step or a job that waits `ms` for another service. A second call with its `id` is a repetition.
    *
-   * @param stopTimeoutMs the time that a graceful stop gives it. Default 10,000, as for a step. A queue job has 25,000
+   * @param options `signal` is that of the attempt. `stopTimeoutMs` is the time that a graceful stop gives it: by default 10,000, as
+   *   for a step. A queue job has 25,000
    */
-  step(id: string, ms: number, stopTimeoutMs?: number): Promise<void>
+  step(
+    id: string,
+    ms: number,
+    options?: { readonly signal?: AbortSignal; readonly stopTimeoutMs?: number },
+  ): Promise<void>
   /** Counts a load of a cache. A second call with its `key` is a repetition. */
   load(key: string): void
 }
@@ -21,6 +26,8 @@ interface Attempt {
   readonly worker: Worker
   readonly endMs: number
   readonly stopTimeoutMs: number
+  /** Whether it is known to have ended without an abort. The earlier phases of a stop can give it more than its timeout. */
+  hasCompleted: boolean
 }
 
 /** Counts the repeated work of all nodes. */
@@ -46,13 +53,17 @@ export class WorkLog {
 
   meterOf(worker: Worker): WorkMeter {
     return {
-      step: (id, ms, stopTimeoutMs = 10_000) => {
-        const checks = { id: is.string, ms: is.number(0), stopTimeoutMs: is.number(0) }
-        requireOptions('meter.step', { id, ms, stopTimeoutMs }, checks)
-        this.#begin(id, { worker, endMs: this.#world.nowMs + ms, stopTimeoutMs })
-        return new Promise((resolve) => worker.node.runtime.scheduler.after(ms, resolve))
+      step: async (id, ms, options = {}) => {
+        requireOptions('meter.step', { id, ms }, { id: is.string, ms: is.number(0) })
+        checkOptions('meter.step', options, { signal: is.object, stopTimeoutMs: is.number(0) })
+        const { signal, stopTimeoutMs = 10_000 } = options
+        const attempt: Attempt = { worker, endMs: this.#world.nowMs + ms, stopTimeoutMs, hasCompleted: false }
+        this.#begin(id, attempt)
+        await new Promise<void>((resolve) => worker.node.runtime.scheduler.after(ms, resolve))
+        attempt.hasCompleted = signal?.aborted === false
       },
       load: (key) => {
+        requireOptions('meter.load', { key }, { key: is.string })
         if (this.#loaded.has(key)) this.repeatedLoads++
         this.#loaded.add(key)
       },
@@ -66,6 +77,6 @@ export class WorkLog {
     this.repeatedSteps++
     const timedOutAtMs = previous.worker.stopAtMs + previous.stopTimeoutMs
     const hasOutlasted = previous.endMs >= timedOutAtMs && this.#world.nowMs >= timedOutAtMs
-    if (!hasOutlasted) this.needlessSteps++
+    if (previous.hasCompleted || !hasOutlasted) this.needlessSteps++
   }
 }
