@@ -202,7 +202,8 @@ test('ask lists the entity types for an unknown one, and keeps an error about a 
   })
 })
 
-test('a name that several nodes have is refused as a target, and a uid is accepted', async (t) => {
+// Serial, because the fuzz tests block this thread for longer than a console waits for a node's report.
+test.serial('a name that several nodes have is refused as a target, and a uid is accepted', async (t) => {
   const network = memoryNetwork()
   const start = async (at: string) => {
     const options = { name: 'twin', seeds: ['memory://1'], log: false } as const

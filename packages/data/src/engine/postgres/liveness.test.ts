@@ -101,7 +101,7 @@ const bouncerPort = async () => Number(new URL(await server.pgBouncer()).port)
 const times = (length, run) => Promise.all(Array.from({ length }, (_, i) => run(`${i}`)))
 
 for (const max of [1, 10])
-  slowTest(`a burst on a distant database costs no lease, with a pool of ${max} (liveness)`, async (t) => {
+  serialTest(`a burst on a distant database costs no lease, with a pool of ${max} (liveness)`, async (t) => {
     const node = await nodeOf(t, { max })
     const [rooms, rows] = [entities(node.system, room('room')), keyspace(node.system, 'rows')]
     await times(600, (key) => rooms.get(key).ask('say', key, PATIENT))
