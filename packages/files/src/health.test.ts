@@ -35,7 +35,13 @@ test.serial(
     t.is(await cli(['--gateway', cluster.url, 'scrub'], out, new Captured()), 1)
     t.regex(out.text, /found 3 damaged ones\nlost: books\/ledger\n$/)
     t.like(await client.status(), { isWhole: false, lost: { count: 1 } })
-    const [fault] = await fileFaults(cluster.observer)
+    // A survey omits the faults of a node whose report is late.
+    let faults = []
+    await until('the loss is reported', async () => {
+      faults = await fileFaults(cluster.observer)
+      return faults.length > 0
+    })
+    const [fault] = faults
     t.like(fault, { severity: 'critical', kind: 'files-lost' })
     t.regex(fault.cause, /1 file: "books\/ledger"$/)
     t.is((await filesOf(folder, `${id}.corrupt`)).length, 3)
@@ -47,7 +53,7 @@ test.serial(
   },
 )
 
-test.serial('a lost file has a checksum of zeros, also after a move, until it is stored again', async (t) => {
+test.serial('a lost file has a checksum of zeros, also after a move, until it is stored again [release]', async (t) => {
   const { cluster, client, folder } = await testCluster(t)
   const checksums = async (path) => {
     const body = '<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>'

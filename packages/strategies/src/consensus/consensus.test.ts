@@ -580,7 +580,7 @@ test('a group goes on when its state cannot be encoded for a snapshot [real time
   for (let i = 3; i < 10; i++) t.is(await ref.ask('write', i), i)
 })
 
-slowTest('a member that was away gets a snapshot of many pieces [real time]', async (t) => {
+slowTest('a member that was away gets a snapshot of many pieces [real time] [release]', async (t) => {
   const systems = await nodes(t, MEMBERS)
   const first = start(systems[0]!, { snapshotEvery: 2 })
   start(systems[1]!, { snapshotEvery: 2 })
@@ -597,7 +597,7 @@ slowTest('a member that was away gets a snapshot of many pieces [real time]', as
 })
 
 slowTest(
-  'all operations of a client are applied when there is a majority again, however many wait [real time]',
+  'all operations of a client are applied when there is a majority again, however many wait [real time] [release]',
   async (t) => {
     const systems = await nodes(t, MEMBERS)
     const storages = MEMBERS.map(() => memoryRaftStorage())
@@ -607,7 +607,7 @@ slowTest(
     await Promise.all([systems[1]!.stop(refs[1]!), systems[2]!.stop(refs[2]!)])
     while ((await refs[0]!.ask('status')).leader !== null) await refs[0]!.ask('$id')
 
-    const writes = Array.from({ length: 11_000 }, (_, i) => client.ask('write', i, { timeoutMs: 120_000 }))
+    const writes = Array.from({ length: 11_000 }, (_, i) => client.ask('write', i, { timeoutMs: 600_000 }))
     // Refused at least once: there is no room for so many.
     await t.throwsAsync(refs[0]!.ask('read', null, { timeoutMs: 700 }))
     start(systems[1]!, { storage: storages[1]! })

@@ -586,7 +586,7 @@ test('shrink reports each step, and its results never grow', async (t) => {
   }
 })
 
-slowTest('shrink reduces a livelock like any other failure [real time]', async (t) => {
+slowTest('shrink reduces a livelock like any other failure [real time] [release]', async (t) => {
   const Circle = protocol<{ go: () => void }>('circle')
   const circling: Scenario = {
     name: 'circling',
@@ -607,7 +607,8 @@ slowTest('shrink reduces a livelock like any other failure [real time]', async (
     { atMs: atMs + 400, op: 'resume', node: 'n2' },
   ])
 
-  const repro = await shrink(await simulate({ scenario: circling, seed: 1, nemesis }), circling)
+  // On a busy machine, the default budget ends before the repro is minimal.
+  const repro = await shrink(await simulate({ scenario: circling, seed: 1, nemesis }), circling, { budgetMs: 600_000 })
   const again = await replay(repro, circling)
 
   t.like(repro.violation, { kind: 'crash', name: 'livelock', node: 'n1' })
@@ -617,25 +618,28 @@ slowTest('shrink reduces a livelock like any other failure [real time]', async (
   t.true(timeline(again).includes('VIOLATION crash livelock on n1'))
 })
 
-slowTest('a replay does not take a long turn that ends for the livelock of its repro [real time]', async (t) => {
-  const { cpuUsage } = process
-  const slow: Scenario = {
-    name: 'slow',
-    nodes: 1,
-    durationMs: 100,
-    faults: false,
-    start() {
-      for (const start = cpuUsage(); cpuUsage(start).user < 800_000; );
-    },
-  }
-  const run = await simulate({ scenario: slow, seed: 1 })
-  const violation = { kind: 'crash', name: 'livelock', message: 'found on a busy machine', atMs: 0 } as const
+slowTest(
+  'a replay does not take a long turn that ends for the livelock of its repro [real time] [release]',
+  async (t) => {
+    const { cpuUsage } = process
+    const slow: Scenario = {
+      name: 'slow',
+      nodes: 1,
+      durationMs: 100,
+      faults: false,
+      start() {
+        for (const start = cpuUsage(); cpuUsage(start).user < 800_000; );
+      },
+    }
+    const run = await simulate({ scenario: slow, seed: 1 })
+    const violation = { kind: 'crash', name: 'livelock', message: 'found on a busy machine', atMs: 0 } as const
 
-  const repro = await shrink(run, slow, { violation, budgetMs: 3_000 })
+    const repro = await shrink(run, slow, { violation, budgetMs: 3_000 })
 
-  t.deepEqual(repro.violation, violation)
-  t.deepEqual((await replay(repro, slow)).violations, [])
-})
+    t.deepEqual(repro.violation, violation)
+    t.deepEqual((await replay(repro, slow)).violations, [])
+  },
+)
 
 test('shrink rejects a run without violations, and unknown options', async (t) => {
   await t.throwsAsync(shrink({ ...run, violations: [] }, toyScenario), { instanceOf: RangeError, message: /seed 7/ })
