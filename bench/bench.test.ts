@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -308,7 +308,7 @@ function numberOf(cell: string): number {
   return Number.parseFloat(cell.replaceAll(',', '')) * (cell.endsWith(' MiB') ? 1024 * 1024 : 1)
 }
 
-slowTest('npm run docs:api prints no warning [real time]', async (t) => {
+slowTest('npm run docs:api prints no warning [real time] [release]', async (t) => {
   t.timeout(300_000)
   const typedoc = join(root, 'docs', 'api', 'node_modules', 'typedoc', 'bin', 'typedoc')
   const args = [typedoc, '--options', join(root, 'docs', 'api'), '--emit', 'none', '--treatWarningsAsErrors']
@@ -422,7 +422,7 @@ const PRINT_REPLICATED = `setInterval(async () => {
 }, 1_000)`
 
 slowTest(
-  'the count of docs/getting-started.md survives kill -9 of its node, and of all nodes [real time]',
+  'the count of docs/getting-started.md survives kill -9 of its node, and of all nodes [real time] [release]',
   async (t) => {
     t.timeout(170_000)
     const ports = await Promise.all([1, 2, 3].map(freePort))
@@ -475,7 +475,7 @@ slowTest(
 
 for (const place of ['in memory', 'on disks'])
   slowTest(
-    `the count of docs/data.md, ${place}, stays exact while a node is killed and one is added [real time]`,
+    `the count of docs/data.md, ${place}, stays exact while a node is killed and one is added [real time] [release]`,
     async (t) => {
       t.timeout(170_000)
       const folder = mkdtempSync(join(tmpdir(), 'troupe-count-'))

@@ -25,10 +25,13 @@ const AVA_GUIDES = ['docs/guides/ava.md', 'docs/guides/custom-transport.md']
 const CONTRACT_GUIDES = ['docs/guides/custom-strategy.md', 'docs/guides/eviction.md']
 const BROWSER_GUIDE = 'docs/guides/react.md'
 const POSTGRES_GUIDE = 'docs/guides/transactions.md'
+/** Its program simulates a cluster under load, which costs more than all other programs together. */
+const CAPACITY_GUIDE = 'docs/guides/capacity.md'
 
 for (const [page, { programs }] of pages) {
   for (const [i, files] of programs.entries()) {
-    const title = `program ${i + 1} of ${page} prints what it says it prints`
+    const mark = page === CAPACITY_GUIDE ? ' [release]' : ''
+    const title = `program ${i + 1} of ${page} prints what it says it prints${mark}`
     if (page === POSTGRES_GUIDE && noPostgres !== null) {
       test.skip(`${title} [${noPostgres}]`, () => {})
       continue
@@ -97,7 +100,7 @@ slowTest('the AVA tests of the guides pass with the configuration of the guide',
   t.regex(stdout, /^# pass 3\d\n# fail 0$/m)
 })
 
-slowTest('the crash test of the tutorial passes, and fails without disks', async (t) => {
+slowTest('the crash test of the tutorial passes, and fails without disks [release]', async (t) => {
   const withoutDisks = tutorial.files['seat.test.ts']!.replace('store(system, { disk: node.disk })', '')
   const cwd = projectOf(t, { ...tutorial.files, 'diskless.test.ts': withoutDisks })
   const imports = "await import('./seat.test.ts'); await import('./diskless.test.ts')"
@@ -109,7 +112,7 @@ slowTest('the crash test of the tutorial passes, and fails without disks', async
   t.regex(stdout, /^ok 1 .*^not ok 2 .*true !== false/ms)
 })
 
-slowTest('the three nodes of the tutorial answer its requests while one is killed', async (t) => {
+slowTest('the three nodes of the tutorial answer its requests while one is killed [release]', async (t) => {
   t.timeout(170_000)
   const cwd = projectOf(t, tutorial.files)
   const section = tutorial.text.slice(tutorial.text.indexOf('## Run three nodes'))

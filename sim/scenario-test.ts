@@ -1,6 +1,6 @@
 /** Runs a scenario as a test. */
 
-import { isSlow } from '@troupe/test-tools/slow-suite'
+import { isGate, isSlow } from '@troupe/test-tools/slow-suite'
 import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import type { ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
@@ -9,11 +9,12 @@ import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
 const WITH_STORE =
   /^(bad-day|entit|job-programs|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|run-programs|whole-path|workflows)/
 
-/** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
+/** Seeds for each test. Those of the gate are the first ones of the slow suite. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {
   // A run of `files` simulates several minutes.
   if (!isSlow || name === 'files') return 1
-  return WITH_STORE.test(name) ? 20 : 3
+  if (!WITH_STORE.test(name)) return 3
+  return isGate ? 2 : 20
 }
 
 /** These scenarios take half of the time, so keyspaces.test.ts runs them in a thread of their own. */

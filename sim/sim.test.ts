@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
 import { appearInConsole, type ClusterView, serveConsole } from '@troupe/console'
 import { createSystem, realRuntime } from '@troupe/core'

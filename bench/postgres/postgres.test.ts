@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 
 import { noPostgres } from '@troupe/test-tools/postgres-server'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -40,7 +40,7 @@ slowTest('2,000 transfers are each made once through two kills and a restart of 
 })
 
 const ON_POSTGRES =
-  'on PostgreSQL, 2,000 transfers are each made once through the same kills and a crash of the database'
+  'on PostgreSQL, 2,000 transfers are each made once through the same kills and a crash of the database [release]'
 if (noPostgres !== null) test.skip(`${ON_POSTGRES} [${noPostgres}]`, () => {})
 else
   slowTest(ON_POSTGRES, async (t) => {
@@ -117,26 +117,29 @@ async function settled(accounts) {
   }
 }
 
-slowTest('a backup under load restores the exact sum on five nodes, after all folders are deleted', async (t) => {
-  const { troupe, start } = await bank(t)
-  const old = await start('abc')
-  const stop = transferring(old.accounts)
-  while ((await old.accounts.get('0').ask('statement', undefined, PATIENT)).sent < 20) await sleep(20)
-  const file = join(old.folder, 'bank.backup')
-  await troupe('backup', file, '--url', old.url)
-  await stop()
-  await old.kill()
-  for (const name of 'abc') rmSync(join(old.folder, name), { recursive: true })
+slowTest(
+  'a backup under load restores the exact sum on five nodes, after all folders are deleted [release]',
+  async (t) => {
+    const { troupe, start } = await bank(t)
+    const old = await start('abc')
+    const stop = transferring(old.accounts)
+    while ((await old.accounts.get('0').ask('statement', undefined, PATIENT)).sent < 20) await sleep(20)
+    const file = join(old.folder, 'bank.backup')
+    await troupe('backup', file, '--url', old.url)
+    await stop()
+    await old.kill()
+    for (const name of 'abc') rmSync(join(old.folder, name), { recursive: true })
 
-  const next = await start('abcde')
-  await troupe('restore', file, '--url', next.url)
-  const statements = await settled(next.accounts)
-  t.true(statements[0].sent >= 20)
-  t.is(sum(statements, 'received'), sum(statements, 'sent'))
-  t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
-})
+    const next = await start('abcde')
+    await troupe('restore', file, '--url', next.url)
+    const statements = await settled(next.accounts)
+    t.true(statements[0].sent >= 20)
+    t.is(sum(statements, 'received'), sum(statements, 'sent'))
+    t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
+  },
+)
 
-slowTest('one folder of three recovers each account exactly on five nodes', async (t) => {
+slowTest('one folder of three recovers each account exactly on five nodes [release]', async (t) => {
   const { troupe, start } = await bank(t)
   const old = await start('abc')
   const stop = transferring(old.accounts)
@@ -154,7 +157,7 @@ slowTest('one folder of three recovers each account exactly on five nodes', asyn
   t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })
 
-const MOVED = 'backups under load move the exact sum from disks into PostgreSQL, and back'
+const MOVED = 'backups under load move the exact sum from disks into PostgreSQL, and back [release]'
 if (noPostgres !== null) test.skip(`${MOVED} [${noPostgres}]`, () => {})
 else
   slowTest(MOVED, async (t) => {

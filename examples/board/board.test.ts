@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { type ActorSystem, createSystem } from '@troupe/core'
 import { type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { type Entities, entities, entitiesOf, type FollowedRef, type Live } from '@troupe/data'

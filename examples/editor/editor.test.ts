@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { slowTest } from '@troupe/test-tools/slow-suite'

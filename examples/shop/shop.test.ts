@@ -55,13 +55,16 @@ async function patiently<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-slowTest('no order is lost while one of five processes is killed, one is added and one is drained', async (t) => {
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const programs = await bundlePrograms([main])
-  t.teardown(() => programs.remove())
-  const { stdout } = await promisify(execFile)(process.execPath, [programs.path(main)], { timeout: 170_000 })
-  t.regex(stdout, /\nnothing is lost\n$/)
-})
+slowTest(
+  'no order is lost while one of five processes is killed, one is added and one is drained [release]',
+  async (t) => {
+    const main = fileURLToPath(new URL('main.ts', import.meta.url))
+    const programs = await bundlePrograms([main])
+    t.teardown(() => programs.remove())
+    const { stdout } = await promisify(execFile)(process.execPath, [programs.path(main)], { timeout: 170_000 })
+    t.regex(stdout, /\nnothing is lost\n$/)
+  },
+)
 
 /** The full demonstration has 500. */
 const CHECKOUTS = process.env.CHECKOUTS ?? '60'
@@ -69,7 +72,7 @@ const CHECKOUTS = process.env.CHECKOUTS ?? '60'
 if (noPostgres !== null) test.skip(`the checkouts also run on PostgreSQL [${noPostgres}]`, () => {})
 
 slowTest(
-  'on disks and on PostgreSQL, cards and stock agree with all checkouts after two kills and a rolling update',
+  'on disks and on PostgreSQL, cards and stock agree with all checkouts after two kills and a rolling update [release]',
   async (t) => {
     t.timeout(180_000)
     const main = fileURLToPath(new URL('main.ts', import.meta.url))

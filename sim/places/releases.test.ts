@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 // Offers and streams between this version and a released one. TROUPE_RELEASES lists other commits to test, separated by commas.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -456,7 +456,7 @@ test('each command names a misread variable of a .env file once, without its val
   }
 })
 
-slowTest('node --defaults selects the defaults of its system, and rejects an unknown release', async (t) => {
+slowTest('node --defaults selects the defaults of its system, and rejects an unknown release [release]', async (t) => {
   const wrong = await called(['node', '--defaults', '0.3.0'])
   t.is(wrong.status, 2)
   t.regex(wrong.err, /"defaults" must be the string '0.3'/)
@@ -580,7 +580,9 @@ function runTestsOf(project: string, names = ['unit', 'simulation']) {
 const TEMPLATES = ['actors', 'cluster', 'entities', 'browser']
 
 for (const template of TEMPLATES) {
-  slowTest(`create starts a project from the template ${template}, whose tests pass`, async (t) => {
+  // The tests of these two simulate many seeds.
+  const mark = ['cluster', 'entities'].includes(template) ? ' [release]' : ''
+  slowTest(`create starts a project from the template ${template}, whose tests pass${mark}`, async (t) => {
     const tests = runTestsOf(await createdProject(t, template))
 
     t.is(tests.status, 0, tests.stdout + tests.stderr)
@@ -588,7 +590,7 @@ for (const template of TEMPLATES) {
   })
 
   slowTest(
-    `the template ${template} can listen on all interfaces, and stops gracefully while it is alone`,
+    `the template ${template} can listen on all interfaces, and stops gracefully while it is alone [release]`,
     async (t) => {
       const port = await freePort()
       const absent = await freePort()
@@ -622,28 +624,34 @@ for (const template of TEMPLATES) {
 }
 
 // `npm run check:next` runs its other tests.
-slowTest('create starts a project from the template next, whose unit tests pass', async (t) => {
+slowTest('create starts a project from the template next, whose unit tests pass [release]', async (t) => {
   const tests = runTestsOf(await createdProject(t, 'next'), ['unit'])
 
   t.is(tests.status, 0, tests.stdout + tests.stderr)
   t.regex(tests.stdout, /^# pass 4$/m)
 })
 
-slowTest('the default seeds of the template entities find a credit that is not saved with its debit', async (t) => {
-  const project = await createdProject(t, 'entities')
-  const file = join(project, 'src/account.ts')
-  const sound = readFileSync(file, 'utf8')
-  const planted = sound.replace("ctx.tell(ctx.entity(Account, to), 'credit',", "ctx.entity(Account, to).tell('credit',")
-  t.not(planted, sound)
-  writeFileSync(file, planted)
+slowTest(
+  'the default seeds of the template entities find a credit that is not saved with its debit [release]',
+  async (t) => {
+    const project = await createdProject(t, 'entities')
+    const file = join(project, 'src/account.ts')
+    const sound = readFileSync(file, 'utf8')
+    const planted = sound.replace(
+      "ctx.tell(ctx.entity(Account, to), 'credit',",
+      "ctx.entity(Account, to).tell('credit',",
+    )
+    t.not(planted, sound)
+    writeFileSync(file, planted)
 
-  const { status, stdout } = runTestsOf(project)
+    const { status, stdout } = runTestsOf(project)
 
-  t.is(status, 1)
-  // The unit test passes: only faults show this bug.
-  t.regex(stdout, /^# pass 1$/m)
-  t.regex(stdout, /safety violation money is conserved .*: the accounts hold \d+ cents of 60000/)
-})
+    t.is(status, 1)
+    // The unit test passes: only faults show this bug.
+    t.regex(stdout, /^# pass 1$/m)
+    t.regex(stdout, /safety violation money is conserved .*: the accounts hold \d+ cents of 60000/)
+  },
+)
 
 test('the page of the template browser loads nothing of Node', async (t) => {
   const page = fileURLToPath(new URL('../templates/browser/page/page.ts', import.meta.url))
@@ -717,7 +725,7 @@ export const trusting: Scenario = scenario({
 })
 `
 
-slowTest('fuzz finds an actor that fails with a malformed payload, and replay repeats it', async (t) => {
+slowTest('fuzz finds an actor that fails with a malformed payload, and replay repeats it [release]', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(join(folder, 'trusting.ts'), TRUSTING)
   const options = ['--messages', 'pay', '--seeds', '1', '--shrink', '1']

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 // Checks the files on the pages of docs/operate with the programs that read them, and runs the nodes of the page on systemd.
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { randomBytes, X509Certificate } from 'node:crypto'

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {

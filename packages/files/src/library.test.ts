@@ -153,29 +153,32 @@ test.serial('each zone holds one replica of each block, and deleted files free t
   t.deepEqual(await blocks(), [0, 0, 0, 0, 0])
 })
 
-test.serial('a file is endangered while a third node is missing, and the fault ends with its return', async (t) => {
-  const { world, on } = await simulated(['a', 'b', 'c'])
-  const faults = async () =>
-    (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
-  await world.during(on('c').write('d/large', contentOf(1)))
-  world.crash('a')
-  await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), {
-    message: 'this write needs 3 storage nodes, but a does not answer',
-  })
-  await world.advance(60_000)
-  t.like(await faults(), {
-    length: 1,
-    0: { kind: 'files-endangered', cause: 'replicas are missing for 1 file: "d/large"' },
-  })
-  await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), {
-    code: 'UNAVAILABLE',
-    message: 'this write needs 3 storage nodes, but only 2 are up',
-  })
+test.serial(
+  'a file is endangered while a third node is missing, and the fault ends with its return [release]',
+  async (t) => {
+    const { world, on } = await simulated(['a', 'b', 'c'])
+    const faults = async () =>
+      (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
+    await world.during(on('c').write('d/large', contentOf(1)))
+    world.crash('a')
+    await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), {
+      message: 'this write needs 3 storage nodes, but a does not answer',
+    })
+    await world.advance(60_000)
+    t.like(await faults(), {
+      length: 1,
+      0: { kind: 'files-endangered', cause: 'replicas are missing for 1 file: "d/large"' },
+    })
+    await t.throwsAsync(world.during(on('c').write('d/more', contentOf(3))), {
+      code: 'UNAVAILABLE',
+      message: 'this write needs 3 storage nodes, but only 2 are up',
+    })
 
-  void world.boot('a')
-  await world.advance(60_000)
-  t.deepEqual(await faults(), [])
-})
+    void world.boot('a')
+    await world.advance(60_000)
+    t.deepEqual(await faults(), [])
+  },
+)
 
 /** Starts to replace a file by 4 MiB. @returns ends the upload */
 async function slowUpload(world, files) {

@@ -137,7 +137,7 @@ async function proxyTo(t: ExecutionContext, server: NatsServer) {
   return { url: `nats://127.0.0.1:${(proxy.address() as AddressInfo).port}`, upstreams }
 }
 
-slowTest('a message of 15 MiB passes a server with a max_payload of 8 KiB', async (t) => {
+slowTest('a message of 15 MiB passes a server with a max_payload of 8 KiB [release]', async (t) => {
   const { url } = await serverFor(t, 'max_payload: 8192')
   const [a] = await Promise.all([node(t, 'a', { servers: url }, { seeds: ['nats:b'] }), node(t, 'b', { servers: url })])
   await until(() => a.findAll(Echo).length === 2)

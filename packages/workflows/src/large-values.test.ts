@@ -30,7 +30,7 @@ async function start(hasEngine, join) {
 for (const hasEngine of [false, true]) {
   const where = hasEngine ? 'on an engine' : 'in the embedded store'
 
-  slowTest(`the input, a signal and the result of a run and its child have 15 MiB ${where}`, async (t) => {
+  slowTest(`the input, a signal and the result of a run and its child have 15 MiB ${where} [release]`, async (t) => {
     const Child = protocol('child')
     const parent = workflow(protocol('parent'), async (ctx, input) =>
       ctx.child('child', Child, markOf(input) && (await ctx.waitFor('go'))),

@@ -66,7 +66,7 @@ slowTest('poison that crashes late is given up, and its endless neighbours are n
 })
 
 for (const hasEngine of [false, true])
-  slowTest(`poison of all kinds together spares its neighbours, engine: ${hasEngine}`, async (t) => {
+  slowTest(`poison of all kinds together spares its neighbours, engine: ${hasEngine} [release]`, async (t) => {
     const site = await Site.start({ names: THREE, hasEngine, restarts: true })
     const kinds = ['job', 'queue job', 'step']
     for (const kind of kinds) await site.add(kind, { name: kind, ms: 45_000, attempts: 1 })
@@ -109,7 +109,7 @@ for (const hasEngine of [false, true])
     t.deepEqual([site.log.filter((line) => line.includes('held back')), site.givenUp.size], [[], 0])
   })
 
-slowTest('a job whose process is always blocked is held back, but never given up', async (t) => {
+slowTest('a job whose process is always blocked is held back, but never given up [release]', async (t) => {
   const site = await Site.start({ names: THREE })
   await site.add('job', { name: 'blocking', ms: 1e9, attempts: 1 })
   for (let starts = 1; starts <= 6; starts++) {
@@ -152,16 +152,19 @@ for (const [kind, poisonKind] of [
   ['step', 'queue job'],
   ['queue job', 'job'],
 ])
-  slowTest(`a healthy ${kind} is not given up while one poison ${poisonKind} after another arrives`, async (t) => {
-    const site = await Site.start({ restarts: true, leaseMs: 5_000 })
-    await site.add(kind, { name: 'healthy', ms: 30_000, attempts: 1 })
-    for (let i = 0; i < 8; i++) {
-      await site.addSurely(poisonKind, { ...POISON, name: `poison ${i}`, attempts: 1 })
-      await site.world.advance(20_000)
-    }
-    await site.until(() => site.finished.length > 0, 20 * MINUTE)
-    t.deepEqual([site.finished, site.givenUp.has('healthy')], [['healthy'], false])
-  })
+  slowTest(
+    `a healthy ${kind} is not given up while one poison ${poisonKind} after another arrives [release]`,
+    async (t) => {
+      const site = await Site.start({ restarts: true, leaseMs: 5_000 })
+      await site.add(kind, { name: 'healthy', ms: 30_000, attempts: 1 })
+      for (let i = 0; i < 8; i++) {
+        await site.addSurely(poisonKind, { ...POISON, name: `poison ${i}`, attempts: 1 })
+        await site.world.advance(20_000)
+      }
+      await site.until(() => site.finished.length > 0, 20 * MINUTE)
+      t.deepEqual([site.finished, site.givenUp.has('healthy')], [['healthy'], false])
+    },
+  )
 
 for (const kind of ['job', 'step', 'queue job'])
   slowTest(`a poison ${kind} is given up although healthy work never stops arriving`, async (t) => {
@@ -196,7 +199,7 @@ for (const hasEngine of [false, true])
       ['at the end of', 19_900],
     ])
       slowTest(
-        `a ${kind} whose shard moves ${moment} its last run is not given up, engine: ${hasEngine}`,
+        `a ${kind} whose shard moves ${moment} its last run is not given up, engine: ${hasEngine} [release]`,
         async (t) => {
           const site = await Site.start({ names: THREE, hasEngine, workers: [], restarts: true })
           const { world } = site

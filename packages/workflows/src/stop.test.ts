@@ -58,21 +58,24 @@ for (const hasEngine of [false, true]) {
     t.true(site.world.nowMs - sinceMs < 2_000)
   })
 
-  slowTest(`a job whose process pauses for less than leaseMs is completed once, engine: ${hasEngine}`, async (t) => {
-    const site = await Site.start({ names: THREE, hasEngine, leaseMs: 30_000 })
-    // Each pause begins at another point between two renewals.
-    for (const [i, afterMs] of [100, 2_900, 9_900].entries()) {
-      await site.add('queue job', { name: `${i}`, ms: 12_000 })
-      await site.until(() => site.starts.length > i, 10_000)
-      const { node } = site.starts.at(-1)
-      await site.world.advance(afterMs)
-      site.world.pause(node)
-      await site.world.advance(29_000)
-      site.world.resume(node)
-      await site.world.advance(20_000)
-    }
-    t.deepEqual([site.starts.length, (await site.during(site.node.tasks.status())).counts.completed], [3, 3])
-  })
+  slowTest(
+    `a job whose process pauses for less than leaseMs is completed once, engine: ${hasEngine} [release]`,
+    async (t) => {
+      const site = await Site.start({ names: THREE, hasEngine, leaseMs: 30_000 })
+      // Each pause begins at another point between two renewals.
+      for (const [i, afterMs] of [100, 2_900, 9_900].entries()) {
+        await site.add('queue job', { name: `${i}`, ms: 12_000 })
+        await site.until(() => site.starts.length > i, 10_000)
+        const { node } = site.starts.at(-1)
+        await site.world.advance(afterMs)
+        site.world.pause(node)
+        await site.world.advance(29_000)
+        site.world.resume(node)
+        await site.world.advance(20_000)
+      }
+      t.deepEqual([site.starts.length, (await site.during(site.node.tasks.status())).counts.completed], [3, 3])
+    },
+  )
 }
 
 slowTest('a stop starts no step that waits for a slot', async (t) => {

@@ -371,7 +371,7 @@ slowTest('a write that races with a restore is kept, and the other shards serve 
 })
 
 slowTest(
-  'a restore that is interrupted at any step serves no partial data, and a second one completes it',
+  'a restore that is interrupted at any step serves no partial data, and a second one completes it [release]',
   async (t) => {
     const chunks = await sample()
     const seen = new Set()

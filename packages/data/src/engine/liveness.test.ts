@@ -99,7 +99,7 @@ test('a burst of writes to many shards is applied in time, or rejected without a
 })
 
 slowTest(
-  'many types and shards start on a slow database with one connection, and keep the lease (liveness)',
+  'many types and shards start on a slow database with one connection, and keep the lease (liveness) [release]',
   async (t) => {
     const node = await oneNode(1)
     node.database.inject('slow')

@@ -217,7 +217,7 @@ function countersOn({ world, systems, engine }) {
 }
 
 slowTest(
-  'an outage of all links for ten minutes, as of a broker, stops no node, and work resumes by itself',
+  'an outage of all links for ten minutes, as of a broker, stops no node, and work resumes by itself [release]',
   async (t) => {
     const nodes = await cluster(6, { mode: 'fifo' })
     const { world, systems } = nodes

@@ -99,7 +99,7 @@ test('a key or a value above its limit is refused, and nothing is stored [real t
   t.is(await seats.get('k'), undefined)
 })
 
-slowTest('200,000 writes and as many reads of one shard are answered when they come at once', async (t) => {
+slowTest('200,000 writes and as many reads of one shard are answered when they come at once [release]', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'alone', runtime, log: false })
   const seats = keyspace<number>(system, 'seats', { shards: 1 })
@@ -152,7 +152,7 @@ slowTest('an update keeps its time limit and its signal behind one that gets no 
   t.true((await during(hasty))! - startMs <= 200)
 })
 
-slowTest('many large rows can be read at the same time from any node [real time]', async (t) => {
+slowTest('many large rows can be read at the same time from any node [real time] [release]', async (t) => {
   const [seeds, network] = [memorySeeds(), memoryNetwork()]
   const start = async (name: string): Promise<Keyspace<string>> => {
     const membership = { minMembers: 2, foundAfterMs: 100 }
@@ -218,16 +218,19 @@ slowTest('keyspaces whose rows are in the same folder keep them apart [real time
 
 if (isSlow && !hasSmallDisks()) test.skip('LMDB does not end the process on a full disk [needs unshare]', () => {})
 else
-  slowTest('LMDB does not end the process on a full disk, and no acknowledged row is lost [real time]', async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
-    t.teardown(() => rmSync(folder, { recursive: true }))
-    const program = [process.execPath, 'scripts/run.mjs', 'packages/data/src/testing/full-disk.ts', folder]
-    const { stdout } = await promisify(execFile)('unshare', withSmallDisk(folder, 4, program))
-    const { stored, lost, refusal } = JSON.parse(stdout)
-    t.true(stored > 0)
-    t.is(lost, 0)
-    t.regex(refusal, /the cache's disk is full/)
-  })
+  slowTest(
+    'LMDB does not end the process on a full disk, and no acknowledged row is lost [real time] [release]',
+    async (t) => {
+      const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
+      t.teardown(() => rmSync(folder, { recursive: true }))
+      const program = [process.execPath, 'scripts/run.mjs', 'packages/data/src/testing/full-disk.ts', folder]
+      const { stdout } = await promisify(execFile)('unshare', withSmallDisk(folder, 4, program))
+      const { stored, lost, refusal } = JSON.parse(stdout)
+      t.true(stored > 0)
+      t.is(lost, 0)
+      t.regex(refusal, /the cache's disk is full/)
+    },
+  )
 
 test('a failed request that nobody awaits is an event, and the process goes on', async (t) => {
   const runtime = manualRuntime()

@@ -36,19 +36,22 @@ test('a lone node raises its release once it runs without keepRelease, and never
   t.regex(cluster.log.join('\n'), /"keepRelease" has no effect: the cluster has release 0\.3/)
 })
 
-slowTest('a node that is down holds back the release, also after a full restart and for a new keyspace', async (t) => {
-  const cluster = await StoreCluster.start('abc', KEPT)
-  const updated = { keyspaces: { added: {}, rows: {} } }
-  await cluster.stop('abc')
-  await cluster.start('ab', updated)
-  await cluster.world.advance(40_000)
-  await cluster.fill('a', 1, 'added')
-  t.deepEqual(await releaseOn(cluster, 'a'), waitingFor('c'))
+slowTest(
+  'a node that is down holds back the release, also after a full restart and for a new keyspace [release]',
+  async (t) => {
+    const cluster = await StoreCluster.start('abc', KEPT)
+    const updated = { keyspaces: { added: {}, rows: {} } }
+    await cluster.stop('abc')
+    await cluster.start('ab', updated)
+    await cluster.world.advance(40_000)
+    await cluster.fill('a', 1, 'added')
+    t.deepEqual(await releaseOn(cluster, 'a'), waitingFor('c'))
 
-  await cluster.start('c', updated)
-  await cluster.world.advance(25_000)
-  for (const node of 'abc') t.true(allowsOn(cluster, node))
-})
+    await cluster.start('c', updated)
+    await cluster.world.advance(25_000)
+    for (const node of 'abc') t.true(allowsOn(cluster, node))
+  },
+)
 
 slowTest('a data node holds back the release of keyspaces that it has not joined', async (t) => {
   const cluster = await StoreCluster.start('ab', KEPT)

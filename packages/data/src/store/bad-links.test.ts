@@ -10,7 +10,7 @@ const viasOf = ({ nodes }, name) => nodes[name].system.peers.flatMap(({ name, vi
 
 // Slow links
 
-test('sixteen values of 1 MB cross links of 50 Mbit/s in at most 1.2 times the bytes of fast links', async (t) => {
+test('sixteen values of 1 MB cross links of 50 Mbit/s in at most 1.2 times the bytes of fast links [release]', async (t) => {
   const cluster = await new LinkedCluster().start(5_000)
   const bytesAt = async (megabits) => {
     cluster.setLinks(link(10, megabits))
@@ -32,21 +32,24 @@ test('sixteen values of 1 MB cross links of 50 Mbit/s in at most 1.2 times the b
 
 // CI runs the first ones, and `npm run test:slow` all.
 for (const name of ['consensus', 'primaryBackup', 'multiWriter'].slice(0, times(1, 3)))
-  slowTest(`${name}: a write of 15 MB at 10 Mbit/s causes no election, and no other request fails`, async (t) => {
-    const cluster = await new LinkedCluster({ replicate: STRATEGIES[name], shards: 1 }).start(5_000)
-    cluster.setLinks(link(10, 10))
-    const sinceMs = cluster.world.nowMs
+  slowTest(
+    `${name}: a write of 15 MB at 10 Mbit/s causes no election, and no other request fails [release]`,
+    async (t) => {
+      const cluster = await new LinkedCluster({ replicate: STRATEGIES[name], shards: 1 }).start(5_000)
+      cluster.setLinks(link(10, 10))
+      const sinceMs = cluster.world.nowMs
 
-    const written = cluster.nodes.c.rows.put('film', new Uint8Array(15e6), PATIENT)
-    const failures = await cluster.load(name === 'multiWriter' ? 15 : written, 1_000)
+      const written = cluster.nodes.c.rows.put('film', new Uint8Array(15e6), PATIENT)
+      const failures = await cluster.load(name === 'multiWriter' ? 15 : written, 1_000)
 
-    await t.notThrowsAsync(written)
-    t.log(`${cluster.sentBytes} bytes in ${Math.round(cluster.world.nowMs - sinceMs)} ms`)
-    t.deepEqual(harmOf(cluster, failures), [])
-    t.true(cluster.sentBytes < (name === 'multiWriter' ? 64e6 : 50e6))
-  })
+      await t.notThrowsAsync(written)
+      t.log(`${cluster.sentBytes} bytes in ${Math.round(cluster.world.nowMs - sinceMs)} ms`)
+      t.deepEqual(harmOf(cluster, failures), [])
+      t.true(cluster.sentBytes < (name === 'multiWriter' ? 64e6 : 50e6))
+    },
+  )
 
-slowTest('a large request to an entity holds up only later requests to that entity', async (t) => {
+slowTest('a large request to an entity holds up only later requests to that entity [release]', async (t) => {
   const cluster = await new LinkedCluster({ shards: 1 }).start(5_000)
   cluster.setLinks(link(10, 5))
   const keep = async (name) => {
@@ -109,7 +112,7 @@ for (const name of ['asynchronous', 'multiWriter']) {
   const electionsOf = ({ elections }) => elections.filter((line) => line.includes('host-rows'))
 
   slowTest(
-    `${name}: a burst of ordinary writes on links of 400 kbit/s deposes no primary, and loses nothing`,
+    `${name}: a burst of ordinary writes on links of 400 kbit/s deposes no primary, and loses nothing [release]`,
     async (t) => {
       for (let seed = 1; seed <= times(2, 10); seed++) {
         const cluster = await start(seed)
@@ -120,18 +123,21 @@ for (const name of ['asynchronous', 'multiWriter']) {
   )
 
   // The first frame takes longer than an election time, before any node can have measured the link.
-  slowTest(`${name}: a burst on links that have just narrowed causes at most one election in a group`, async (t) => {
-    for (const seed of [1, 2, 3]) {
-      const cluster = await start(seed)
-      const isWhole = await burst(cluster, false)
-      const groups = electionsOf(cluster).flatMap((line) => /(copy-\d+): leader/.exec(line)?.[1] ?? [])
-      t.deepEqual(groups, [...new Set(groups)])
-      t.false(cluster.losses.some((line) => line.includes('member-down')))
-      // Group 0 has the shard map. Only the failover of an asynchronous shard may lose writes.
-      const hasFailedOver = name === 'asynchronous' && groups.some((group) => group !== 'copy-0')
-      t.true(isWhole || hasFailedOver, `seed ${seed}`)
-    }
-  })
+  slowTest(
+    `${name}: a burst on links that have just narrowed causes at most one election in a group [release]`,
+    async (t) => {
+      for (const seed of [1, 2, 3]) {
+        const cluster = await start(seed)
+        const isWhole = await burst(cluster, false)
+        const groups = electionsOf(cluster).flatMap((line) => /(copy-\d+): leader/.exec(line)?.[1] ?? [])
+        t.deepEqual(groups, [...new Set(groups)])
+        t.false(cluster.losses.some((line) => line.includes('member-down')))
+        // Group 0 has the shard map. Only the failover of an asynchronous shard may lose writes.
+        const hasFailedOver = name === 'asynchronous' && groups.some((group) => group !== 'copy-0')
+        t.true(isWhole || hasFailedOver, `seed ${seed}`)
+      }
+    },
+  )
 }
 
 for (const [name, distant] of [
@@ -139,18 +145,21 @@ for (const [name, distant] of [
   ['consensus', undefined],
   ['primaryBackup', undefined],
 ])
-  slowTest(`${name}: with ${distant ? 'one node' : 'all nodes'} at 600 ms, the cluster survives a loss`, async (t) => {
-    const cluster = new LinkedCluster({ replicate: STRATEGIES[name], shards: 1 })
-    cluster.setLinks(link(600), distant)
-    await cluster.start(30_000)
-    t.deepEqual(harmOf(cluster, await cluster.load(3, 1_000)), [])
-    t.like(await cluster.during(cluster.nodes.b.rows.status()), { missing: 0, moving: 0 })
+  slowTest(
+    `${name}: with ${distant ? 'one node' : 'all nodes'} at 600 ms, the cluster survives a loss [release]`,
+    async (t) => {
+      const cluster = new LinkedCluster({ replicate: STRATEGIES[name], shards: 1 })
+      cluster.setLinks(link(600), distant)
+      await cluster.start(30_000)
+      t.deepEqual(harmOf(cluster, await cluster.load(3, 1_000)), [])
+      t.like(await cluster.during(cluster.nodes.b.rows.status()), { missing: 0, moving: 0 })
 
-    cluster.world.crash('a')
-    await cluster.world.advance(12_000)
+      cluster.world.crash('a')
+      await cluster.world.advance(12_000)
 
-    t.deepEqual(await cluster.load(3, 1_000), [])
-  })
+      t.deepEqual(await cluster.load(3, 1_000), [])
+    },
+  )
 
 // Broken links
 
@@ -162,38 +171,41 @@ const BROKEN = [
   ['an engine that lists the members', { storage: 'table', shards: 3 }, ['ab', 'ba']],
 ]
 for (const [name, options, cuts] of BROKEN.slice(0, times(2, BROKEN.length)))
-  slowTest(`${name}: all nodes serve while the link ${cuts.join(' and ')} is broken, and after it`, async (t) => {
-    const cluster = await new LinkedCluster(options).start(5_000)
-    const { world, nodes } = cluster
-    const counts = []
-    nodes.a.cells
-      .get('b0')
-      .follow('count')
-      .subscribe((count) => counts.push(count))
-    for (const [from, to] of cuts) world.network.cut(from, to)
-    await cluster.load(6, 1_000)
-    const before = counts.at(-1)
+  slowTest(
+    `${name}: all nodes serve while the link ${cuts.join(' and ')} is broken, and after it [release]`,
+    async (t) => {
+      const cluster = await new LinkedCluster(options).start(5_000)
+      const { world, nodes } = cluster
+      const counts = []
+      nodes.a.cells
+        .get('b0')
+        .follow('count')
+        .subscribe((count) => counts.push(count))
+      for (const [from, to] of cuts) world.network.cut(from, to)
+      await cluster.load(6, 1_000)
+      const before = counts.at(-1)
 
-    t.deepEqual(await cluster.load(8, 250), [])
+      t.deepEqual(await cluster.load(8, 250), [])
 
-    await world.advance(100)
-    t.is(counts.at(-1), before + 1)
-    t.deepEqual(
-      [...'abc'].map((one) => viasOf(cluster, one)),
-      [['b c'], ['a c'], []],
-    )
-    t.regex(cluster.warnings.join(), /the link between "a" and "b" is broken, so their messages go through "c"/)
-    world.network.heal()
-    t.deepEqual(await cluster.load(7, 1_000), [])
-    t.deepEqual(
-      [...'abc'].flatMap((one) => viasOf(cluster, one)),
-      [],
-    )
-    t.deepEqual(
-      cluster.losses.filter((loss) => loss.includes('down')),
-      [],
-    )
-  })
+      await world.advance(100)
+      t.is(counts.at(-1), before + 1)
+      t.deepEqual(
+        [...'abc'].map((one) => viasOf(cluster, one)),
+        [['b c'], ['a c'], []],
+      )
+      t.regex(cluster.warnings.join(), /the link between "a" and "b" is broken, so their messages go through "c"/)
+      world.network.heal()
+      t.deepEqual(await cluster.load(7, 1_000), [])
+      t.deepEqual(
+        [...'abc'].flatMap((one) => viasOf(cluster, one)),
+        [],
+      )
+      t.deepEqual(
+        cluster.losses.filter((loss) => loss.includes('down')),
+        [],
+      )
+    },
+  )
 
 test('a cluster forms with a broken link, and a large value crosses the third node', async (t) => {
   const cluster = new LinkedCluster({ storage: 'table', shards: 3 })

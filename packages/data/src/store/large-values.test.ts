@@ -100,7 +100,7 @@ slowTest('a value of 15 MiB is written while other keys are served, and its own 
   t.deepEqual([await get('a', 'large'), log, elections], [[1, 3], [], []])
 })
 
-slowTest('large values survive a split, a replaced node and a restart of all nodes', async (t) => {
+slowTest('large values survive a split, a replaced node and a restart of all nodes [release]', async (t) => {
   const { world, nodes, during, get, run } = await start({ rows: { partition: byRange(), maxShardBytes: 4 * MIB } })
   const sizes = { a: 900_000, b: 900_000, c: 1, d: 4.5 * MIB }
   for (const [key, size] of Object.entries(sizes)) await during(nodes.a.rows.put(key, bytesOf(size), ASK))
@@ -134,31 +134,37 @@ for (const [name, replicate] of Object.entries(STRATEGIES))
   })
 
 for (const hasEngine of [false, true])
-  slowTest(`the largest rows and keys go through a backup ${hasEngine ? 'from' : 'into'} an engine`, async (t) => {
-    const source = await start({ names: 'a', hasEngine })
-    const long = 'k'.repeat(1_024)
-    await source.during(
-      source.nodes.a.rows.batch([
-        { key: 'a', value: bytesOf(100_000) },
-        { key: long, value: bytesOf(LARGEST) },
-      ]),
-    )
-    await source.ask('a', 'x', 'put', [long, bytesOf(LARGEST)])
-    const chunks = await source.during(all(source.nodes.a.data.backup()))
-    const { nodes, during, ask } = await start({ names: 'a', hasEngine: !hasEngine, seed: 2 })
-    await during(nodes.a.data.restore(() => chunks))
-    const listed = await during(all(nodes.a.rows.list(ASK)))
-    t.deepEqual(
-      listed.map(({ key, value }) => [key, value.length]),
-      [
-        ['a', 100_000],
-        [long, LARGEST],
-      ],
-    )
-    t.deepEqual([markOf(await ask('a', 'x', 'get', long)), await ask('a', 'x', 'list')], [[LARGEST, 1], [[LARGEST, 1]]])
-  })
+  slowTest(
+    `the largest rows and keys go through a backup ${hasEngine ? 'from' : 'into'} an engine [release]`,
+    async (t) => {
+      const source = await start({ names: 'a', hasEngine })
+      const long = 'k'.repeat(1_024)
+      await source.during(
+        source.nodes.a.rows.batch([
+          { key: 'a', value: bytesOf(100_000) },
+          { key: long, value: bytesOf(LARGEST) },
+        ]),
+      )
+      await source.ask('a', 'x', 'put', [long, bytesOf(LARGEST)])
+      const chunks = await source.during(all(source.nodes.a.data.backup()))
+      const { nodes, during, ask } = await start({ names: 'a', hasEngine: !hasEngine, seed: 2 })
+      await during(nodes.a.data.restore(() => chunks))
+      const listed = await during(all(nodes.a.rows.list(ASK)))
+      t.deepEqual(
+        listed.map(({ key, value }) => [key, value.length]),
+        [
+          ['a', 100_000],
+          [long, LARGEST],
+        ],
+      )
+      t.deepEqual(
+        [markOf(await ask('a', 'x', 'get', long)), await ask('a', 'x', 'list')],
+        [[LARGEST, 1], [[LARGEST, 1]]],
+      )
+    },
+  )
 
-slowTest('concurrent turns with a large state share a write, and a message carries that state', async (t) => {
+slowTest('concurrent turns with a large state share a write, and a message carries that state [release]', async (t) => {
   const { world, nodes, log, during, ask } = await start()
   await ask('c', 'x', 'keep', bytesOf(4.5 * MIB))
   const sinceMs = world.nowMs

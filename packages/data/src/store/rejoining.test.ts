@@ -341,28 +341,31 @@ for (const storage of ['disks', 'engine']) {
 
 const validated = () => voting({ validate: () => true })
 for (const [name, replicate] of Object.entries({ asynchronous, multiWriter, voting: validated }))
-  slowTest(`a keyspace with ${name} replicas and its watches work after each node has rejoined`, async (t) => {
-    const [spaces, seen] = [{}, []]
-    const more = (system, node) => {
-      spaces[node] = keyspace(system, 'rows', { shards: 1, replicate: replicate() })
-    }
-    const cluster = await start('abc', { more })
-    const { world } = cluster
-    await world.during(spaces.a.put('k', 0, PATIENT))
-    if (name === 'asynchronous') spaces.a.watch({}, ({ value }) => void seen.push(value))
+  slowTest(
+    `a keyspace with ${name} replicas and its watches work after each node has rejoined [release]`,
+    async (t) => {
+      const [spaces, seen] = [{}, []]
+      const more = (system, node) => {
+        spaces[node] = keyspace(system, 'rows', { shards: 1, replicate: replicate() })
+      }
+      const cluster = await start('abc', { more })
+      const { world } = cluster
+      await world.during(spaces.a.put('k', 0, PATIENT))
+      if (name === 'asynchronous') spaces.a.watch({}, ({ value }) => void seen.push(value))
 
-    for (const [i, node] of [...'abc'].entries()) {
-      await block(cluster, node)
-      await whole(cluster, 'abc')
+      for (const [i, node] of [...'abc'].entries()) {
+        await block(cluster, node)
+        await whole(cluster, 'abc')
+        await world.advance(5_000)
+        await world.during(spaces[node].put('k', i + 1, PATIENT))
+      }
       await world.advance(5_000)
-      await world.during(spaces[node].put('k', i + 1, PATIENT))
-    }
-    await world.advance(5_000)
 
-    for (const node of 'abc') t.is((await world.during(spaces[node].get('k', PATIENT))).value, 3)
-    if (name === 'asynchronous') t.is(seen.at(-1), 3)
-    t.like(await world.during(store(cluster.system('a')).status()), { isReady: true, missing: 0, moving: 0 })
-  })
+      for (const node of 'abc') t.is((await world.during(spaces[node].get('k', PATIENT))).value, 3)
+      if (name === 'asynchronous') t.is(seen.at(-1), 3)
+      t.like(await world.during(store(cluster.system('a')).status()), { isReady: true, missing: 0, moving: 0 })
+    },
+  )
 
 // Votes
 
@@ -379,7 +382,7 @@ for (const storage of ['disks', 'engine with gossip'])
     t.is(await addFromAll(cluster, 'ab'), 16)
   })
 
-slowTest('workers that are cut off yield to the nodes with data, and rejoin', async (t) => {
+slowTest('workers that are cut off yield to the nodes with data, and rejoin [release]', async (t) => {
   const cluster = await start('abcwxyz')
   const { uid } = cluster.system('a')
 

@@ -178,7 +178,7 @@ for (const copies of [3, 2])
   )
 
 slowTest(
-  '20 idle keyspaces cause at most twice the events of 2, and a node that is lost is still replaced',
+  '20 idle keyspaces cause at most twice the events of 2, and a node that is lost is still replaced [release]',
   async (t) => {
     const events = async (count) => {
       const keyspaces = Object.fromEntries(

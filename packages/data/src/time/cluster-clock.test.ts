@@ -173,7 +173,7 @@ slowTest('a clock that jumps while all other nodes restart expires nothing', asy
 
 for (const names of [['a', 'b'], ABC, [...'abcde']])
   slowTest(
-    `${names.length} nodes keep the right time while the same error moves from one clock to another`,
+    `${names.length} nodes keep the right time while the same error moves from one clock to another [release]`,
     async (t) => {
       const { world } = await simulated<string>(names, () => ({}))
       await world.advance(5_000)
@@ -281,7 +281,7 @@ test('a node logs no warning about a clock that has just been corrected', async 
   t.notRegex(log.join('\n'), /^b: the wall clock/m)
 })
 
-slowTest('one of 17 nodes follows a jump of all other clocks within two rounds', async (t) => {
+slowTest('one of 17 nodes follows a jump of all other clocks within two rounds [release]', async (t) => {
   const world = new World({ seed: 1 })
   const [first, ...others] = Array.from({ length: 17 }, (_, i) => `n${i}`)
   for (const name of [first, ...others])

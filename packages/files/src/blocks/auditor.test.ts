@@ -42,7 +42,7 @@ test.serial('a loss that escapes one audit is found by the next, and a new repli
   t.is(await faultsAfter(30_000), '')
 })
 
-test.serial('two clean audits hold for ten minutes', async (t) => {
+test.serial('two clean audits hold for ten minutes [release]', async (t) => {
   const { blocks, faultsAfter } = await audited()
   t.is(await faultsAfter(60_000), '')
   await blocks.remove(ID)

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import test from 'ava'

@@ -609,14 +609,17 @@ test('write-through: a set saves before it is answered, in order for each key, a
   t.is(await get('k'), 'k1', 'nobody knows what the source has: it is asked')
 })
 
-slowTest('write-through: 150,000 sets of one key that wait for a save are answered by the next one', async (t) => {
-  const { runtime, ref, source } = await sourceStage({ save: (key, value) => source.save(key, value) })
-  source.delayMs = 10
-  const writes = Array.from({ length: 150_000 }, (_, i) => ref.ask('set', { key: 'k', value: `${i}` }))
-  await within(runtime, Promise.all(writes))
-  t.is(source.saved.at(-1), 'k=149999')
-  t.is(source.saved.length, 2)
-})
+slowTest(
+  'write-through: 150,000 sets of one key that wait for a save are answered by the next one [release]',
+  async (t) => {
+    const { runtime, ref, source } = await sourceStage({ save: (key, value) => source.save(key, value) })
+    source.delayMs = 10
+    const writes = Array.from({ length: 150_000 }, (_, i) => ref.ask('set', { key: 'k', value: `${i}` }))
+    await within(runtime, Promise.all(writes))
+    t.is(source.saved.at(-1), 'k=149999')
+    t.is(source.saved.length, 2)
+  },
+)
 
 test('write-through: a value that was loaded during a failing save is not stored', async (t) => {
   const { runtime, ref, get, source } = await sourceStage({ save: (key, value) => source.save(key, value) })

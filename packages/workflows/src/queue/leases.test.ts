@@ -145,7 +145,7 @@ slowTest('a job that is postponed between crashes is no suspect, and counts all 
   )
 })
 
-slowTest('a job that runs for an hour between crashes is not given up', async (t) => {
+slowTest('a job that runs for an hour between crashes is not given up [release]', async (t) => {
   const options = { timeoutMs: Number.POSITIVE_INFINITY, leaseMs: 600_000 }
   const { world, queues, during, counts } = await start((jobs) => jobs.work(() => new Promise(() => {}), options))
   await during(queues.a.add('endless'))

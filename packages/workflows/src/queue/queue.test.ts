@@ -286,7 +286,7 @@ slowTest('the error of a full partition has the limit that applies, even if the 
   await t.throwsAsync(add([1, { group: 'one' }], [2, { group: 'one' }]), { message: /at most 1 jobs/ })
 })
 
-slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) => {
+slowTest('the largest jobs, ids and errors fit in a turn, in bulk [release]', async (t) => {
   const { add, work, ran, counts, all, queues, during, log } = await start({ attempts: 1 })
   const text = (i, length) => `${i}`.padEnd(length, '語')
   const sizeOf = (i) => (i < 60 ? 255 * 1024 : 1_000)

@@ -19,7 +19,7 @@ async function fanOut(count, work, options = {}, stepOptions = {}) {
   return { stage, starts, jobs }
 }
 
-test('a run has few jobs, however many of its steps are open', async (t) => {
+test('a run has few jobs, however many of its steps are open [release]', async (t) => {
   const { stage, starts, jobs } = await fanOut(700, (i, wait) => wait(1_000 + 10 * i).then(() => i))
   t.is(starts.length, 500)
   t.is(await jobs(), 9)

@@ -879,7 +879,7 @@ test('a step that uses ctx fails, also while its run passes results to the code'
   t.regex((await stage.error(t)).message, /step "outer" failed .* "inner" was called by a step/)
 })
 
-slowTest('a run with the longest id starts 500 children, and stops 500 steps with long errors', async (t) => {
+slowTest('a run with the longest id starts 500 children, and stops 500 steps with long errors [release]', async (t) => {
   const many = (call: (name: string) => Promise<unknown>) =>
     Promise.all(Array.from({ length: 500 }, (_, i) => call(String(i).padEnd(80, '語'))))
   const stage = await Stage.start(
@@ -901,22 +901,25 @@ slowTest('a run with the longest id starts 500 children, and stops 500 steps wit
   t.is((await stage.timeline()).length, 1_000)
 })
 
-slowTest('a run starts more calls than an entity has alarms, and more child input than a turn holds', async (t) => {
-  const stage = await begun(
-    async (ctx) => {
-      const numbers = await Promise.all(Array.from({ length: 1_100 }, (_, i) => ctx.step(`s${i}`, () => i)))
-      await ctx.waitFor('go')
-      const sizes = Array.from({ length: 8 }, (_, i) => ctx.child(`c${i}`, Child, new Uint8Array(500_000)))
-      return [numbers.length, numbers.every((number, i) => number === i), new Set(await Promise.all(sizes))]
-    },
-    async (_, input) => (input as Uint8Array).length,
-  )
-  await stage.world.advance(3_000)
-  await stage.deploy()
-  await stage.during(stage.run.signal('go'))
+slowTest(
+  'a run starts more calls than an entity has alarms, and more child input than a turn holds [release]',
+  async (t) => {
+    const stage = await begun(
+      async (ctx) => {
+        const numbers = await Promise.all(Array.from({ length: 1_100 }, (_, i) => ctx.step(`s${i}`, () => i)))
+        await ctx.waitFor('go')
+        const sizes = Array.from({ length: 8 }, (_, i) => ctx.child(`c${i}`, Child, new Uint8Array(500_000)))
+        return [numbers.length, numbers.every((number, i) => number === i), new Set(await Promise.all(sizes))]
+      },
+      async (_, input) => (input as Uint8Array).length,
+    )
+    await stage.world.advance(3_000)
+    await stage.deploy()
+    await stage.during(stage.run.signal('go'))
 
-  t.deepEqual(await stage.result(), [1_100, true, new Set([500_000])])
-})
+    t.deepEqual(await stage.result(), [1_100, true, new Set([500_000])])
+  },
+)
 
 slowTest('a run fails at the limits of its history, and refuses too many signals, but no awaited one', async (t) => {
   const stage = await Stage.start(async (ctx, input) => {

@@ -314,7 +314,7 @@ for (const kind of KINDS) {
   })
 }
 
-slowTest('a node that is down stays down however many clients connect', async (t) => {
+slowTest('a node that is down stays down however many clients connect [release]', async (t) => {
   const world = new World()
   const [server, node] = await world.pair({ disconnectGraceMs: 10 })
   const raw = await world.raw('raw')

@@ -107,7 +107,7 @@ slowTest(
   },
 )
 
-slowTest('5,000 offered messages arrive once and in order, in both directions', async (t) => {
+slowTest('5,000 offered messages arrive once and in order, in both directions [release]', async (t) => {
   const { world, toServer, toPage } = await pair()
   const numbers = Array.from({ length: 5_000 }, (_, i) => i)
   for (const [one, , noted] of [toServer, toPage]) {

@@ -491,7 +491,7 @@ slowTest(
 )
 
 slowTest(
-  'incomplete messages of all clients take at most 256 MiB; then the client with most of them is down',
+  'incomplete messages of all clients take at most 256 MiB; then the client with most of them is down [release]',
   async (t) => {
     const world = new World()
     const a = await world.node('a', { clientMessageBytes: 16 * 1024 * 1024 })

@@ -119,7 +119,7 @@ slowTest('only one node makes the backup that is due right after a rolling resta
   t.is(uploads, 1)
 })
 
-slowTest('a backup is only seconds late if its node crashes just before it is due', async (t) => {
+slowTest('a backup is only seconds late if its node crashes just before it is due [release]', async (t) => {
   for (const name of 'abc') {
     const bucket = new MemoryBucket()
     const site = await new Site(bucket).start()
@@ -142,25 +142,28 @@ slowTest('a backup that a short outage has failed is retried within seconds', as
   t.is(bucket.objects.size, 1)
 })
 
-slowTest('a backup that is not intact replaces no good one, is reported, and lets the age grow', async (t) => {
-  const bucket = new MemoryBucket()
-  const site = await new Site(bucket).start()
-  await site.world.run(2.5 * MINUTE)
-  const good = [...bucket.objects.keys()]
-  bucket.corrupts = true
-  await site.world.advance(4 * MINUTE)
-  t.deepEqual([...bucket.objects.keys()], good)
-  t.regex(site.log.join('\n'), /backups "troupe" have failed.*incomplete/)
-  t.regex([...site.nodes.values()].map(({ system }) => viewOn(system).problem).join(), /have failed/)
-  for (const name of 'abc') t.true(site.ageMs(name) > 4 * MINUTE)
-  bucket.corrupts = false
-  await site.world.advance(2 * MINUTE)
-  for (const name of 'abc') t.true(site.ageMs(name) < 2 * MINUTE)
-})
+slowTest(
+  'a backup that is not intact replaces no good one, is reported, and lets the age grow [release]',
+  async (t) => {
+    const bucket = new MemoryBucket()
+    const site = await new Site(bucket).start()
+    await site.world.run(2.5 * MINUTE)
+    const good = [...bucket.objects.keys()]
+    bucket.corrupts = true
+    await site.world.advance(4 * MINUTE)
+    t.deepEqual([...bucket.objects.keys()], good)
+    t.regex(site.log.join('\n'), /backups "troupe" have failed.*incomplete/)
+    t.regex([...site.nodes.values()].map(({ system }) => viewOn(system).problem).join(), /have failed/)
+    for (const name of 'abc') t.true(site.ageMs(name) > 4 * MINUTE)
+    bucket.corrupts = false
+    await site.world.advance(2 * MINUTE)
+    for (const name of 'abc') t.true(site.ageMs(name) < 2 * MINUTE)
+  },
+)
 
 for (const hasEngine of [false, true])
   slowTest(
-    `a new cluster ${hasEngine ? 'on an engine ' : ''}restores before its program writes, also if a node dies meanwhile`,
+    `a new cluster ${hasEngine ? 'on an engine ' : ''}restores before its program writes, also if a node dies meanwhile [release]`,
     async (t) => {
       const bucket = await bucketWithBackup({ hasEngine })
       for (let seed = 2; seed < 8; seed++) {
@@ -412,7 +415,7 @@ slowTest('a node that stops while it waits for its cluster reports no failed res
   t.notRegex(site.log.join(), /start failed/)
 })
 
-slowTest('a cluster with data starts while the bucket is down, and a new one does not', async (t) => {
+slowTest('a cluster with data starts while the bucket is down, and a new one does not [release]', async (t) => {
   const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()
   await site.add(7)

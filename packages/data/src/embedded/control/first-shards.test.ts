@@ -114,7 +114,7 @@ test('a fourth node gets its share of an idle type', async (t) => {
   t.deepEqual(new Set(await addToAll()), new Set([2]))
 })
 
-slowTest('a restore succeeds at any moment after a fourth node has joined', async (t) => {
+slowTest('a restore succeeds at any moment after a fourth node has joined [release]', async (t) => {
   // With the same seed, the new cluster would repeat the request ids of the old one.
   const old = await cluster('a', {}, 2)
   await old.addToAll()

@@ -126,7 +126,7 @@ slowTest('entities spread while reads saturate their node, and gather afterwards
   t.deepEqual(phasesOf(await run(40, 0.1)), [3, 1])
 })
 
-slowTest('a type with one shard and no rows splits and spreads under overload', async (t) => {
+slowTest('a type with one shard and no rows splits and spreads under overload [release]', async (t) => {
   const { run } = await cluster({})
   t.deepEqual(phasesOf(await run(12, 1)), [1, 3])
   t.deepEqual(phasesOf(await run(40, 0.6)), [3])
@@ -138,7 +138,7 @@ slowTest('entities with spread: false stay on a saturated node', async (t) => {
   t.deepEqual(phasesOf(await run(10, 1)), [1])
 })
 
-slowTest('the next controller keeps the entities spread', async (t) => {
+slowTest('the next controller keeps the entities spread [release]', async (t) => {
   for (const crashed of NODES) {
     const { world, run } = await cluster({ shards: 4 })
     await run(10, 1)
@@ -148,7 +148,7 @@ slowTest('the next controller keeps the entities spread', async (t) => {
   }
 })
 
-slowTest('entities stay spread while a node reports no load', async (t) => {
+slowTest('entities stay spread while a node reports no load [release]', async (t) => {
   const { run } = await cluster({}, ['b'])
   t.deepEqual(phasesOf(await run(40, 0)), [3])
 })

@@ -113,7 +113,7 @@ for (const lost of ['ab', 'cd', 'ef'])
     t.deepEqual((await zones()).sort(), [0, 8, 8])
   })
 
-slowTest('a rolling update that sets the zones separates the replicas', async (t) => {
+slowTest('a rolling update that sets the zones separates the replicas [release]', async (t) => {
   const cluster = await StoreCluster.start('abcdef', SIX)
   const status = () => cluster.during(cluster.store('a').status())
   await cluster.fill('a', 100)

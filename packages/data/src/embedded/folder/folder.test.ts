@@ -62,7 +62,7 @@ test('the keyspaces of a folder of format 1 move into one log, each when a progr
   t.deepEqual(cluster.log, [])
 })
 
-slowTest('a power cut at any call of a migration loses nothing', async (t) => {
+slowTest('a power cut at any call of a migration loses nothing [release]', async (t) => {
   let isMigrated = false
   for (let cutAt = 1; !isMigrated; cutAt++) {
     const cluster = await withFormat1(cutAt)
@@ -128,28 +128,31 @@ test('writes to twenty keyspaces take at most twice the syncs of as many writes 
   t.true((await syncsWith(20)) <= 2 * (await syncsWith(1)))
 })
 
-slowTest('an idle keyspace holds back no files of the log, and a start notices the loss of the oldest', async (t) => {
-  const cluster = await StoreCluster.start('a', BOTH)
-  await cluster.fill('a', 5, 'other')
-  let mostBytes = 0
-  for (let i = 0; i < 600; i++) {
-    await cluster.during(cluster.on('a').put('busy', new Uint8Array(100_000), ASK))
-    if (i % 50 === 49) mostBytes = Math.max(mostBytes, Buffer.concat([...cluster.world.files('a').values()]).length)
-  }
-  t.true(mostBytes < 36 * 2 ** 20, `${mostBytes} bytes`)
-  await cluster.stop('a')
-  const files = cluster.world.files('a')
-  const [oldest] = logsOn(cluster, 'a').sort((a, b) => a.split('.')[2] - b.split('.')[2])
+slowTest(
+  'an idle keyspace holds back no files of the log, and a start notices the loss of the oldest [release]',
+  async (t) => {
+    const cluster = await StoreCluster.start('a', BOTH)
+    await cluster.fill('a', 5, 'other')
+    let mostBytes = 0
+    for (let i = 0; i < 600; i++) {
+      await cluster.during(cluster.on('a').put('busy', new Uint8Array(100_000), ASK))
+      if (i % 50 === 49) mostBytes = Math.max(mostBytes, Buffer.concat([...cluster.world.files('a').values()]).length)
+    }
+    t.true(mostBytes < 36 * 2 ** 20, `${mostBytes} bytes`)
+    await cluster.stop('a')
+    const files = cluster.world.files('a')
+    const [oldest] = logsOn(cluster, 'a').sort((a, b) => a.split('.')[2] - b.split('.')[2])
 
-  cluster.world.setFiles('a', new Map([...files].filter(([name]) => name !== oldest)))
-  await cluster.start('a', BOTH)
-  await t.throwsAsync(cluster.count('a', 'other'), { message: new RegExp(`is missing the file ${oldest}`) })
+    cluster.world.setFiles('a', new Map([...files].filter(([name]) => name !== oldest)))
+    await cluster.start('a', BOTH)
+    await t.throwsAsync(cluster.count('a', 'other'), { message: new RegExp(`is missing the file ${oldest}`) })
 
-  await cluster.stop('a')
-  cluster.world.setFiles('a', files)
-  await cluster.start('a', BOTH)
-  t.deepEqual(await counts(cluster), [1, 5])
-})
+    await cluster.stop('a')
+    cluster.world.setFiles('a', files)
+    await cluster.start('a', BOTH)
+    t.deepEqual(await counts(cluster), [1, 5])
+  },
+)
 
 for (const copies of [3, 1])
   slowTest(

@@ -17,7 +17,7 @@ const syncsOf = (ms: number) => ({ minSyncMs: ms, meanSyncMs: ms })
 // Overload
 
 slowTest(
-  'writes that a slow disk cannot commit in time fail early as not-sent, and the others succeed in order',
+  'writes that a slow disk cannot commit in time fail early as not-sent, and the others succeed in order [release]',
   async (t) => {
     const { world, on, during } = await simulated<Uint8Array>(['a'], () => ({}))
     await during(on('a').put('first', new Uint8Array(0)))
@@ -41,7 +41,7 @@ slowTest(
   },
 )
 
-slowTest('asks that a slow disk cannot commit in time fail as not-sent before their turn', async (t) => {
+slowTest('asks that a slow disk cannot commit in time fail as not-sent before their turn [release]', async (t) => {
   const handled = new Set<unknown>()
   const cluster = await EntityCluster.start({
     blob: (ctx) => {
@@ -146,24 +146,27 @@ slowTest('a node whose disk hangs gives up all its groups, shows in every status
   t.is(log.filter((line) => line.includes('disk')).length, 1)
 })
 
-slowTest('a disk that hangs at any moment of the first start shows in the status of another node', async (t) => {
-  const unnoticed: number[] = []
-  for (let atMs = 0, isWhole = false; !isWhole; atMs += 25) {
-    const { world, on, during } = await simulated<number>(ABC, () => ({}))
-    world.setDisk('c', syncsOf(20))
-    await world.advance(atMs)
-    isWhole = (await viewOf({ world }, 'c')).isReady
-    world.setDisk('c', syncsOf(1_000_000))
-    // The keyspace is not created while a member has not read its folder.
-    await during(Promise.allSettled([on('a').put('k', 0), world.sleep(12_000)]))
-    const { nodes } = await during(on('a').status())
-    if (!nodes.find(({ name }) => name === 'c')?.problem) unnoticed.push(atMs)
-  }
-  t.deepEqual(unnoticed, [])
-})
+slowTest(
+  'a disk that hangs at any moment of the first start shows in the status of another node [release]',
+  async (t) => {
+    const unnoticed: number[] = []
+    for (let atMs = 0, isWhole = false; !isWhole; atMs += 25) {
+      const { world, on, during } = await simulated<number>(ABC, () => ({}))
+      world.setDisk('c', syncsOf(20))
+      await world.advance(atMs)
+      isWhole = (await viewOf({ world }, 'c')).isReady
+      world.setDisk('c', syncsOf(1_000_000))
+      // The keyspace is not created while a member has not read its folder.
+      await during(Promise.allSettled([on('a').put('k', 0), world.sleep(12_000)]))
+      const { nodes } = await during(on('a').status())
+      if (!nodes.find(({ name }) => name === 'c')?.problem) unnoticed.push(atMs)
+    }
+    t.deepEqual(unnoticed, [])
+  },
+)
 
 for (const syncMs of [1_200, 6_000])
-  slowTest(`the leaders stay, and writes are acknowledged, when all syncs take ${syncMs} ms`, async (t) => {
+  slowTest(`the leaders stay, and writes are acknowledged, when all syncs take ${syncMs} ms [release]`, async (t) => {
     const cluster = await simulated<number>(ABC, () => ({ shards: 2 }))
     const { world, on, during, log } = cluster
     await during(on('a').put('k', 0))
@@ -191,7 +194,7 @@ test('a pause of the process is not blamed on its disk', async (t) => {
 })
 
 slowTest(
-  'deleted rows free their room on every node without further writes, and the others survive a restart',
+  'deleted rows free their room on every node without further writes, and the others survive a restart [release]',
   async (t) => {
     const { world, on, during } = await simulated<Uint8Array>(['a', 'b'], () => ({}))
     const bytesOf = async (name: string): Promise<number> => {
@@ -286,7 +289,7 @@ for (const [names, replicate] of [
   ['abc', primaryBackup],
 ] as const)
   slowTest(
-    `${names.length} nodes with ${replicate.name} lose no row when each gets an empty disk as soon as the last one is ready`,
+    `${names.length} nodes with ${replicate.name} lose no row when each gets an empty disk as soon as the last one is ready [release]`,
     async (t) => {
       const program = { keyspaces: { rows: { shards: 2, replicate: replicate() } } }
       const cluster = await StoreCluster.start(names, program)
@@ -299,7 +302,7 @@ for (const [names, replicate] of [
     },
   )
 
-slowTest('an emptied node gets no second replica of a shard, so that it can be emptied again', async (t) => {
+slowTest('an emptied node gets no second replica of a shard, so that it can be emptied again [release]', async (t) => {
   for (const leave of ['stop', 'drain'])
     for (const emptied of 'abcd') {
       const cluster = await StoreCluster.start('abcd', { keyspaces: { rows: { shards: 4 } } })

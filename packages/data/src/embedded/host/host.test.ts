@@ -130,23 +130,27 @@ for (const partition of [undefined, byRange()]) {
   )
 }
 
-slowTest('the copies of a node that has restarted count as missing until it has read them from its disk', async (t) => {
-  const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
-  await during(on('a').put('key', 1, ASK))
-  const missing = async (): Promise<number> => (await during(on('a').status())).missing
-  while ((await missing()) > 0) await world.advance(100)
+slowTest(
+  'the copies of a node that has restarted count as missing until it has read them from its disk [release]',
+  async (t) => {
+    const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
+    await during(on('a').put('key', 1, ASK))
+    const missing = async (): Promise<number> => (await during(on('a').status())).missing
+    while ((await missing()) > 0) await world.advance(100)
 
-  world.crash('c')
-  world.setDisk('c', { minLatencyMs: 2_000, meanLatencyMs: 2_000 })
-  await during(world.boot('c'))
-  const isBack = async (): Promise<boolean> => (await during(on('a').status())).nodes.every(({ name }) => name !== null)
-  await world.advance(100)
-  while (!(await isBack())) await world.advance(100)
-  t.is(await missing(), 2) // of the shard, and of the map
+    world.crash('c')
+    world.setDisk('c', { minLatencyMs: 2_000, meanLatencyMs: 2_000 })
+    await during(world.boot('c'))
+    const isBack = async (): Promise<boolean> =>
+      (await during(on('a').status())).nodes.every(({ name }) => name !== null)
+    await world.advance(100)
+    while (!(await isBack())) await world.advance(100)
+    t.is(await missing(), 2) // of the shard, and of the map
 
-  for (let i = 0; i < 150 && (await missing()) > 0; i++) await world.advance(1_000)
-  t.is(await missing(), 0)
-})
+    for (let i = 0; i < 150 && (await missing()) > 0; i++) await world.advance(1_000)
+    t.is(await missing(), 0)
+  },
+)
 
 slowTest('the copies of a node count as missing as soon as its connection is lost', async (t) => {
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
@@ -160,29 +164,32 @@ slowTest('the copies of a node count as missing as soon as its connection is los
 })
 
 for (const replicate of [synchronous(), consensus()])
-  slowTest(`a restarted copy with ${replicate.name} counts as missing until another one can be spared`, async (t) => {
-    const { world, on, during } = await simulated<string>(['a', 'b', 'c'], () => ({ replicate }))
-    await during(on('a').put('key', 'first', ASK))
-    const status = (name: string) => during(on(name).status())
-    while ((await status('a')).missing > 0) await world.advance(100)
-    const [first, second] = (await status('a')).nodes.flatMap(({ copies, name }) => (copies > 0 ? [name!] : []))
-    t.like(await status('a'), { atRisk: 0 })
+  slowTest(
+    `a restarted copy with ${replicate.name} counts as missing until another one can be spared [release]`,
+    async (t) => {
+      const { world, on, during } = await simulated<string>(['a', 'b', 'c'], () => ({ replicate }))
+      await during(on('a').put('key', 'first', ASK))
+      const status = (name: string) => during(on(name).status())
+      while ((await status('a')).missing > 0) await world.advance(100)
+      const [first, second] = (await status('a')).nodes.flatMap(({ copies, name }) => (copies > 0 ? [name!] : []))
+      t.like(await status('a'), { atRisk: 0 })
 
-    world.crash(first!)
-    for (let i = 0; i < 10; i++) await during(on(second!).put(`key ${i}`, 'missed', ASK))
-    t.like(await status(second!), { withoutMajority: 0 })
-    // It can read its disk, but hears of nothing that it has missed.
-    world.network.partition([[first!], ['a', 'b', 'c'].filter((name) => name !== first)])
-    await during(world.boot(first!))
-    await world.advance(500)
-    world.network.heal()
-    while ((await status(first!)).missing > 0) await world.advance(1)
-    world.crash(second!)
+      world.crash(first!)
+      for (let i = 0; i < 10; i++) await during(on(second!).put(`key ${i}`, 'missed', ASK))
+      t.like(await status(second!), { withoutMajority: 0 })
+      // It can read its disk, but hears of nothing that it has missed.
+      world.network.partition([[first!], ['a', 'b', 'c'].filter((name) => name !== first)])
+      await during(world.boot(first!))
+      await world.advance(500)
+      world.network.heal()
+      while ((await status(first!)).missing > 0) await world.advance(1)
+      world.crash(second!)
 
-    t.is((await during(on(first!).get('key 9', { timeoutMs: 3_000 })))?.value, 'missed')
-  })
+      t.is((await during(on(first!).get('key 9', { timeoutMs: 3_000 })))?.value, 'missed')
+    },
+  )
 
-slowTest('a small shard is split while it gets more than 5,000 writes a second', async (t) => {
+slowTest('a small shard is split while it gets more than 5,000 writes a second [release]', async (t) => {
   const { world, on, during } = await simulated<number>(['n1'], () => ({}), false)
   const rows = on('n1')
   await during(rows.put('0', 0, ASK))
@@ -296,62 +303,68 @@ slowTest('watch gives all changes of a key in order while shards split', async (
   }
 })
 
-slowTest('a watcher that was out of reach during a merge gets the last changes of the merged shard', async (t) => {
-  const options = { partition: byRange(), maxShardBytes: 1_000 }
-  const names = ['n1', 'n2', 'n3', 'far']
-  const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
-  const { world, on, during } = await simulated<string>(names, optionsOf, true, { stableAfterMs: 60_000 })
-  const rows = on('n1')
-  const untilShards = async (shards: number): Promise<void> => {
-    while ((await rows.status()).shards !== shards) await world.sleep(100)
-    await world.sleep(3_000)
-  }
-  for (const key of ['a', 'b', 'c']) await during(rows.put(key, 'x'.repeat(600), ASK))
-  await during(untilShards(3))
-  const seen = new Map<string, string | undefined>()
-  let losses = 0
-  const onLost = (): void => {
-    losses++
-    seen.clear()
-  }
-  on('far').watch({ initial: true, onLost }, ({ key, value }) => void seen.set(key, value?.slice(0, 3)))
-  await world.advance(2_000)
+slowTest(
+  'a watcher that was out of reach during a merge gets the last changes of the merged shard [release]',
+  async (t) => {
+    const options = { partition: byRange(), maxShardBytes: 1_000 }
+    const names = ['n1', 'n2', 'n3', 'far']
+    const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
+    const { world, on, during } = await simulated<string>(names, optionsOf, true, { stableAfterMs: 60_000 })
+    const rows = on('n1')
+    const untilShards = async (shards: number): Promise<void> => {
+      while ((await rows.status()).shards !== shards) await world.sleep(100)
+      await world.sleep(3_000)
+    }
+    for (const key of ['a', 'b', 'c']) await during(rows.put(key, 'x'.repeat(600), ASK))
+    await during(untilShards(3))
+    const seen = new Map<string, string | undefined>()
+    let losses = 0
+    const onLost = (): void => {
+      losses++
+      seen.clear()
+    }
+    on('far').watch({ initial: true, onLost }, ({ key, value }) => void seen.set(key, value?.slice(0, 3)))
+    await world.advance(2_000)
 
-  world.network.partition([['far'], names.slice(0, 3)])
-  await during(Promise.all([rows.put('b', 'new', ASK), rows.delete('c', ASK)]))
-  await during(untilShards(2))
-  world.network.heal()
-  await world.advance(25_000)
+    world.network.partition([['far'], names.slice(0, 3)])
+    await during(Promise.all([rows.put('b', 'new', ASK), rows.delete('c', ASK)]))
+    await during(untilShards(2))
+    world.network.heal()
+    await world.advance(25_000)
 
-  t.is(losses, 0)
-  t.deepEqual([...seen].sort(), [
-    ['a', 'xxx'],
-    ['b', 'new'],
-    ['c', undefined],
-  ])
-})
+    t.is(losses, 0)
+    t.deepEqual([...seen].sort(), [
+      ['a', 'xxx'],
+      ['b', 'new'],
+      ['c', undefined],
+    ])
+  },
+)
 
-slowTest('a watcher that was out of reach for too many changes is told so, and gets the present rows', async (t) => {
-  const names = ['n1', 'n2', 'n3', 'far']
-  const { world, on, during } = await simulated<string>(names, (name) => ({ holdsCopies: name !== 'far' }))
-  await during(on('n1').put('k', 'first', ASK))
-  // A watch may begin with the changes of the last moments.
-  await world.advance(2_000)
-  const seen: string[] = []
-  on('far').watch(
-    { onLost: () => seen.push('lost') },
-    ({ key, value }) => void seen.push(`${key} ${value!.slice(0, 6)}`),
-  )
-  await world.advance(2_000)
-  await during(on('n1').put('k', 'second', ASK))
-  await world.advance(2_000)
-  world.network.partition([['far'], names.slice(0, 3)])
-  // A shard keeps changes of 8 MiB.
-  for (let i = 0; i < 10; i++) await during(on('n1').put('large', `${i}`.padEnd(1_000_000, '.'), ASK))
-  world.network.heal()
-  await world.advance(20_000)
-  t.deepEqual(seen, ['k second', 'lost', 'k second', 'large 9.....'])
-})
+slowTest(
+  'a watcher that was out of reach for too many changes is told so, and gets the present rows [release]',
+  async (t) => {
+    const names = ['n1', 'n2', 'n3', 'far']
+    const { world, on, during } = await simulated<string>(names, (name) => ({ holdsCopies: name !== 'far' }))
+    await during(on('n1').put('k', 'first', ASK))
+    // A watch may begin with the changes of the last moments.
+    await world.advance(2_000)
+    const seen: string[] = []
+    on('far').watch(
+      { onLost: () => seen.push('lost') },
+      ({ key, value }) => void seen.push(`${key} ${value!.slice(0, 6)}`),
+    )
+    await world.advance(2_000)
+    await during(on('n1').put('k', 'second', ASK))
+    await world.advance(2_000)
+    world.network.partition([['far'], names.slice(0, 3)])
+    // A shard keeps changes of 8 MiB.
+    for (let i = 0; i < 10; i++) await during(on('n1').put('large', `${i}`.padEnd(1_000_000, '.'), ASK))
+    world.network.heal()
+    await world.advance(20_000)
+    t.deepEqual(seen, ['k second', 'lost', 'k second', 'large 9.....'])
+  },
+)
 
 test('a node with other options is rejected with an error that names both, and the keyspace goes on', async (t) => {
   const others: Record<string, KeyspaceOptions> = {
@@ -492,7 +505,7 @@ slowTest('nodes with disks can be drained, and stop in order, while another one 
 
 for (const replicate of [consensus(), primaryBackup()])
   slowTest(
-    `shards with ${replicate.name} go on when a node stops in order soon after another one was killed`,
+    `shards with ${replicate.name} go on when a node stops in order soon after another one was killed [release]`,
     async (t) => {
       const { world, on, during } = await simulated<number>(['n1', 'n2', 'n3', 'n4', 'n5'], () => ({
         shards: 4,
@@ -618,7 +631,7 @@ for (const replicate of ALL) {
   })
 
   slowTest(
-    `${replicate.name}: a node that joins gets a large state, and holds it alone when the others leave`,
+    `${replicate.name}: a node that joins gets a large state, and holds it alone when the others leave [release]`,
     async (t) => {
       const cluster = await simulated<Uint8Array>(['n1', 'n2'], options(replicate), false)
       const { world, on, during, add } = cluster

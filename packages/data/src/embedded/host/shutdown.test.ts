@@ -48,7 +48,7 @@ slowTest('a stopping node hands over to nodes that still read their folders', as
   t.is(await cluster.count('b'), 20)
 })
 
-slowTest('a handover takes the time that slow disks need', async (t) => {
+slowTest('a handover takes the time that slow disks need [release]', async (t) => {
   const { cluster, world, going, staying } = await fiveNodes()
   for (const name of 'abcde') world.setDisk(name, SLOW_DISK)
   await cluster.stop(going)
@@ -65,7 +65,7 @@ slowTest('a handover waits for nodes that answer late', async (t) => {
   t.is(await cluster.count(staying[0]), 20)
 })
 
-slowTest('a handover without progress ends with a warning', async (t) => {
+slowTest('a handover without progress ends with a warning [release]', async (t) => {
   const { cluster, world, going, staying } = await fiveNodes()
   for (const name of staying) world.setDisk(name, { isStalled: true })
   const startMs = world.nowMs

@@ -67,7 +67,7 @@ slowTest('a single node rebuilds a corrupt row file from its snapshot and archiv
   t.regex(cluster.log.join('\n'), /the file is corrupt .* rebuilt from the snapshot/)
 })
 
-slowTest('a replica that was offline gets the archived entries, and not the snapshot', async (t) => {
+slowTest('a replica that was offline gets the archived entries, and not the snapshot [release]', async (t) => {
   const { cluster, program, write, snapshots } = await started('abc')
   await cluster.stop('c')
   const [[before] = []] = snapshots('c')

@@ -188,7 +188,7 @@ for (const name of ['asynchronous', 'multiWriter'])
     })
 
 slowTest(
-  'a new replica that is short of memory gets archived entries, while other writes keep its link busy',
+  'a new replica that is short of memory gets archived entries, while other writes keep its link busy [release]',
   async (t) => {
     const drives = { a: new SimulatedRows(), b: new SimulatedRows(), c: new SimulatedRows() }
     const program = {

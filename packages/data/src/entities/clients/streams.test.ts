@@ -397,7 +397,7 @@ test('a followed message must not notify its own followers', async (t) => {
   t.regex(follower.error.message, /a read-only message/)
 })
 
-slowTest('followers that join one after the other cause few evaluations', async (t) => {
+slowTest('followers that join one after the other cause few evaluations [release]', async (t) => {
   const { cluster, evaluated, advance } = await setUp()
   const followers = []
   for (const _ of upTo(1_000)) {

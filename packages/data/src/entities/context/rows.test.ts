@@ -174,7 +174,7 @@ slowTest('LMDB accepts the longest keys, and bounds of any length', async (t) =>
   t.deepEqual([[...tables.rows.reversed(bound)][0][0], [...tables.rows.entries(bound)]], [longest, []])
 })
 
-slowTest('a list without a limit spans pages in both directions, and fails above 15 MiB', async (t) => {
+slowTest('a list without a limit spans pages in both directions, and fails above 15 MiB [release]', async (t) => {
   const cluster = await EntityCluster.start({ room })
   await cluster.ask('x', 'fill', [2_100])
   const all = Array.from({ length: 2_100 }, (_, i) => i + 1)

@@ -140,7 +140,7 @@ test('indexed rejects while the nodes that run the entities lack the index', asy
   })
 })
 
-slowTest('a fill survives the crash of its node, and loses no concurrent change', async (t) => {
+slowTest('a fill survives the crash of its node, and loses no concurrent change [release]', async (t) => {
   const { cluster, starts, deploy, countOf } = await shop(450, { nodes: ['a', 'b', 'c'] })
   await deploy(BY_TOTAL)
   while (starts.length === 0) await cluster.world.advance(1)

@@ -110,7 +110,7 @@ slowTest('a shard whose move does not happen starts its jobs again', async (t) =
   t.deepEqual([repeated(site), latestHosts(site)], [[], ['a', 'b']])
 })
 
-slowTest('a shard that moves on while its new leader still claims it repeats no job', async (t) => {
+slowTest('a shard that moves on while its new leader still claims it repeats no job [release]', async (t) => {
   // The stop ends at different moments between two rounds of rebalancing.
   for (let extraMs = 0; extraMs < 1_000; extraMs += 125) {
     const site = await start(['a', 'b', 'c'], { shards: 6, spread: true })

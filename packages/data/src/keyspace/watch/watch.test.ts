@@ -41,7 +41,7 @@ for (const replicate of [undefined, multiWriter()])
     },
   )
 
-slowTest('a watch that is called in a partition gets the changes since its call', async (t) => {
+slowTest('a watch that is called in a partition gets the changes since its call [release]', async (t) => {
   const { world, on, during } = await withApp()
   await during(on('app').put('k', 'old', ASK))
   await world.advance(3_000)
@@ -171,20 +171,23 @@ test('a watch continues after its listener has thrown', async (t) => {
   t.is(log.length, 1)
 })
 
-slowTest('watchers get changes within seconds while the disk of any one node hangs, on that node too', async (t) => {
-  const { world, on, during } = await withApp()
-  const watchers = [...ABC, 'app'].map((name) => record(on(name)))
-  await during(on('app').put('k', 'old', ASK))
-  for (const name of ABC) {
-    await world.advance(15_000)
-    world.setDisk(name, { minSyncMs: 8_000, meanSyncMs: 8_000 })
-    await during(on('app').put('k', name))
-    await world.advance(3_000)
-    t.deepEqual(
-      watchers.map(({ seen }) => seen.at(-1)),
-      Array(4).fill(`k=${name}`),
-    )
-    world.setDisk(name, { minSyncMs: 1, meanSyncMs: 1 })
-  }
-  for (const { seen } of watchers) t.deepEqual(seen, ['k=old', 'k=a', 'k=b', 'k=c'])
-})
+slowTest(
+  'watchers get changes within seconds while the disk of any one node hangs, on that node too [release]',
+  async (t) => {
+    const { world, on, during } = await withApp()
+    const watchers = [...ABC, 'app'].map((name) => record(on(name)))
+    await during(on('app').put('k', 'old', ASK))
+    for (const name of ABC) {
+      await world.advance(15_000)
+      world.setDisk(name, { minSyncMs: 8_000, meanSyncMs: 8_000 })
+      await during(on('app').put('k', name))
+      await world.advance(3_000)
+      t.deepEqual(
+        watchers.map(({ seen }) => seen.at(-1)),
+        Array(4).fill(`k=${name}`),
+      )
+      world.setDisk(name, { minSyncMs: 1, meanSyncMs: 1 })
+    }
+    for (const { seen } of watchers) t.deepEqual(seen, ['k=old', 'k=a', 'k=b', 'k=c'])
+  },
+)

@@ -158,25 +158,30 @@ test('the record of another cluster beside the logs deletes none of them', async
   t.is(await cluster.count('a'), 30)
 })
 
-slowTest('a node with the folder of another cluster refuses, whether it joins later or starts first', async (t) => {
-  const foreign = await staging()
-  const cluster = await StoreCluster.start('abcd')
-  await cluster.fill('a', 30)
-  await changeFiles(cluster, 'd', () => foreign)
-  for (const isFirst of [false, true]) {
-    if (isFirst) await cluster.stop('abcd')
-    await cluster.start('d')
-    if (isFirst) await cluster.start('abc')
-    await t.throwsAsync(cluster.count('d'), {
-      instanceOf: KeyspaceFolderError,
-      message: /belongs to a different cluster/,
+slowTest(
+  'a node with the folder of another cluster refuses, whether it joins later or starts first [release]',
+  async (t) => {
+    const foreign = await staging()
+    const cluster = await StoreCluster.start('abcd')
+    await cluster.fill('a', 30)
+    await changeFiles(cluster, 'd', () => foreign)
+    for (const isFirst of [false, true]) {
+      if (isFirst) await cluster.stop('abcd')
+      await cluster.start('d')
+      if (isFirst) await cluster.start('abc')
+      await t.throwsAsync(cluster.count('d'), {
+        instanceOf: KeyspaceFolderError,
+        message: /belongs to a different cluster/,
+      })
+      t.false((await cluster.health('d')).isReady)
+      t.is(await cluster.count('a'), 30)
+    }
+    // Nothing tells which of the two has the real data.
+    await t.throwsAsync(cluster.during(cluster.store('a').backup().next()), {
+      message: /d has "rows" from a different/,
     })
-    t.false((await cluster.health('d')).isReady)
-    t.is(await cluster.count('a'), 30)
-  }
-  // Nothing tells which of the two has the real data.
-  await t.throwsAsync(cluster.during(cluster.store('a').backup().next()), { message: /d has "rows" from a different/ })
-})
+  },
+)
 
 slowTest('a node with a foreign folder refuses it, although the others stop right after it has met them', async (t) => {
   const foreign = await staging()
@@ -383,22 +388,25 @@ slowTest('a node with a copy of the folder of a running node refuses', async (t)
   }
 })
 
-slowTest('a new keyspace that was rolled back is kept by remove, and deployed again in another order', async (t) => {
-  const before = { keyspaces: { old: {} }, copies: 2 }
-  const after = { keyspaces: { old: {}, rows: { replicate: primaryBackup() } }, copies: 2 }
-  const cluster = await StoreCluster.start('abc', before)
-  await cluster.restart('a', after)
-  await cluster.fill('a', 30)
-  await cluster.restart('a', before)
-  await cluster.settle()
-  await t.throwsAsync(cluster.during(cluster.store('b').remove('a')), { message: /contains replicas of "rows"/ })
-  for (const node of 'bca') {
-    await cluster.restart(node, after)
-    await cluster.world.advance(8_000)
-    t.true((await cluster.health(node)).isReady, node)
-  }
-  t.is(await cluster.count('b'), 30)
-})
+slowTest(
+  'a new keyspace that was rolled back is kept by remove, and deployed again in another order [release]',
+  async (t) => {
+    const before = { keyspaces: { old: {} }, copies: 2 }
+    const after = { keyspaces: { old: {}, rows: { replicate: primaryBackup() } }, copies: 2 }
+    const cluster = await StoreCluster.start('abc', before)
+    await cluster.restart('a', after)
+    await cluster.fill('a', 30)
+    await cluster.restart('a', before)
+    await cluster.settle()
+    await t.throwsAsync(cluster.during(cluster.store('b').remove('a')), { message: /contains replicas of "rows"/ })
+    for (const node of 'bca') {
+      await cluster.restart(node, after)
+      await cluster.world.advance(8_000)
+      t.true((await cluster.health(node)).isReady, node)
+    }
+    t.is(await cluster.count('b'), 30)
+  },
+)
 
 function replicaOn(cluster: StoreCluster, node: string) {
   const { actors } = cluster.system(node).inspect({ below: '/user/keyspace-host-rows', depth: 1 })
