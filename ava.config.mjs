@@ -25,6 +25,7 @@ const ORDER = [
 const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(file))
 
 const isSlow = process.env.TROUPE_TEST_SLOW === '1'
+const isGate = process.env.TROUPE_TEST_GATE === '1'
 
 // V8 optimizes the functions of each thread again, which takes a third of the CPU time with its defaults. Here it starts later, most of
 // all in the short threads of the quick suite, and inlines less. It also collects less often. Threads accept no V8 options of their own.
@@ -36,6 +37,7 @@ const argv = process.argv.slice(2)
 const scope = {
   folder: process.env.TROUPE_TEST_FOLDER ?? '',
   isQuick: !isSlow && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one)),
+  isGate,
 }
 const outOfScope = ['packages', 'examples', 'bench', 'sim', 'scripts']
   .flatMap(testFilesIn)
@@ -44,7 +46,7 @@ const outOfScope = ['packages', 'examples', 'bench', 'sim', 'scripts']
 const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
 /** AVA finds the files to rerun by their static imports, and a suite has none. */
 const isWatching = argv.includes('--watch') || argv.includes('-w')
-/** Their files run with them, and not alone. A run that selects files uses only the suites that it names, as `--retry` does. */
+/** Their files run with them, and not alone. A run that selects files uses only the suites that it names. */
 const usedSuites = suites
   .filter((suite) => (selectsFiles(argv) ? argv.includes(pathOf(suite)) : !isWatching))
   .filter((suite) => filesOf(suite).some((file) => isInScope(file, scope)))
@@ -61,6 +63,7 @@ export default {
     ...usedSuites.map(pathOf),
     ...[...usedSuites.flatMap(filesOf), ...outOfScope].map((file) => `!${file}`),
   ],
+  ...(isGate && { match: ['!*[release]*'] }),
   extensions: { ts: 'module', mjs: true },
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
   // More than cores, because files on real time wait much.
@@ -70,9 +73,11 @@ export default {
   // Read by packages/test-tools/node-options.mjs and scripts/suites/suites.mjs.
   environmentVariables: { TROUPE_STRIP_TYPES: '1', TROUPE_TEST_SCOPE: JSON.stringify(scope) },
   // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
-  require: ['scripts/test-setup.mjs', ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs'])].map(
-    (file) => fileURLToPath(new URL(file, import.meta.url)),
-  ),
+  require: [
+    'scripts/test-setup.mjs',
+    ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs']),
+    ...(process.env.TROUPE_TEST_COSTS ? ['packages/test-tools/costs.ts'] : []),
+  ].map((file) => fileURLToPath(new URL(file, import.meta.url))),
   // AVA_PROCESSES=1: for a test that needs process.chdir or signals, which worker threads lack.
   workerThreads: process.env.AVA_PROCESSES !== '1',
   // Time without any test ending, in all files; generous, because CI machines stall.

@@ -1,6 +1,8 @@
 // `npm run check:install`: installs the package `troupe` as users do, from the tarball of `npm pack`, from a git URL and,
 // with pnpm, from the branch that `npm run pack:branch` writes. Each installation runs a program of the manual.
 // That of the tarball also gets the checks of package-contents.mjs, and runs the tests of the templates that have a React page.
+//
+// With `-- --tarball`, it only checks the tarball's contents, its types, its command, and the programs of the README and the manual.
 import { spawnSync } from 'node:child_process'
 import {
   cpSync,
@@ -41,9 +43,6 @@ const entries = Object.keys(manifest.exports)
 
 const tarball = timed('npm pack', () => packRoot(folder))
 console.log(`the tarball has ${megabytes(statSync(tarball).size)}`)
-const clone = join(folder, 'clone')
-run('git clone', `git clone --quiet "${root}" "${clone}"`, folder)
-const url = `git+${pathToFileURL(clone)}`
 
 const fromTarball = project('from a tarball')
 timed('npm install TARBALL', () => run('npm install', `npm install --no-audit --no-fund "${tarball}"`, fromTarball))
@@ -51,6 +50,9 @@ await timed('the contents of the package', () => checkContents(fromTarball, entr
 timed('types', () => checkTypes(fromTarball))
 for (const number of programs.keys()) checkProgram(fromTarball, number)
 checkBundle(fromTarball)
+run('npx troupe --help', 'npx troupe --help', fromTarball)
+if (process.argv.includes('--tarball')) process.exit(0)
+
 checkCommand(fromTarball)
 timed('examples of the package', () => checkExamples(fromTarball))
 checkWebTemplates(fromTarball)
@@ -60,6 +62,9 @@ const leftOut = await timed('the image of the project, without Docker', () =>
 )
 if (leftOut !== null) console.log(`  skipped: ${leftOut}`)
 
+const clone = join(folder, 'clone')
+run('git clone', `git clone --quiet "${root}" "${clone}"`, folder)
+const url = `git+${pathToFileURL(clone)}`
 const fromGit = project('from git')
 timed('npm install GIT-URL', () => run('npm install', `npm install --no-audit --no-fund "${url}"`, fromGit))
 checkProgram(fromGit, onDisk)
@@ -192,7 +197,6 @@ function checkCommand(home) {
   const last = output.trimEnd().split('\n').at(-1)
   if (!/killed 1, healed \d+ copies, verified (\d+) of \1, lost 0$/.test(last)) fail('npx troupe demo', output)
   console.log(`npx troupe demo: ${last}`)
-  run('npx troupe --help', 'npx troupe --help', home)
   run('an unknown command', `${TROUPE} perform`, home, 2)
   run('npx troupe doctor, which loads the engines', `${TROUPE} doctor --database nowhere`, home, 2)
   timed('npx troupe create, and the tests of the project', () => {

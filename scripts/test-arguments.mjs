@@ -24,7 +24,9 @@ export function readArguments(argv) {
     folder: process.cwd().startsWith(root + sep) ? `${relative(root, process.cwd()).replaceAll(sep, '/')}/` : '',
     verbose: false,
     slow: false,
+    gate: false,
     timings: false,
+    costs: false,
     retry: false,
     patterns: [],
     avaFlags: [],
@@ -35,6 +37,8 @@ export function readArguments(argv) {
     const value = WITH_VALUE.has(name) ? (rest.length > 0 ? rest.join('=') : argv[++i]) : undefined
     if (name === '--verbose' || name === '-v') found.verbose = true
     else if (name === '--slow') found.slow = true
+    else if (name === '--gate') found.gate = true
+    else if (name === '--costs') found.costs = true
     else if (name === '--timings') found.timings = true
     else if (name === '--retry') found.retry = true
     else if (name === '--isolate')
@@ -47,6 +51,7 @@ export function readArguments(argv) {
     else if (name.startsWith('-')) found.avaFlags.push(argv[i])
     else found.patterns.push(argv[i])
   }
+  found.slow ||= found.gate
   if (found.slow && !found.avaFlags.some((flag) => /^(--timeout|-T)$/.test(flag)))
     found.avaFlags.push('--timeout', '15m')
   if (found.timings) found.avaFlags.push('--serial')

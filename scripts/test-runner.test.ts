@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import {
   copyFileSync,
+  cpSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -11,10 +12,14 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { isInScope, ROOT, testFilesIn } from './suites/test-files.mjs'
+import { REPEATS } from './suites/repeats.mjs'
+import { hasMark, isInScope, ROOT, testFilesIn } from './suites/test-files.mjs'
+import { costliestFiles, createCostLog } from './test-costs.mjs'
+
+const TEST_FILES = ['packages', 'examples', 'bench', 'sim', 'scripts'].flatMap(testFilesIn)
 
 /** A test that fails in its first run only. */
 const flaky = (title) => `
@@ -26,31 +31,107 @@ const flaky = (title) => `
     t.true(isRepeat)
   })`
 const failing = (title) => `import test from 'ava'\ntest('${title}', (t) => t.fail())`
+const listed = (name, title) => ({ file: `${name}.test.mjs`, title, reason: 'measures time' })
 
-slowTest('--retry repeats tests that are marked in their title or their file, and counts them', async (t) => {
-  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: `// [real time]\n${flaky('two')}` })
+slowTest('--retry repeats a listed test, and reports it as flaky', async (t) => {
+  const { status, lines } = await run(t, { a: flaky('one') }, [listed('a', 'one')])
 
   t.is(status, 0)
-  t.deepEqual(lines.filter((line) => line.startsWith('flaky: ')).sort(), [
-    'flaky: a › one [real time]',
-    'flaky: b › two',
+  t.deepEqual(lines.slice(-3), ['flaky: one', 'tests repeated: 1, of which 1 passed', '1 passed, 0 failed'])
+})
+
+slowTest('--retry fails the run for an unlisted test on real time that would pass at a repeat', async (t) => {
+  const files = { a: flaky('one'), b: `// [real time]\n${flaky('two [real time]')}` }
+  const { status, lines } = await run(t, files, [listed('a', 'one')])
+
+  t.is(status, 1)
+  t.true(lines.includes('not repeated, because scripts/suites/repeats.mjs does not list it: b › two [real time]'))
+  t.deepEqual(lines.slice(-2), ['tests repeated: 1, of which 1 passed', '1 passed, 1 failed'])
+})
+
+slowTest('--retry fails the run for a listed test that fails again', async (t) => {
+  const { status, lines } = await run(t, { a: flaky('one'), b: failing('two') }, [
+    listed('a', 'one'),
+    listed('b', 'two'),
   ])
-  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 2 passed', '2 passed, 0 failed'])
-})
-
-slowTest('--retry fails the run for an unmarked test that would pass at a repeat', async (t) => {
-  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: flaky('two') })
 
   t.is(status, 1)
-  t.true(lines.includes('not repeated, because it is not marked [real time]: b › two'))
-  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 1, of which 1 passed', '1 passed, 1 failed'])
+  t.deepEqual(lines.slice(-2), ['tests repeated: 2, of which 1 passed', '1 passed, 1 failed'])
 })
 
-slowTest('--retry fails the run for a marked test that fails again', async (t) => {
-  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: failing('two [real time]') })
+test('--retry rejects an entry whose file or title does not exist', async (t) => {
+  for (const entry of [listed('b', 'one'), listed('a', 'on')]) {
+    const { status, errors } = await run(t, { a: flaky('one') }, [entry])
+    t.is(status, 2)
+    t.regex(errors, /has no test "one?": correct or remove its entry/)
+  }
+})
 
-  t.is(status, 1)
-  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 1 passed', '1 passed, 1 failed'])
+test('each test that gets a repeat has a reason, and a title that no other file has', (t) => {
+  for (const { file, title, reason } of REPEATS) {
+    t.truthy(reason)
+    t.deepEqual(
+      TEST_FILES.filter((other) => readFileSync(new URL(other, ROOT), 'utf8').includes(`'${title}'`)),
+      [file],
+    )
+  }
+})
+
+test('only the gate leaves out the files that are marked for a release', (t) => {
+  const leftOut = (isGate) => TEST_FILES.filter((file) => !isInScope(file, { folder: '', isQuick: false, isGate }))
+
+  t.deepEqual(leftOut(false), [])
+  t.deepEqual(
+    leftOut(true),
+    TEST_FILES.filter((file) => hasMark(file, 'release')),
+  )
+})
+
+const SLOW_TESTS = `
+  import { slowTest, times } from '@troupe/test-tools/slow-suite'
+  slowTest('rounds: ' + times(1, 21), (t) => t.pass())
+  slowTest('costly [release]', (t) => t.pass())`
+
+slowTest('--gate runs slow tests on few rounds, except those whose title is marked for a release', async (t) => {
+  const titlesOf = async (flag) => {
+    const { lines } = await runConfigured(t, SLOW_TESTS, [flag, '--verbose'])
+    return lines.join('\n').match(/rounds: \d+|costly/g)
+  }
+
+  t.deepEqual(await titlesOf('--gate'), ['rounds: 1'])
+  t.deepEqual(await titlesOf('--slow'), ['rounds: 2', 'costly'])
+})
+
+const BUSY_CHILD = `
+  import { spawn } from 'node:child_process'
+  import { once } from 'node:events'
+  import { slowTest } from '@troupe/test-tools/slow-suite'
+  slowTest('computes', async (t) => {
+    await once(spawn(process.execPath, ['-e', 'while (process.cpuUsage().user + process.cpuUsage().system < 6e5);']), 'exit')
+    t.pass()
+  })`
+
+if (process.platform === 'linux')
+  slowTest('--costs charges a slow test and its child process to its own file in a suite', async (t) => {
+    const { lines } = await runConfigured(t, BUSY_CHILD, ['--slow', '--costs'])
+    const costOf = (file) => Number.parseFloat(lines.find((line) => line.endsWith(` CPU s  ${file}`)))
+
+    t.true(costOf('packages/core/src/a.test.ts') >= 0.5, lines.join('\n'))
+    t.true(costOf('scripts/suites/core.test.mjs') >= 0)
+  })
+
+test('the report of costs charges the time of each child once, and sorts the files', (t) => {
+  const log = createCostLog()
+  const records = [
+    { file: 'a', own: 1 },
+    { file: 'a', pid: 1, children: 2 },
+    { file: 'b', pid: 1, children: 7 },
+    { file: 'a', pid: 1, children: 6 },
+    { file: 'b', pid: 2, children: 1 },
+  ]
+  writeFileSync(log, records.map((record) => JSON.stringify(record)).join('\n'))
+
+  t.deepEqual(costliestFiles(log), ['    6.0 CPU s  b', '    3.0 CPU s  a'])
 })
 
 test('skipped tests are summed up by reason, with the command that installs the missing programs', async (t) => {
@@ -60,7 +141,7 @@ test('skipped tests are summed up by reason, with the command that installs the 
     (reason) => `test.skip('a [${reason}]', () => {})`,
   )
   const file = ["import test from 'ava'", "test('one', (t) => t.pass())", ...skips].join('\n')
-  const { status, lines } = await run(t, { a: file }, { ...process.env, PATH: '' })
+  const { status, lines } = await run(t, { a: file }, [], { ...process.env, PATH: '' })
 
   t.is(status, 0)
   t.deepEqual(lines.filter(Boolean), [
@@ -70,20 +151,18 @@ test('skipped tests are summed up by reason, with the command that installs the 
     '1 skipped, variables not set: TRACES',
     '1 skipped for other reasons, which --verbose lists',
     'for the slow tests and more seeds: npm run test:slow',
-    'real-time tests repeated: 0, of which 0 passed',
+    'tests repeated: 0, of which 0 passed',
     '1 passed, 0 failed, 8 skipped',
   ])
 })
 
 test('each member of the workspace that has tests runs them with its script, and has quick ones', (t) => {
-  const files = ['packages', 'examples', 'bench', 'sim', 'scripts'].flatMap(testFilesIn)
-
-  for (const folder of new Set(files.map((file) => /^(packages\/)?[^/]+\//.exec(file)![0]))) {
+  for (const folder of new Set(TEST_FILES.map((file) => /^(packages\/)?[^/]+\//.exec(file)![0]))) {
     const home = new URL(folder, ROOT)
     const { scripts } = JSON.parse(readFileSync(new URL('package.json', home), 'utf8'))
     t.is(new URL(scripts.test.replace('node ', ''), home).href, new URL('test.mjs', import.meta.url).href)
     t.true(
-      files.some((file) => isInScope(file, { folder, isQuick: true })),
+      TEST_FILES.some((file) => isInScope(file, { folder, isQuick: true })),
       folder,
     )
   }
@@ -131,24 +210,42 @@ async function runTask(t, build, args) {
 }
 
 /** Runs a copy of the runner with `--retry`, in a project that has these test files. */
-async function run(t, files, env = process.env) {
-  const root = mkdtempSync(join(tmpdir(), 'troupe-runner-'))
-  t.teardown(() => rmSync(root, { recursive: true }))
-  mkdirSync(join(root, 'scripts/suites'), { recursive: true })
-  writeFileSync(join(root, 'scripts/bootstrap.mjs'), '')
-  for (const file of ['test.mjs', 'test-arguments.mjs', 'suites/test-files.mjs'])
-    copyFileSync(new URL(file, import.meta.url), join(root, 'scripts', file))
-  symlinkSync(new URL('node_modules', import.meta.url), join(root, 'node_modules'), 'junction')
+async function run(t, files, repeats, env = process.env) {
+  const root = projectWithRunner(t)
+  writeFileSync(join(root, 'scripts/suites/repeats.mjs'), `export const REPEATS = ${JSON.stringify(repeats)}`)
   writeFileSync(join(root, 'package.json'), JSON.stringify({ ava: { files: ['*.test.mjs'] } }))
   for (const [name, text] of Object.entries(files)) writeFileSync(join(root, `${name}.test.mjs`), text)
 
   return outcomeOf([join(root, 'scripts/test.mjs'), '--retry'], { env })
 }
 
+/** Runs a copy of the runner with this repository's configuration of AVA. The only test file is in the suite `core`. */
+function runConfigured(t, text, args) {
+  const root = projectWithRunner(t)
+  for (const file of TEST_FILES) mkdirSync(join(root, dirname(file)), { recursive: true })
+  for (const file of ['costs.ts', 'strip-types.mjs', 'register-strip-types.mjs'])
+    symlinkSync(new URL(`packages/test-tools/${file}`, ROOT), join(root, 'packages/test-tools', file))
+  copyFileSync(new URL('ava.config.mjs', ROOT), join(root, 'ava.config.mjs'))
+  writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
+  writeFileSync(join(root, 'packages/core/src/a.test.ts'), text)
+
+  return outcomeOf([join(root, 'scripts/test.mjs'), ...args], { env: { ...process.env, CI: 'true' } })
+}
+
+function projectWithRunner(t) {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-runner-')))
+  t.teardown(() => rmSync(root, { recursive: true }))
+  for (const file of ['suites', 'test.mjs', 'test-arguments.mjs', 'test-costs.mjs', 'test-setup.mjs'])
+    cpSync(new URL(file, import.meta.url), join(root, 'scripts', file), { recursive: true })
+  writeFileSync(join(root, 'scripts/bootstrap.mjs'), '')
+  symlinkSync(new URL('node_modules', import.meta.url), join(root, 'node_modules'), 'junction')
+  return root
+}
+
 function outcomeOf(args, options) {
   return new Promise((resolve) => {
-    execFile(process.execPath, args, options, (error, out) =>
-      resolve({ status: error?.code ?? 0, lines: out.trimEnd().split('\n') }),
+    execFile(process.execPath, args, options, (error, out, errors) =>
+      resolve({ status: error?.code ?? 0, lines: out.trimEnd().split('\n'), errors }),
     )
   })
 }

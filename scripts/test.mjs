@@ -8,21 +8,24 @@
 //   npm test -- --match '*dead letter*'      tests by title
 //   npm test -- --verbose                    print each title
 //   npm test -- --timings                    one file at a time, and in the end the tests that took longest
-//   npm test -- --retry                      failed tests that are marked `[real time]` once more, each alone
+//   npm test -- --retry                      failed tests that suites/repeats.mjs lists once more, each alone
+//   npm test -- --costs                      in the end the files that took the most CPU time, on Linux
 //
 //   npm run test:slow -- ...                 the same, with the seeds, runs and programs that take minutes
+//   npm run test:slow -- --gate              without the tests marked `[release]`, and with the seeds and rounds of `.ci/run`
 //
 // Other options go to AVA: --serial, --fail-fast, --timeout=2m, --update-snapshots.
 import './bootstrap.mjs'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
-import { hasMark } from './suites/test-files.mjs'
+import { REPEATS } from './suites/repeats.mjs'
 import { readArguments } from './test-arguments.mjs'
+import { costliestFiles, createCostLog } from './test-costs.mjs'
 
 // How AVA begins its lines; the second character stands where a terminal has no Unicode. Its TAP output has no place for
 // a test that hangs or calls process.exit: AVA 7.0.0 crashes there.
@@ -40,8 +43,6 @@ const SUMMARY = /^ {2}\d+ tests? (passed|failed|skipped|todo)$/
 const END_OF_TESTS = /^ {2}─$/
 /** Ends the title of a test that `npm test` leaves to the slow suite: see packages/test-tools/slow-suite.ts. */
 const SLOW = /\[npm run test:slow\]$/
-/** Marks a test that depends on real time: in its title, or as a comment in the first line of its file. */
-const REAL_TIME = '[real time]'
 /** The reason in the title of a skipped test that lacks something, such as `[needs redis-server 7]` or `[needs IPv6]`. */
 const NEEDS = /\[needs (([^ :\]]+)[^\]]*)\]/
 const UNSET = /\[(\w+) is not set\]/
@@ -62,17 +63,17 @@ const PACKAGES = new Map([
 ])
 
 const LONGEST_LISTED = 30
-/** More failures than this are no accident. */
-const MAX_REPEATED = 3
 
-const { root, folder, verbose, slow, timings, retry, patterns, avaFlags, problem } = readArguments(
+const { root, folder, verbose, slow, gate, timings, costs, retry, patterns, avaFlags, problem } = readArguments(
   process.argv.slice(2),
 )
 if (problem !== null) {
   console.error(problem)
   process.exit(2)
 }
+if (retry) rejectStaleRepeats()
 
+const costLog = costs && process.platform === 'linux' ? createCostLog() : ''
 const isTerminal = process.stdout.isTTY === true
 const counts = { passed: 0, failed: 0, slow: 0, pending: 0, timedOut: 0, repeated: 0, flaky: 0 }
 const skippedTitles = []
@@ -97,8 +98,13 @@ function start(args, stdout) {
   return spawn(process.execPath, [cli, isTerminal ? '--color' : '--no-color', ...args], {
     cwd: root,
     stdio: ['inherit', stdout, 'inherit'],
-    // Read by ava.config.mjs, packages/test-tools/slow-suite.ts and scripts/test-setup.mjs.
-    env: { ...process.env, TROUPE_TEST_FOLDER: folder, ...(slow && { TROUPE_TEST_SLOW: '1' }) },
+    // Read by ava.config.mjs, scripts/test-setup.mjs, and slow-suite.ts and costs.ts in packages/test-tools.
+    env: {
+      ...process.env,
+      TROUPE_TEST_FOLDER: folder,
+      TROUPE_TEST_COSTS: costLog,
+      ...(slow && { TROUPE_TEST_SLOW: '1', TROUPE_TEST_GATE: gate ? '1' : '' }),
+    },
   })
 }
 
@@ -144,21 +150,28 @@ function show(line) {
   process.stdout.write(`${isTerminal ? '\r\x1b[K' : ''}${line}\n`)
 }
 
-/**
- * Repeats failed tests that depend on real time, one at a time. A test that passes then counts as passed: the machine was busy
- * with the other tests. Any other failure stands.
- */
+function rejectStaleRepeats() {
+  for (const { file, title } of REPEATS) {
+    const path = join(root, file)
+    if (existsSync(path) && readFileSync(path, 'utf8').includes(`'${title}'`)) continue
+    console.error(`${file} has no test "${title}": correct or remove its entry in scripts/suites/repeats.mjs`)
+    process.exit(2)
+  }
+}
+
+/** Repeats the failed tests that are listed, one at a time. A test that passes then counts as passed. Any other failure stands. */
 async function retryFailed() {
   if (hasCrashed || counts.pending + counts.timedOut > 0) return
-  if (failedTitles.size !== counts.failed || counts.failed > MAX_REPEATED) return
+  if (failedTitles.size !== counts.failed) return
   for (const name of failedTitles) {
-    const { file, title } = locate(name)
-    if (file === undefined) continue
-    if (!title.includes(REAL_TIME) && !hasMark(file, 'real time')) {
-      show(`\nnot repeated, because it is not marked ${REAL_TIME}: ${name}`)
+    // AVA omits the file from the name if it runs only one.
+    const entry = REPEATS.find(({ title }) => title === name.split(/ [›>] /).at(-1))
+    if (entry === undefined) {
+      show(`\nnot repeated, because scripts/suites/repeats.mjs does not list it: ${name}`)
       continue
     }
-    show(`\nonce more, alone: ${name}`)
+    const { file, title, reason } = entry
+    show(`\nonce more, alone: ${name} (${reason})`)
     counts.repeated++
     const [status] = await once(start([...avaFlags, file, '--match', title], 'inherit'), 'close')
     if (status !== 0) continue
@@ -169,33 +182,16 @@ async function retryFailed() {
   }
 }
 
-/** @param name `folder › file › title`, where AVA leaves out `.test` and the extension */
-function locate(name) {
-  const parts = name.split(/ [›>] /)
-  for (let i = 1; i < parts.length; i++) {
-    const path = parts.slice(0, i).join('/')
-    const file = ['ts', 'mjs', 'js'].map((type) => `${path}.test.${type}`).find((file) => existsSync(join(root, file)))
-    if (file !== undefined)
-      return {
-        file,
-        title: name
-          .split(/(?<= [›>] )/)
-          .slice(i)
-          .join(''),
-      }
-  }
-  return {}
-}
-
 /** `status` is AVA's own verdict: a failure without a line of its own counts too. */
 function conclude(status) {
   // All tests passed, but something keeps a file running: that is a timeout without a pending test.
   let failed = counts.failed + Math.max(counts.pending, counts.timedOut)
   if (failed === 0 && status !== 0 && counts.flaky === 0) failed = 1
   if (timings) showDurations()
+  if (costLog !== '') show(['costliest files:', ...costliestFiles(costLog)].join('\n'))
   showSkipped()
   if (counts.slow > 0) show('for the slow tests and more seeds: npm run test:slow')
-  if (retry) show(`real-time tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
+  if (retry) show(`tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
   const skipped = skippedTitles.length > 0 ? `, ${skippedTitles.length} skipped` : ''
   show(`${counts.passed} passed, ${failed} failed${skipped}`)
   process.exitCode = failed === 0 && counts.passed > 0 ? 0 : 1

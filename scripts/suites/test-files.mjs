@@ -1,6 +1,7 @@
 // Finds the test files. The first line of a file may be a comment with marks, such as `// [slow] [real time]`:
 //
 //   [slow]                 the quick suite leaves it out, because most of its tests are expensive
+//   [release]              the gate leaves it out, and `.ci/run all` runs it; the title of a single test can have this mark too
 //   [real time]            it waits for real processes, sockets or timers, and would starve beside tests that compute
 //   [own thread] REASON    it changes a global, or its top-level `await` would let AVA start too early
 import { readdirSync, readFileSync } from 'node:fs'
@@ -27,6 +28,7 @@ export function hasMark(file, mark) {
 }
 
 /** @param scope `folder` ends with a slash, or is empty for the whole repository */
-export function isInScope(file, { folder, isQuick }) {
+export function isInScope(file, { folder, isQuick, isGate }) {
+  if (isGate && hasMark(file, 'release')) return false
   return file.startsWith(folder) && !(isQuick && hasMark(file, 'slow'))
 }
