@@ -64,6 +64,9 @@ export class CacheEntries {
     this.shared = versions === undefined ? null : new SharedStore(store, versions, this.#tags, () => this.stamp())
     this.store = this.shared ?? store
     if (versions !== undefined) reportOutages(ctx, store.name, versions, count)
+    // The program may close its client after the stop, which would leave the locks on the server.
+    const locks = this.shared?.locks
+    if (locks !== undefined) ctx.onStop(() => locks.released())
   }
 
   now(): number {

@@ -257,7 +257,7 @@ export class Finder {
   async #finishShared(shared: SharedStore, results: readonly LoadResult[], loader: Loader, polls = 0): Promise<void> {
     const checkedAtMs = this.#entries.stamp()
     const loads = results.map(({ flight, cached }) => ({ ticket: flight.ticket!, cached }))
-    const versions = loads.map(({ ticket }) => ticket.keyVersions[0] ?? null)
+    const versions = results.map(({ flight }) => shared.versionToLock(flight.ticket!, flight.previous))
     const [locks, [checked, stored]] = await shared.locks.acquire(versions, () =>
       Promise.all([shared.afterLoad(loads), this.#entries.getMany(loads.map(({ ticket }) => ticket.key))]),
     )
@@ -266,7 +266,9 @@ export class Finder {
       const { flight } = result
       let storing: Promise<void> | undefined
       if (!this.#ctx.signal.aborted && !flight.isOver && !this.#adopt(flight, stored[i], checkedAtMs)) {
-        if (locks[i] !== 'busy') storing = Promise.resolve(this.#finish(result, checked[i]!, loader))
+        // An invalidated value is not stored, so it needs no lock.
+        const mustWait = locks[i] === 'busy' && checked[i] !== null
+        if (!mustWait) storing = Promise.resolve(this.#finish(result, checked[i]!, loader))
         else if (polls < MAX_LOCK_POLLS) blocked.push(result)
         else {
           // The holder has crashed or stalled. Its value may be older, and must not appear after this one.

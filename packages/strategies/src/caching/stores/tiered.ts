@@ -63,9 +63,9 @@ class TieredStore<V> implements Tiered<V>, Shareable {
   readonly name: string
   readonly time: CacheStore['time']
   readonly sharedVersions: Versions | undefined
+  readonly writesThrough: boolean
   readonly #memory: MemoryStore<Held<V>>
   readonly #below: StoreOf<Demoted<V>>
-  readonly #writesThrough: boolean
   /** Keys that were found in the lower store once. */
   readonly #seen = new Set<string>()
   /** Pending reads of the lower store, by key, with the latest request. A write removes its key. */
@@ -82,7 +82,7 @@ class TieredStore<V> implements Tiered<V>, Shareable {
       onRemoved: (removal) => this.#removed(removal),
     })
     this.#below = below
-    this.#writesThrough = writesThrough
+    this.writesThrough = writesThrough
     this.name = `memory over ${below.name}`
     this.time = below.time
     this.sharedVersions = (below as Shareable).sharedVersions
@@ -113,7 +113,7 @@ class TieredStore<V> implements Tiered<V>, Shareable {
     const hasOlderBelow = before === undefined || before.isBelow || before.hasOlderBelow
     const held: Held<V> = { value, expiresAtMs, wasRead: false, isBelow: false, hasOlderBelow }
     const isAbove = this.#memory.set(key, held, expiresAtMs, nowMs)
-    if (this.#writesThrough || !isAbove) {
+    if (this.writesThrough || !isAbove) {
       if (isAbove) this.#markBelow(held)
       return Promise.resolve(this.#below.set(key, { value, expiresAtMs }, expiresAtMs, nowMs)).then(
         (taken) => taken !== false,

@@ -100,10 +100,11 @@ export class ServerClient {
     return false
   }
 
-  add(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown> {
+  /** @returns false if the command has failed */
+  async add(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<boolean> {
     if (this.#isStale(name)) return this.set(name, bytes, ttlMs)
     this.#reads = null
-    return this.#breaker.call('set', name, () => this.#server.add(name, bytes, ttlMs))
+    return (await this.#breaker.call('set', name, () => this.#server.add(name, bytes, ttlMs).then(() => true))) ?? false
   }
 
   async increment(name: string): Promise<number | undefined> {

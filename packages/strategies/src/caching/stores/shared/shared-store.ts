@@ -157,6 +157,16 @@ export class SharedStore implements StoreFor<unknown> {
     return Promise.all(tickets)
   }
 
+  /**
+   * The version to lock while a loaded value is stored. Null if waiting could not end with the value of another cache: new entries
+   * stay in their process, or a copy of the previous entry hides the one on the server.
+   */
+  versionToLock(ticket: Ticket, previous: Cached | null): string | null {
+    if (this.#store.writesThrough === false) return null
+    if (previous !== null && this.#checkedAtMs?.has(previous)) return null
+    return ticket.keyVersions[0] ?? null
+  }
+
   /** Returns the entries to store. Null stands for a value that some cache has changed or invalidated since its ticket. */
   async afterLoad(loads: readonly { readonly ticket: Ticket; readonly cached: Cached }[]): Promise<(Cached | null)[]> {
     const allTags = [...new Set(loads.flatMap(({ cached }) => cached.tags ?? []))]

@@ -8,8 +8,8 @@ export interface Versions {
   /** A string that no cache has used before. */
   unique(): string
   get(names: readonly string[]): Promise<readonly (string | null)[] | undefined>
-  /** Sets a name that has no value. A later `get` tells which value counts. */
-  add(name: string, value: string, ttlMs: number | null): Promise<unknown>
+  /** Sets a name that has no value. A later `get` tells which value counts. @returns false if the command has failed */
+  add(name: string, value: string, ttlMs: number | null): Promise<boolean>
   set(name: string, value: string, ttlMs: number | null): Promise<unknown>
   /** If the server is unavailable, the name is deleted when it is back. */
   delete(name: string): Promise<unknown>
@@ -31,6 +31,8 @@ export type FailureListener = (key: string, news: { readonly error: unknown } | 
 /** The members by which a store tells a cache that other caches use it too. */
 export interface Shareable {
   readonly sharedVersions?: Versions | undefined
+  /** False if a new entry stays in this process. */
+  readonly writesThrough?: boolean
   /** Forgets the copy of an entry in this process. Only a store that keeps such copies has it. */
   dropLocalCopy?(key: string): void
 }
