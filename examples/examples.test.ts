@@ -175,7 +175,7 @@ for (const [name, expected] of Object.entries(PRINTS)) {
 }
 
 slowTest(
-  'no request fails while five processes are restarted, and a killed one loses those it has begun',
+  'no request fails while five processes are restarted, and a killed one loses those it has begun [release]',
   async (t) => {
     const file = join(folder, `${RESTARTS_PROCESSES}.ts`)
     const ended = await ran(t, file, '10000')
