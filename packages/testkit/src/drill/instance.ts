@@ -70,6 +70,7 @@ export class Instance<App> {
       this.#calls.add(abort)
       turn()
         .then(() => work(this.app))
+        // biome-ignore lint/nursery/noMisusedPromises: `finally` awaits the promise of its callback.
         .finally(turn)
         .then(resolve, reject)
     })
