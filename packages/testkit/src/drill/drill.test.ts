@@ -189,7 +189,7 @@ test.serial('a drill sends a rush after a quiet hour', async (t) => {
 })
 
 test.serial('a drill limits a batch, and counts its failures but not its waits', async (t) => {
-  const request = (node, index) => sleep(node, 5_000).then(() => index !== 3 || fail())
+  const request = (node, index) => sleep(node, 4_900).then(() => index !== 3 || fail())
   const report = await drill('batch', cluster({ batch: { size: 12, inFlight: 4, request } }))
   t.like(report, { failures: { RangeError: 1 }, longestWaitMs: 700, normalAfterMs: 15_000, overBudget: { failed: 1 } })
 })
