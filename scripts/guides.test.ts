@@ -21,7 +21,7 @@ const run = promisify(execFile)
 
 const pages = new Map(TEACHING_PAGES.map((page) => [page, codeOf(page)]))
 const tutorial = pages.get('docs/tutorial.md')!
-const AVA_GUIDES = ['docs/guides/ava.md', 'docs/guides/custom-transport.md']
+const AVA_GUIDES = ['docs/guides/ava.md', 'docs/guides/custom-transport.md', 'docs/guides/drills.md']
 const CONTRACT_GUIDES = ['docs/guides/custom-strategy.md', 'docs/guides/eviction.md']
 const BROWSER_GUIDE = 'docs/guides/react.md'
 const POSTGRES_GUIDE = 'docs/guides/transactions.md'

@@ -20,7 +20,7 @@ interface App {
 
 /** A workflow and a queue whose work waits 45 s for another service, beside an entity type that takes the CPU time. */
 export function work(event: DrillEvent): DrillOptions<App> {
-  // Of this many requests, one starts a run and one adds a job.
+  // In each cycle of requests, one starts a run and one adds a job.
   const cycle = event === 'overload' ? 200 : 20
   const done = new Set<string>()
   return {

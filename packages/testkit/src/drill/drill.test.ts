@@ -1,3 +1,4 @@
+// [slow]
 import { actor, InvalidOptionError, protocol, UnknownOptionError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import test from 'ava'
@@ -192,6 +193,7 @@ test.serial('a drill limits a batch, and counts its failures but not its waits',
   const request = (node, index) => sleep(node, 4_900).then(() => index !== 3 || fail())
   const report = await drill('batch', cluster({ batch: { size: 12, inFlight: 4, request } }))
   t.like(report, { failures: { RangeError: 1 }, longestWaitMs: 700, normalAfterMs: 15_000, overBudget: { failed: 1 } })
+  t.deepEqual(report.errors, { RangeError: 'broken' })
 })
 
 test.serial('a drill counts the bytes of a copy, which takes as long as its link needs', async (t) => {
@@ -222,6 +224,11 @@ test.serial('a drill rejects a cluster that does not work before the event', asy
       'not-ready',
       /n1 is not ready \(member: .*"joining"/,
     ],
+    [
+      { start: (node) => node.createSystem({ membership: true }), request: async () => {} },
+      'not-ready',
+      /separate clusters/,
+    ],
     [{ start: fail }, 'not-ready', /n1 fails to start \(broken\)/],
     [{ start: () => {} }, 'not-ready', /n1 has no system/],
     [{ start: () => new Promise(() => {}) }, 'not-ready', /n1 has not finished its start/],
@@ -241,4 +248,6 @@ test.serial('a drill rejects an unknown event or option, and an event without it
   await t.throwsAsync(drill('crash', cluster({ node: 2 })), { instanceOf: UnknownOptionError })
   await t.throwsAsync(drill('rush', cluster()), { message: /capacity.*the event "rush"/ })
   await t.throwsAsync(drill('crash', cluster({ victim: () => 'a' })), { message: /victim.*n1/ })
+  await t.throwsAsync(drill('overload', cluster({ capacity: 2 })), { message: /capacity.*at least the 4 requests/ })
+  await t.throwsAsync(drill('crash', cluster({ nodes: 1, mayFail: async () => true })), { message: /mayFail/ })
 })

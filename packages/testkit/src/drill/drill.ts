@@ -74,6 +74,7 @@ export async function drill<App>(event: DrillEvent, options: DrillOptions<App>):
     requests: requests.length,
     failed: failed.length,
     failures: countByReason(failed),
+    errors: Object.fromEntries(failed.map(({ failure, error }) => [failure, error])),
     longestWaitMs: Math.round(longestWaitMs(interactive)),
     lost: audited.lost,
     repeatedSteps,
@@ -105,8 +106,17 @@ async function deploy<App>(platform: Platform<App>, options: DrillOptions<App>):
 
 function requireReady<App>(platform: Platform<App>, when: string): void {
   if (platform.areAllReady) return
-  const message = `the cluster is not ready ${when}: ${platform.whyNotReady()}; check "start", its seeds and its minMembers`
+  const message = `the cluster is not ready ${when}: ${platform.whyNotReady()}; check "start" and "isReady"`
   throw new DrillError('not-ready', message, platform.startError)
+}
+
+/** Separate clusters would pass any event that one of them survives. */
+function requireOneCluster<App>({ ready }: Platform<App>): void {
+  if (ready.filter(({ node }) => node.system.members.length === 1).length < 2) return
+  throw new DrillError(
+    'not-ready',
+    'the nodes have formed separate clusters; pass "seeds: node.others" to createSystem',
+  )
 }
 
 /** Runs the usual load until one round is answered quickly, or the warm-up is over. */
@@ -130,6 +140,7 @@ async function measureBaseline<App>(platform: Platform<App>, traffic: Traffic<Ap
       throw new DrillError('not-serving', `${what}; fix "request", or lower "perSecond"`, traffic.lastError)
     }
     requireReady(platform, 'under its usual load')
+    requireOneCluster(platform)
     const bytesOf = (name: string): number => sentBytes.get(name) ?? 0
     return {
       normalWaitMs: Math.max(NORMAL_WAIT_MS, 2 * waitMs),

@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core'
+import { InvalidOptionError, is, requireOptions } from '@troupe/core'
 import type { DrillEvent, DrillOptions } from './drill-options.ts'
 import { type Platform, RESTART_MS } from './platform.ts'
 import type { Traffic } from './traffic.ts'
@@ -9,6 +9,8 @@ const FAULT_MS = 30_000
 const PEAK_MS = 60_000
 /** The share of the capacity that the manual plans for a peak. */
 const RUSH_SHARE = 0.6
+/** A cluster that answers this multiple of its stated capacity was hardly overloaded. */
+const MAX_CAPACITY_SHARE = 1.5
 const QUIET_MS = 3_600_000
 const QUIET_PER_SECOND = 1 / 60
 /** The time for which a cluster keeps its added nodes. */
@@ -113,6 +115,10 @@ export const SCRIPTS: Readonly<Record<DrillEvent, <App>(context: DrillContext<Ap
       ({ failure, endedMs }) => failure === null && endedMs > world.nowMs - measuredMs && endedMs <= world.nowMs,
     )
     const perSecond = (1_000 * answers.length) / measuredMs
+    if (perSecond > MAX_CAPACITY_SHARE * capacity) {
+      const expected = `at least the ${Math.floor(perSecond)} requests per second that the cluster has answered`
+      throw new InvalidOptionError('drill', 'capacity', expected, capacity)
+    }
     return { kind: 'overload', capacityShare: Math.floor((100 * perSecond) / capacity) / 100 }
   },
 

@@ -64,15 +64,19 @@ export class Instance<App> {
   call<T>(work: (app: App) => T | Promise<T>, timeoutMs: number): Promise<T> {
     const { scheduler } = this.node.runtime
     const turn = (): Promise<void> => new Promise((resolve) => scheduler.after(0, resolve))
+    const run = async (): Promise<T> => {
+      await turn()
+      try {
+        return await work(this.app)
+      } finally {
+        await turn()
+      }
+    }
     let abort: (error: Error) => void
     const answer = new Promise<T>((resolve, reject) => {
       abort = reject
       this.#calls.add(abort)
-      turn()
-        .then(() => work(this.app))
-        // biome-ignore lint/nursery/noMisusedPromises: `finally` awaits the promise of its callback.
-        .finally(turn)
-        .then(resolve, reject)
+      run().then(resolve, reject)
     })
     this.#world.at(this.#world.nowMs + timeoutMs, () => {
       if (this.#calls.has(abort)) abort(platformError('no-answer', `no answer within ${timeoutMs} ms of virtual time`))

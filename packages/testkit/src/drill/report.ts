@@ -1,3 +1,4 @@
+import { is, requireOptions } from '@troupe/core'
 import type { DrillOptions } from './drill-options.ts'
 import type { EventResult } from './events.ts'
 import type { Request } from './traffic.ts'
@@ -13,6 +14,8 @@ export interface DrillReport {
   readonly failed: number
   /** The failed requests, by the `reason` of an `AskError` or the name of another error. */
   readonly failures: Readonly<Record<string, number>>
+  /** The message of the last error for each of those reasons. */
+  readonly errors: Readonly<Record<string, string>>
   /** The longest time to an answer or a failure, without the requests of a batch. */
   readonly longestWaitMs: number
   /** The result of `countLost`; null without that option, or if it has failed. */
@@ -60,7 +63,9 @@ export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['m
   const { result, startMs, lost, unreadable, needlessSteps, recoveryMs, problems } = evidence
   const isExcused = ({ index, node, sentMs }: Request): boolean => {
     if (result.kind !== 'fault') return result.kind === 'overload'
-    return node === result.downNode || mayFail?.({ index, part: result.part, afterMs: sentMs - startMs }) === true
+    const needsPart = mayFail?.({ index, part: result.part, afterMs: sentMs - startMs }) ?? false
+    requireOptions('drill', { 'mayFail()': needsPart }, { 'mayFail()': is.boolean })
+    return needsPart || node === result.downNode
   }
   const failed = evidence.failed.filter((request) => !isExcused(request)).length
   const isLate = result.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)

@@ -1,3 +1,4 @@
+import { toError } from '@troupe/core/internal'
 import { causeOf } from '../simulation/open-loop.ts'
 import type { DrillOptions } from './drill-options.ts'
 import { type Instance, platformError } from './instance.ts'
@@ -17,6 +18,8 @@ export interface Request {
   endedMs: number
   /** The reason for which it has failed, or null. */
   failure: string | null
+  /** The message of that error. */
+  error?: string
 }
 
 /** The users of a cluster, and their load balancer. It sends each request to the next ready node, and repeats none. */
@@ -100,6 +103,7 @@ export class Traffic<App> {
       await instance.call((app) => source.request(app, request.index), timeoutMs)
     } catch (error) {
       request.failure = causeOf(error)
+      request.error = toError(error).message
       this.lastError = error
     }
     request.endedMs = world.nowMs
