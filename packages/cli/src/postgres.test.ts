@@ -64,7 +64,7 @@ test('schema prints the DDL with the chosen parts', async (t) => {
 })
 
 const ON_POSTGRES =
-  'the project of create --engine postgres passes its tests, runs on PostgreSQL, and doctor checks that'
+  'the project of create --engine postgres passes its tests, runs on PostgreSQL, and doctor checks that [release]'
 if (noPostgres !== null) test.skip(`${ON_POSTGRES} [${noPostgres}]`, () => {})
 else
   slowTest(ON_POSTGRES, async (t) => {

@@ -177,50 +177,56 @@ slowTest('a read during an overwrite returns the old or the new content, never a
   t.true((await read(client, 'overwritten')).equals(versions[3]!))
 })
 
-slowTest('a write to fewer than three nodes is 503 with Retry-After, and succeeds when they are back', async (t) => {
-  const { cluster, client, view } = await testCluster(t)
-  await client.put('before', [Buffer.from('kept')], null)
-  for (const node of ['s1', 's2', 's3']) await cluster.kill(node)
-  await until('the dead are known', () => view.nodes.length === 2)
+slowTest(
+  'a write to fewer than three nodes is 503 with Retry-After, and succeeds when they are back [release]',
+  async (t) => {
+    const { cluster, client, view } = await testCluster(t)
+    await client.put('before', [Buffer.from('kept')], null)
+    for (const node of ['s1', 's2', 's3']) await cluster.kill(node)
+    await until('the dead are known', () => view.nodes.length === 2)
 
-  const refused = await fetch(`${cluster.url}/new`, { method: 'PUT', body: 'x' })
-  const unread = await fetch(`${cluster.url}/before`)
+    const refused = await fetch(`${cluster.url}/new`, { method: 'PUT', body: 'x' })
+    const unread = await fetch(`${cluster.url}/before`)
 
-  t.is(refused.status, 503)
-  t.is(refused.headers.get('retry-after'), '2')
-  t.like(await refused.json(), { error: { code: 'UNAVAILABLE' } })
-  t.is(unread.status, 503)
-  for (const node of ['s1', 's2', 's3']) await cluster.restart(node)
-  await until('all are back', () => view.nodes.length === 5)
-  t.is((await read(client, 'before')).toString(), 'kept')
-  await client.put('new', [Buffer.from('x')], null)
-})
+    t.is(refused.status, 503)
+    t.is(refused.headers.get('retry-after'), '2')
+    t.like(await refused.json(), { error: { code: 'UNAVAILABLE' } })
+    t.is(unread.status, 503)
+    for (const node of ['s1', 's2', 's3']) await cluster.restart(node)
+    await until('all are back', () => view.nodes.length === 5)
+    t.is((await read(client, 'before')).toString(), 'kept')
+    await client.put('new', [Buffer.from('x')], null)
+  },
+)
 
 const CONTENT = randomBytes(6 * BLOCK_BYTES)
 
-slowTest('the blocks of a dead node are copied again, and the extra copies are deleted when it returns', async (t) => {
-  const { cluster, client, view } = await testCluster(t)
-  await client.put('file', [CONTENT], null)
-  const before = await view.count()
-  const [block] = await view.blocksOf('file')
-  const owner = LivingStores.of(cluster.observer).order(block!)[0]!
+slowTest(
+  'the blocks of a dead node are copied again, and the extra copies are deleted when it returns [release]',
+  async (t) => {
+    const { cluster, client, view } = await testCluster(t)
+    await client.put('file', [CONTENT], null)
+    const before = await view.count()
+    const [block] = await view.blocksOf('file')
+    const owner = LivingStores.of(cluster.observer).order(block!)[0]!
 
-  await cluster.kill(owner)
-  await until('three copies among the living', async () => {
-    if (view.nodes.length !== 4) return false
-    return (await view.count({ expected: new Set(await view.blocksOf('file')) })).under.size === 0
-  })
-  await until('a healer reports a copy', async () => (await view.healed()) > 0)
-  await cluster.restart(owner)
-  await until('the copies too many are gone', async () => {
-    if (view.nodes.length !== 5) return false
-    const { copies, under } = await view.count()
-    return under.size === 0 && copies === before.copies
-  })
+    await cluster.kill(owner)
+    await until('three copies among the living', async () => {
+      if (view.nodes.length !== 4) return false
+      return (await view.count({ expected: new Set(await view.blocksOf('file')) })).under.size === 0
+    })
+    await until('a healer reports a copy', async () => (await view.healed()) > 0)
+    await cluster.restart(owner)
+    await until('the copies too many are gone', async () => {
+      if (view.nodes.length !== 5) return false
+      const { copies, under } = await view.count()
+      return under.size === 0 && copies === before.copies
+    })
 
-  t.like(before, { blocks: 6, copies: 18, under: new Set() })
-  t.true((await read(client, 'file')).equals(CONTENT))
-})
+    t.like(before, { blocks: 6, copies: 18, under: new Set() })
+    t.true((await read(client, 'file')).equals(CONTENT))
+  },
+)
 
 slowTest('no file is lost when two nodes die one after the other', async (t) => {
   const { cluster, client, view } = await testCluster(t)

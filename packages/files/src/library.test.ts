@@ -141,7 +141,7 @@ async function simulated(names, { seed = 1, hasEngine = false } = {}) {
 
 const contentOf = (number) => Buffer.alloc(number % 2 === 0 ? 100 : MAX_INLINE_BYTES + 1, `${number} `)
 
-test.serial('each zone holds one replica of each block, and deleted files free theirs', async (t) => {
+test.serial('each zone holds one replica of each block, and deleted files free theirs [release]', async (t) => {
   const { world, on } = await simulated(['a1', 'a2', 'a3', 'b', 'c'])
   const blocks = async () => (await world.during(on('b').status())).nodes.map(({ blocks }) => blocks)
   for (let i = 0; i < 40; i++) await world.during(on('b').write(`d/${i}`, contentOf(i)))

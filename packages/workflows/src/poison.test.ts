@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 // The rules of docs/poison.md, on virtual time.
 
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 import { actor, keepMajority, protocol, staticSeeds } from '@troupe/core'
 import { consumer, producer, singleton, topic, topics } from '@troupe/core/cluster'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 // Tests of `httpHandler` and `httpClient` over sockets: in `startServer`, Express and Hono, and in three processes.
 import { execFile, fork, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

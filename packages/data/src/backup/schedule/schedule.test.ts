@@ -1,3 +1,4 @@
+// [release]
 import { actor, createSystem, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'

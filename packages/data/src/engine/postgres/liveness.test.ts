@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [release] [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
 import { noPgBouncer, noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'

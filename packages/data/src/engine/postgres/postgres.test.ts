@@ -895,7 +895,7 @@ unless(noPgBouncer ?? notSlow, test.serial)(
   },
 )
 
-slowTest('rows, running jobs, alarms with ids and indexes move to the embedded store and back', async (t) => {
+slowTest('rows, running jobs, alarms with ids and indexes move to the embedded store and back [release]', async (t) => {
   const open = async (isEmbedded, finishes) => {
     const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
     t.teardown(() => system.stop())

@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 // The laws of messages: E3 to E7 of docs/entities.md, and updates of the program.
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
