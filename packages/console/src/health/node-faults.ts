@@ -101,7 +101,9 @@ function overloads({ nodes }: Survey): readonly Fault[] {
       kind: 'overloaded',
       subject,
       cause: `${subject} is overloaded on ${names.join(', ')}, with ${counted(count, 'ask')} refused or expired in ${seconds} s`,
-      remedy: 'if one key or actor gets most asks, spread them; otherwise add nodes, or shorten the handlers',
+      remedy: own.some(({ isInHandlers }) => isInHandlers)
+        ? `most expire inside handlers; if those share a database or an actor, set or lower the option "maxInFlight" of ${subject}`
+        : 'if one key or actor gets most asks, spread them; otherwise add nodes, or shorten the handlers',
     }
   })
 }

@@ -69,6 +69,13 @@ export interface ActorOptions<P> {
    * The limit does not apply to a handler that is processing a `tell`, or whose caller is still waiting.
    */
   readonly overdueHandlerMs?: number
+  /**
+   * The maximum number of pending handlers of all these actors on one node, such as the size of their database's pool. Further
+   * messages wait in their mailboxes, in the order of their arrival. Default: no limit.
+   *
+   * A handler that waits for an ask lends its slot to the asks of such handlers, so these actors may ask each other.
+   */
+  readonly maxInFlight?: number
   /** Supervises actors that are spawned without `supervise`. Default: the option `supervise` of `createSystem`. */
   readonly supervise?: Supervision
 }
@@ -78,6 +85,7 @@ export interface AnyActorOptions {
   readonly interleave: ReadonlySet<string> | null
   readonly stashCapacity: number
   readonly overdueHandlerMs?: number | undefined
+  readonly maxInFlight?: number | undefined
   readonly supervise?: Supervision | undefined
 }
 
@@ -101,6 +109,7 @@ const CHECKS = {
       : 'a list of messages',
   stashCapacity: is.integer(1),
   overdueHandlerMs: is.number(0, Infinity),
+  maxInFlight: is.integer(1),
   supervise: isSupervision,
 } as const
 
@@ -108,9 +117,9 @@ const CHECKS = {
 export function checkActorOptions(options: ActorOptions<Record<string, unknown>> | undefined): AnyActorOptions {
   if (options === undefined) return DEFAULT_ACTOR_OPTIONS
   checkOptions('actor', options, CHECKS)
-  const { interleave = [], stashCapacity = DEFAULT_STASH_CAPACITY, overdueHandlerMs, supervise } = options
+  const { interleave = [], stashCapacity = DEFAULT_STASH_CAPACITY, overdueHandlerMs, maxInFlight, supervise } = options
   const names = interleave.length === 0 ? null : new Set(interleave)
-  return { interleave: names, stashCapacity, overdueHandlerMs, supervise }
+  return { interleave: names, stashCapacity, overdueHandlerMs, maxInFlight, supervise }
 }
 
 /** The default `overdueHandlerMs` of services that the library runs for users. */

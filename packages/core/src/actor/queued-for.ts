@@ -1,3 +1,4 @@
+import { askIn, originOf } from './ask/origin.ts'
 import type { Overload } from './ask/overload.ts'
 import { Cell } from './cell/cell.ts'
 import { isAnyRestarting } from './cell/life.ts'
@@ -34,7 +35,16 @@ export function isRestarting(ref: AnyRef, service: string): boolean {
 }
 
 /** The admission control of the node of a running local actor, and the actor's kind. @internal for the routers of `@troupe/strategies` */
-export function overloadOf(self: AnyRef): { readonly overload: Overload; readonly kind: string } {
-  const { host, actor } = (self as LocalRef<never>).target as Cell
-  return { overload: host.overload, kind: actor.id }
+export function overloadOf(self: AnyRef): {
+  readonly overload: Overload
+  readonly kind: string
+  /** The round trip to the caller of the current message. */
+  roundTripMs(): number
+} {
+  const cell = (self as LocalRef<never>).target as Cell
+  const roundTripMs = (): number => {
+    const origin = originOf(cell.current ?? '')
+    return origin === null ? 0 : (askIn(origin).roundTripMs ?? 0)
+  }
+  return { overload: cell.host.overload, kind: cell.actor.id, roundTripMs }
 }

@@ -3,6 +3,7 @@ import { delayOf, periodOf } from '../options.ts'
 import { Deadline } from '../runtime/timer-queue.ts'
 import type { Origin } from './ask/origin.ts'
 import type { Cell } from './cell/cell.ts'
+import { enqueueOwn } from './cell/offers.ts'
 import type { DeadLetterReason } from './dead-letter.ts'
 import { checkName, type Message } from './protocol.ts'
 
@@ -101,7 +102,7 @@ export class ActorTimer extends Deadline implements Origin {
     // Ticks do not pile up behind a slow actor.
     if (!this.#queued) {
       this.#queued = true
-      this.#cell.enqueueOwn(this, this.#payload)
+      enqueueOwn(this.#cell, this, this.#payload)
     }
     if (this.#periodMs > 0 && this.#live) this.#cell.host.timers.add(this, this.#periodMs)
   }

@@ -1,7 +1,9 @@
-import { CROWD, type Lane, Lanes } from './lanes.ts'
+import { CROWD, type Entry, type Lane } from './lane.ts'
+import { Lanes } from './lanes.ts'
 import type { Random } from './random.ts'
 import { Ring } from './ring.ts'
 import type { Clock, Scheduler } from './runtime.ts'
+import { currentScope, runInScope } from './scope.ts'
 import type { TimerQueue } from './timer-queue.ts'
 
 /** An actor handles at most so many messages before every other ready actor has had a turn. */
@@ -127,6 +129,8 @@ export class Dispatcher {
   running: Runnable | null = null
   head: unknown = undefined
   payload: unknown = undefined
+  /** The latest promise that a handler has returned in this drain. */
+  promise: Promise<unknown> | null = null
 
   constructor(clock: Clock, scheduler: Scheduler, timers: TimerQueue, options: DispatcherOptions) {
     this.#clock = clock
@@ -134,7 +138,8 @@ export class Dispatcher {
     this.#timers = timers
     this.#options = options
     this.lanes = new Lanes(clock, scheduler, {
-      serve: (lane) => this.#tryServe(lane),
+      serve: (lane) =>
+        currentScope() === undefined ? this.#tryServe(lane) : runInScope(undefined, () => this.#tryServe(lane)),
       lookSoon: () => this.lookSoon(),
       switched: (hasLanes) => {
         this.hasLanes = hasLanes
@@ -170,9 +175,8 @@ export class Dispatcher {
   /** Posts the turn of a cell that keeps its `queued` messages itself, and has none in the ring. */
   postVisit(cell: Runnable, visit: unknown, queued: number): void {
     const lane = this.hasLanes === true ? this.lanes.of(cell.kind) : undefined
-    // The current message is not counted yet.
-    if (lane?.mayRepeat(cell, this.handled + 1 + queued, this.lastLookMs) !== true) this.post(cell, visit, undefined)
-    else for (const item of [undefined, visit, cell]) lane.entries.unshift(item)
+    if (lane?.mayRevisit(cell, queued) === true) lane.revisits.push({ actor: cell, head: visit, payload: queued })
+    else this.post(cell, visit, undefined)
   }
 
   /** Posts a step of the cell's lifecycle. It runs as soon as the present message has been handled. */
@@ -227,6 +231,13 @@ export class Dispatcher {
     return this.#signalled === 0 && this.head !== undefined
   }
 
+  /** Runs a turn. @returns the promise that its handler has returned, if any */
+  promiseOfTurn(turn: () => void): Promise<unknown> | null {
+    this.promise = null
+    turn()
+    return this.promise
+  }
+
   // For cells that handle several messages in one turn
 
   /** @returns how many messages the cell may handle */
@@ -258,6 +269,7 @@ export class Dispatcher {
 
   /** Throws what a bug of the runtime throws, and continues with the next entry. */
   #tryWork(): void {
+    if (currentScope() !== undefined) return void runInScope(undefined, this.#drain)
     let done = false
     try {
       if (this.#around === null) this.#work()
@@ -368,6 +380,7 @@ export class Dispatcher {
     this.running = null
     this.head = undefined
     this.payload = undefined
+    this.promise = null
     if (this.#length === 0 && this.#mask >= KEPT_CAPACITY) {
       this.#slots = new Array<unknown>(FIRST_CAPACITY * STRIDE).fill(undefined)
       this.#mask = FIRST_CAPACITY - 1
@@ -392,17 +405,15 @@ export class Dispatcher {
     const lane = this.lanes.of((this.#slots[this.#head * STRIDE] as Runnable).kind)
     if (lane === undefined) return false
     this.#moveFirst(lane.entries)
-    if (lane.expected > 0) lane.expected--
     this.putAside()
     return true
   }
 
-  #moveFirst(to: Ring<unknown>): void {
+  #moveFirst(to: Ring<Entry>): void {
+    const slots = this.#slots
     const at = this.#head * STRIDE
-    for (let i = at; i < at + STRIDE; i++) {
-      to.push(this.#slots[i])
-      this.#slots[i] = undefined
-    }
+    to.push({ actor: slots[at] as Runnable, head: slots[at + 1], payload: slots[at + 2] })
+    for (let i = at; i < at + STRIDE; i++) slots[i] = undefined
     this.#head = (this.#head + 1) & this.#mask
     this.#length--
   }
@@ -423,37 +434,40 @@ export class Dispatcher {
     this.beginSlice()
     const { handled } = this
     lane.throttle.beginTurn(this.lastLookMs)
-    do {
-      if (this.#signalled > 0) this.#obey()
-      else if (lane.size > 0) this.#nextOf(lane)
-      else if (lane.tasks.size > 0) {
-        this.running = null
-        this.beginStep()
-        this.lanes.runTask(lane.kind, lane.tasks.shift()!)
-      } else break
-      this.sinceLook++
-    } while (!this.#over && !this.sliceOver() && lane.throttle.mayStart(this.lastLookMs))
+    while (this.#serveNext(lane) && lane.throttle.mayStart(this.lastLookMs));
     if (!lane.served(this.lastLookMs, this.lastLookMs - this.#sliceStartMs, this.handled - handled)) this.#close(lane)
   }
 
-  #nextOf(lane: Lane): void {
-    const { entries, admission, size } = lane
-    if (lane.isSkipping) admission.skipped()
-    lane.isSkipping = false
-    admission.serving(this.lastLookMs, size)
-    admission.took(1)
-    const cell = lane.takeActor(this.handled) as Runnable
-    this.running = cell
-    cell.receive(entries.shift(), entries.shift())
+  /** @returns false if the lane is empty, or its slice is over */
+  #serveNext(lane: Lane): boolean {
+    const { lastLookMs, handled } = this
+    let cell: Runnable | null = null
+    if (this.#signalled > 0) this.#obey()
+    else if (lane.size > 0) {
+      const { actor, head, payload } = lane.take()
+      cell = actor as Runnable
+      this.running = cell
+      cell.receive(head, payload)
+    } else if (lane.tasks.size > 0) {
+      this.running = null
+      this.beginStep()
+      this.lanes.runTask(lane.kind, lane.tasks.shift()!)
+    } else return false
+    this.sinceLook++
+    const isOver = this.#over || this.sliceOver()
+    if (cell !== null) lane.handled(cell, this.lastLookMs - lastLookMs, this.handled - handled)
+    return !isOver
   }
 
   /** The entries of the lane are older than those of the ring, and return to its front. */
   #close(lane: Lane): void {
-    const { entries } = lane
     this.lanes.close(lane)
-    if (entries.size === 0) return
-    while (this.#length > 0) this.#moveFirst(entries)
-    while (entries.size > 0) this.post(entries.shift() as Runnable, entries.shift(), entries.shift())
+    if (lane.size === 0) return
+    while (this.#length > 0) this.#moveFirst(lane.entries)
+    while (lane.size > 0) {
+      const { actor, head, payload } = lane.revisits.shift() ?? lane.entries.shift()!
+      this.post(actor as Runnable, head, payload)
+    }
   }
 
   // The pace of messages, and the turns of timers and sockets

@@ -1,103 +1,13 @@
-import { Admission } from './admission.ts'
-import { Ring } from './ring.ts'
+import { COSTLY_MS, Lane, type Task } from './lane.ts'
 import type { Clock, Scheduler } from './runtime.ts'
-import { Continuations, FIRST_QUOTA, Throttle } from './throttle.ts'
+import { Continuations, FIRST_QUOTA } from './throttle.ts'
 
-/** A message or a task is costly if it holds the thread for this time, in ms. */
-const COSTLY_MS = 0.25
 /** A kind gets a lane when its costly work has taken this long while other work was ready. One outlier counts for at most half. */
 const BUSY_MS = 20
-/** A shorter turn of a lane, in ms, holds up nothing. */
-const LIGHT_TURN_MS = 2
-/** A lane is closed after this many light turns in a row. */
-const LIGHT_TURNS = 3
-/** A ring of this length holds up every reply and commit, even without a costly message. */
-export const CROWD = 512
-/** The messages of a crowd are too fast to hold up anything below this time each, in ms. */
-const CROWD_MESSAGE_MS = 1 / 64
-/** In a lane of this length, an actor may handle up to `MAX_IN_A_ROW` costly messages in a row, if that empties its mailbox. */
-const LONG_LANE = 16
-const MAX_IN_A_ROW = 3
 /** So many tasks of a kind may start in one slice, outside of a lane, once their promise reactions have proved cheap. */
 const MAX_BURST = 64
 /** Promise reactions are timed through chains of this length. */
 const REACTION_DEPTH = 16
-
-/** It must neither throw nor reject. It returns undefined if it has started nothing. */
-export type Task = () => Promise<unknown> | undefined
-
-/** The ready work of one busy kind: either entries of the dispatcher's ring, or tasks. */
-export class Lane {
-  readonly kind: string
-  /** Three items for each entry, as in the ring. */
-  readonly entries: Ring<unknown> = new Ring()
-  readonly tasks: Ring<Task> = new Ring()
-  /** Asks wait here for the thread, although the mailboxes of their actors may be empty. */
-  readonly admission: Admission = new Admission()
-  readonly throttle: Throttle = new Throttle()
-  /** The asks that were admitted since its last turn, and whose entries are still in the ring. */
-  expected = 0
-  /** Whether the current entry has found only asks that were late. */
-  isSkipping = false
-  /** After a turn, other work may have the thread for as long. One slice for each long handler would starve it. */
-  yieldsUntilMs: number = Number.NEGATIVE_INFINITY
-  #lightTurns = 0
-  /** The actor of the latest entry, and the node's count of messages before its turns in a row. */
-  #latest: unknown = null
-  #handledBefore = 0
-
-  constructor(kind: string) {
-    this.kind = kind
-  }
-
-  /** The number of entries. */
-  get size(): number {
-    return this.entries.size / 3
-  }
-
-  /** Takes the first item of the next entry. @param handled the node's count of messages */
-  takeActor(handled: number): unknown {
-    const actor = this.entries.shift()
-    if (actor !== this.#latest) this.#handledBefore = handled
-    this.#latest = actor
-    return actor
-  }
-
-  /**
-   * Whether an actor gets the next turn too. Otherwise the second of two asks to it would pass through the lane twice, and miss a
-   * deadline that the whole backlog fits in. In an overload, admitted asks rely on their places.
-   *
-   * @param handled the node's count of messages once the actor's mailbox is empty
-   */
-  mayRepeat(actor: unknown, handled: number, nowMs: number): boolean {
-    if (actor !== this.#latest || this.size < LONG_LANE) return false
-    return handled - this.#handledBefore <= MAX_IN_A_ROW && !this.admission.isOverloaded(nowMs)
-  }
-
-  /** An empty lane gets its turns only to be closed. */
-  isDue(nowMs: number): boolean {
-    return this.size + this.tasks.size > 0 ? this.throttle.isDue(nowMs) : !this.throttle.isHolding(nowMs)
-  }
-
-  /** Records a turn. @returns whether the kind still needs its lane */
-  served(nowMs: number, tookMs: number, messages: number): boolean {
-    this.expected = 0
-    this.yieldsUntilMs = nowMs + tookMs
-    const isLight = tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
-    this.#lightTurns = isLight ? this.#lightTurns + 1 : 0
-    if (this.#lightTurns < LIGHT_TURNS || this.throttle.isHolding(nowMs) || this.tasks.size > 0) return true
-    if (this.size >= CROWD / 4 && tookMs > CROWD_MESSAGE_MS * messages) return true
-    // Refusals are light too.
-    return this.size > 0 && this.admission.isOverloaded(nowMs)
-  }
-
-  /** Records the time of the promise reactions after a turn. */
-  reacted(tookMs: number): void {
-    // The turn has ended that much later, and has taken that much longer.
-    this.yieldsUntilMs += 2 * tookMs
-    if (this.throttle.reacted(tookMs)) this.#lightTurns = 0
-  }
-}
 
 /** The tasks of one kind that have started in a slice, outside of a lane. */
 interface Burst {
@@ -239,7 +149,7 @@ export class Lanes {
 
   /** A handler has returned a promise. */
   awaited(actor: { readonly kind: string | null }): void {
-    if (this.#serving !== null) this.#serving.throttle.started()
+    if (this.#serving !== null) this.#serving.awaited(actor)
     else if (++this.#awaited === FIRST_QUOTA && actor.kind !== null) void this.#probe(actor.kind)
   }
 
@@ -255,8 +165,8 @@ export class Lanes {
     const tookMs = this.#continuations.ended(kind)
     this.timesContinuations = this.#continuations.areTimed
     const costMs = this.#continuations.stallOf(kind)
-    if (costMs === null) this.#open.get(kind)?.throttle.continued(tookMs)
-    else this.#opened(kind).throttle.stalled(this.#clock.now(), costMs)
+    this.#open.get(kind)?.throttle.continued(tookMs)
+    if (costMs !== null) this.#opened(kind).throttle.stalled(this.#clock.now(), costMs)
     // Only a slice marks the next iteration.
     if (this.#continuations.hasCostly) this.#host.lookSoon()
   }
@@ -271,7 +181,7 @@ export class Lanes {
   // Turns
 
   #opened(kind: string): Lane {
-    const lane = this.#open.get(kind) ?? new Lane(kind)
+    const lane = this.#open.get(kind) ?? new Lane(kind, this.#clock)
     this.#open.set(kind, lane)
     this.#charges.delete(kind)
     if (!this.#isTurning) this.#schedule()
@@ -298,7 +208,7 @@ export class Lanes {
     this.#open.set(lane.kind, lane)
     this.#serving = lane
     try {
-      this.#host.serve(lane)
+      this.#continuations.exclude(() => this.#host.serve(lane))
     } finally {
       this.#serving = null
       if (lane.throttle.hasStarted) void this.#reactionsMs().then((tookMs) => lane.reacted(tookMs))

@@ -19,7 +19,8 @@ const BATCH_MS = 200
 const LONG_ITERATION_MS = 25
 /** Starts are a little closer than their cost, so that the thread stays busy. */
 const SPACING = 0.9
-const HOLD_MS = 250
+/** The cost of spaced work is measured again after this time, so an idle node delays no start for longer. */
+const WINDOW_MS = 250
 
 /** Limits the asynchronous handlers or tasks that one lane starts. */
 export class Throttle {
@@ -29,8 +30,8 @@ export class Throttle {
   /** The time for which work holds the thread after a timer or I/O, and so the time between starts; 0 if that is little. */
   #costMs = 0
   #nextStartMs = 0
-  /** The time of the latest stall or start. */
-  #activeMs = 0
+  /** The starts since the cost was set, and the time of the continuations. */
+  #window = { sinceMs: 0, starts: 0, busyMs: 0 }
 
   get isSpacing(): boolean {
     return this.#costMs > 0
@@ -40,12 +41,11 @@ export class Throttle {
     return this.#started > 0
   }
 
-  /** Whether the lane must stay open. After a stall, its next work may still be in a socket. */
-  isHolding(nowMs: number): boolean {
-    return this.isSpacing && nowMs < this.#activeMs + HOLD_MS
-  }
-
   isDue(nowMs: number): boolean {
+    const { sinceMs, starts, busyMs } = this.#window
+    // The time of continuations may include other work, so it can only lower the cost.
+    if (this.isSpacing && nowMs - sinceMs >= WINDOW_MS)
+      this.#setCost(nowMs, Math.min(this.#costMs, busyMs / Math.max(1, starts)))
     return !this.isSpacing || nowMs >= this.#nextStartMs
   }
 
@@ -62,7 +62,7 @@ export class Throttle {
   started(): void {
     this.#started++
     this.#nextStartMs += SPACING * this.#costMs
-    this.#activeMs = this.#nextStartMs
+    this.#window.starts++
   }
 
   /** Records the time of the promise reactions after a turn. @returns whether they were too long */
@@ -74,15 +74,17 @@ export class Throttle {
 
   /** Continuations of this cost have stalled the event loop. */
   stalled(nowMs: number, costMs: number): void {
-    this.#costMs = costMs
     this.#nextStartMs = nowMs
-    this.#activeMs = nowMs
+    this.#setCost(nowMs, costMs)
   }
 
-  /** Records one continuation. Its time may include other work, so it can only lower the cost. */
   continued(tookMs: number): void {
-    if (tookMs < this.#costMs) this.#costMs += (tookMs - this.#costMs) / 8
-    if (this.#costMs < COSTLY_MS / 2) this.#costMs = 0
+    this.#window.busyMs += tookMs
+  }
+
+  #setCost(nowMs: number, costMs: number): void {
+    this.#costMs = costMs < COSTLY_MS / 2 ? 0 : costMs
+    this.#window = { sinceMs: nowMs, starts: 0, busyMs: 0 }
   }
 }
 
@@ -124,6 +126,13 @@ export class Continuations {
     this.#lastBatchCostMs = costMs
     const isSteady = batch.count >= STALL_COUNT && Math.max(costMs, lastMs) < 2 * Math.min(costMs, lastMs)
     return isSteady && costMs >= COSTLY_MS ? { kind: batch.kind, costMs: Math.min(costMs, lastMs) } : null
+  }
+
+  /** Runs the turn of a lane, whose time must not count for the work that ends next. */
+  exclude(turn: () => void): void {
+    const sinceMs = this.#clock.busyMs?.() ?? 0
+    turn()
+    this.#busyMs += (this.#clock.busyMs?.() ?? 0) - sinceMs
   }
 
   /** Call it when asynchronous work has ended. @returns the busy time since the last call */

@@ -1,4 +1,5 @@
 import { type Cancellable, type Clock, runDue, type Scheduler } from './runtime.ts'
+import { currentScope, runInScope } from './scope.ts'
 
 /** Shorter delays, in ms, start at the next look at the clock, and not at the end of the slice. */
 const SHORT_MS = 50
@@ -189,6 +190,7 @@ export class TimerQueue {
   }
 
   #fire(): void {
+    if (currentScope() !== undefined) return void runInScope(undefined, () => this.#fire())
     const nowMs = this.#clock.now()
     const lateMs = nowMs - this.#armedFor
     this.#armed = null

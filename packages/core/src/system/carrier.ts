@@ -174,6 +174,8 @@ export interface SpawnedActor {
   isAsking(ref: AnyRef): boolean
   /** Its children, watches and timers; only periodic timers with `areLasting`. */
   resourcesOf(ref: AnyRef, areLasting?: boolean): readonly object[]
+  /** Tells `maxInFlight` of an ask that waits for the actor outside of its mailbox. */
+  expect(ref: AnyRef, ask: Origin): void
   /** The asks that its pending handler has made, and that are not over. */
   awaitedBy(ref: AnyRef): readonly { readonly target: string; readonly message: string }[]
 }
@@ -184,6 +186,7 @@ export const spawnedActor: SpawnedActor = {
   isOccupied: (ref) => isOccupied(cellOf(ref)),
   isTimer: (value) => value instanceof ActorTimer || value instanceof TimerKey,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,
+  expect: (ref, ask) => cellOf(ref).waiting?.slots?.expect(ask),
   resourcesOf(ref, areLasting = false) {
     const { incarnation, children } = cellOf(ref)
     const all = [...children, ...(incarnation?.senders ?? [])]

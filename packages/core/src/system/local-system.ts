@@ -12,6 +12,7 @@ import { GoneTarget, LocalRef } from '../actor/cell/local-ref.ts'
 import { StandIn } from '../actor/cell/stand-in.ts'
 import { StuckHandlers } from '../actor/cell/stuck-handlers.ts'
 import { type Tracer, Tracing } from '../actor/cell/tracing.ts'
+import { resume, suspend } from '../actor/cell/visits.ts'
 import { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { Actor, AnyActor, FindOptions } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
@@ -32,7 +33,7 @@ import { RequestAdmission, type RequestSettings } from '../remoting/clients/requ
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
-import type { Task } from '../runtime/lanes.ts'
+import type { Task } from '../runtime/lane.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
@@ -187,7 +188,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       onSlowTurn: (path, tookMs, exact) => this.report({ type: 'slow-turn', path, tookMs, exact }),
       strategy: this.runtime.dispatch,
     })
-    this.overload = new Overload(this.dispatcher, this.timers, (line) => this.log.warn(line))
+    this.overload = new Overload(this.dispatcher.lanes, clock, this.timers, (line) => this.log.warn(line))
     this.hooks = systemHooks(settings, this.dispatcher, clock, this.#reports, this.cbor)
     this.queuesOnly = this.hooks !== null || this.runtime.dispatch !== undefined
     const report = (event: CellEvent): void => this.report(event)
@@ -465,7 +466,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await ended(this.#root)
     this.registry.close(new SystemStoppedError(this.name, 'find an actor'))
     this.pendingHandlers.close()
-    this.overload.flush()
     this.unawaited.close(this.runtime.scheduler)
     this.timers.clear()
     this.#stopped = true
@@ -510,11 +510,13 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   suspend(ref: AnyRef): boolean {
-    return this.#living('system.suspend', ref)?.suspend() ?? false
+    const cell = this.#living('system.suspend', ref)
+    return cell !== null && suspend(cell)
   }
 
   resume(ref: AnyRef): boolean {
-    return this.#living('system.resume', ref)?.resume() ?? false
+    const cell = this.#living('system.resume', ref)
+    return cell !== null && resume(cell)
   }
 
   /**

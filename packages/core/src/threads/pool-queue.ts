@@ -1,6 +1,6 @@
 import { endedEarly } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
-import { refusableMs } from '../actor/cell/refusals.ts'
+import { refusableAsk } from '../actor/cell/refusals.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import type { SharedQueue } from '../actor/threading.ts'
 import { Admission } from '../runtime/admission.ts'
@@ -8,7 +8,7 @@ import { Ring } from '../runtime/ring.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import { isMarked } from './payloads.ts'
 import type { ProxyRef, RouterRef } from './proxy-ref.ts'
-import { isAsk, isWanted, reject, type SharedTask, type Task } from './task.ts'
+import { isAsk, isShared, isWanted, reject, type SharedTask, type Task } from './task.ts'
 import type { Thread, ThreadSettings } from './thread.ts'
 
 /** A task returns to the queue if its thread has not started it after this time. The queue checks at the same interval. */
@@ -28,7 +28,7 @@ export class PoolQueue implements SharedQueue {
   readonly #waiting = new Ring<SharedTask | Barrier>()
   /** Tasks that were taken back from a thread, the oldest last. They precede `#waiting`. */
   #returned: SharedTask[] = []
-  readonly #admission = new Admission()
+  readonly #admission: Admission
   #sequence = 0
   #nextCheck: Cancellable | null = null
   /** The value of `endedEarly` at the last search for ended asks; null if time has passed since. */
@@ -43,6 +43,7 @@ export class PoolQueue implements SharedQueue {
     this.#pool = pool
     this.#cell = pool.cell
     this.#settings = settings
+    this.#admission = new Admission(pool.cell.host.runtime.clock)
     pool.queue = this
     pool.cell.incarnation!.atEnd(() => this.#close())
   }
@@ -81,7 +82,7 @@ export class PoolQueue implements SharedQueue {
 
   add(name: string, payload: unknown): void {
     const origin = this.#cell.takeOrigin()
-    const task = { name, payload, origin, sequence: this.#sequence++, patienceMs: PATIENCE_MS }
+    const task = { name, payload, origin, sequence: this.#sequence++, patienceMs: PATIENCE_MS, onEnd: null }
     if (this.#cannotStart && isAsk(task)) return void reject(this.#cell, task, 'stopped', this.#startError!)
     if (this.room <= 0 && this.#sweptAt !== endedEarly) {
       this.#sweptAt = endedEarly
@@ -89,22 +90,8 @@ export class PoolQueue implements SharedQueue {
       this.#remove((one) => !isWanted(one))
     }
     if (this.room <= 0) return void reject(this.#cell, task, 'mailbox-full')
-    if (this.#refuses(task, 'admitsArrival')) return
-    if (this.#size === 0 && this.#routees.some(({ load }) => load === 0)) this.#admission.rest()
     this.#waiting.push(task)
     this.dispatch()
-  }
-
-  /** Refuses an ask whose answer would come too late. A task takes the pace of the queue once for each thread. */
-  #refuses({ origin }: Task, decision: 'admitsArrival' | 'admitsTurn'): boolean {
-    if (origin === null || !this.#admission.isSlow) return false
-    const { host, actor } = this.#cell
-    const remainingMs = refusableMs(this.#cell, origin)
-    const afterMs = (this.#routees.length - 1) * this.#admission.paceMs
-    if (remainingMs === null || this.#admission[decision](host.timers.nowMs(), remainingMs, this.#size, afterMs))
-      return false
-    host.overload.refuse(actor.id, origin)
-    return true
   }
 
   afterWaiting(barrier: Barrier): void {
@@ -123,7 +110,8 @@ export class PoolQueue implements SharedQueue {
   }
 
   /** A task has ended. Offers keep waiting even if that leaves no room, as in a pool that has shrunk. */
-  progressed(): void {
+  progressed(task: Task): void {
+    if (isShared(task)) task.onEnd?.()
     const waiting = this.#cell.ownWaiting
     waiting.taken++
     waiting.offers?.progressed()
@@ -177,9 +165,12 @@ export class PoolQueue implements SharedQueue {
   }
 
   #send(thread: Thread, task: SharedTask): void {
-    this.#admission.serving(this.#cell.host.timers.nowMs(), this.#size + 1)
-    if (!isWanted(task) || this.#refuses(task, 'admitsTurn')) return
-    this.#admission.took(1)
+    if (!isWanted(task)) return
+    const { host, actor } = this.#cell
+    const ask = task.origin === null ? null : refusableAsk(this.#cell, task.origin)
+    if (ask !== null && this.#admission.refuses(ask, this.#size))
+      return void host.overload.refuse(actor.id, task.origin!)
+    task.onEnd = ask === null ? null : this.#admission.time(ask)
     thread.send(task)
   }
 

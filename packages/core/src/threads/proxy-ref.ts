@@ -4,6 +4,7 @@ import type { Origin } from '../actor/ask/origin.ts'
 import { PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { LocalRef } from '../actor/cell/local-ref.ts'
+import { outletChanged } from '../actor/cell/offers.ts'
 import { requeue } from '../actor/cell/stash.ts'
 import type { Outlet } from '../actor/cell/waiting.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
@@ -71,7 +72,7 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
   }
 
   admitOffers(): void {
-    this.cell.outletChanged()
+    outletChanged(this.cell)
   }
 
   /** @throws if the payload cannot be cloned */

@@ -16,6 +16,8 @@ export interface SharedTask extends Task {
   readonly sequence: number
   /** The time that a thread has to start it. */
   patienceMs: number
+  /** Reports its time to admission control. */
+  onEnd: (() => void) | null
 }
 
 export function isShared(task: Task): task is SharedTask {

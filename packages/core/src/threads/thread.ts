@@ -354,7 +354,7 @@ export class Thread implements LinkListener {
     this.#freeIds.push(id)
     this.#hasAdvanced = true
     this.#isBehind = false
-    if (held.task !== null) this.#proxy.queue?.progressed()
+    if (held.task !== null) this.#proxy.queue?.progressed(held.task)
     return held.task
   }
 

@@ -18,7 +18,7 @@ import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
-import { QueueAdmission } from './requests/queue-admission.ts'
+import { QueueAdmission, type QueuedRequest } from './requests/queue-admission.ts'
 import { recentMean } from './strategy.ts'
 import { announceWeight, isWeight } from './targets/weights.ts'
 import { verdictOf } from './verdict.ts'
@@ -69,12 +69,10 @@ interface Inner extends NodeControl, Reporting {
   $ended: () => void
 }
 
-interface Waiting {
-  readonly name: string
+interface Waiting extends QueuedRequest {
   readonly payload: unknown
   readonly caller: Caller | null
   readonly reply: Deferred<unknown>
-  readonly dueMs: number
   /** Whether the answer includes the load of this node. */
   readonly reports: boolean
   readonly isTold: boolean
@@ -145,7 +143,7 @@ class Node {
     this.#ctx = ctx
     this.#service = service
     this.#limits = limits
-    this.#admission = new QueueAdmission(ctx.self)
+    this.#admission = new QueueAdmission(ctx)
     // At once, and not after the service has finished. Meanwhile, other nodes can begin these requests.
     ctx.signal.addEventListener('abort', () => this.#close())
     // The service has stopped by then, and its last answers are in the mailbox of this node.
@@ -175,16 +173,21 @@ class Node {
     if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) this.#dropExpired()
     if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) return this.#refuse(name, this.#fullError())
     const dueMs = clock.now() + (remainingMs ?? tellTimeoutMs)
-    const waiting = { name, payload, caller, reply: this.#ctx.reply(), dueMs, reports, isTold: remainingMs === null }
-    if (this.#inFlight < maxInFlight) {
-      this.#admission.rest()
-      this.#serve(waiting)
-    } else if (
-      !waiting.isTold &&
-      this.#admission.refusesArrival(waiting, clock.now(), this.#waiting.length, this.#inFlight)
-    ) {
-      this.#refused++
-    } else {
+    const isTold = remainingMs === null
+    const waiting = {
+      name,
+      payload,
+      caller,
+      reply: this.#ctx.reply(),
+      dueMs,
+      reports,
+      isTold,
+      arrival: null,
+      onEnd: null,
+    }
+    if (this.#inFlight < maxInFlight) this.#serve(waiting)
+    else {
+      if (!isTold) this.#admission.enter(waiting)
       this.#waiting.push(waiting)
       this.#nextExpiryMs = Math.min(this.#nextExpiryMs, dueMs)
     }
@@ -220,12 +223,13 @@ class Node {
     return refuse(this.#ctx, name, error)
   }
 
-  #serve({ name, payload, caller, reply, dueMs, reports, isTold }: Waiting): void {
+  #serve({ name, payload, caller, reply, dueMs, reports, isTold, onEnd }: Waiting): void {
     const nowMs = this.#ctx.clock.now()
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
     this.#service.ask(name, payload, askingFor(caller, waitingFor(reply, timeoutMs), isTold)).then(
       (value) => {
+        onEnd?.()
         this.#answered++
         this.#inFlight--
         this.#meter.answered(this.#ctx.clock.now())
@@ -236,7 +240,7 @@ class Node {
         const refusal = this.#refusalFor(error)
         if (refusal === null && !isOverloaded(error.cause)) this.#failed++
         else this.#refused++
-        if (error.reason === 'timeout') this.#admission.timedOut(this.#ctx.clock.now())
+        if (error.outcome !== 'not-sent' || error.reason === 'timeout') onEnd?.()
         // Not measured: a service that fails fast is not fast.
         this.#inFlight--
         reply.reject(refusal ?? relayed(error))
@@ -284,8 +288,7 @@ class Node {
   /** Removes the next request that can still be answered in time. */
   #take(): Waiting | undefined {
     for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
-      const ask = next.isTold ? null : next
-      if (!this.#admission.refusesTurn(ask, this.#ctx.clock.now(), this.#waiting.length, this.#inFlight)) return next
+      if (this.#admission.admit(next, this.#waiting.length)) return next
       this.#refused++
     }
     return undefined

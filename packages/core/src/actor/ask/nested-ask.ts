@@ -35,6 +35,8 @@ export class NestedAsk extends PendingAsk {
   at: Asker | null = null
   /** The handler of that actor was called. */
   begun = false
+  /** That of the ask whose deadline it may inherit. */
+  roundTripMs = 0
   /** When the time of whoever waits for the asker is over; 0 where that does not matter, or is not known yet. */
   #limitMs = 0
 
@@ -99,6 +101,7 @@ export class NestedAsk extends PendingAsk {
 
   private endWithAsker(head: Origin): void {
     const asked = head.inner ?? head
+    this.roundTripMs = asked.roundTripMs ?? 0
     if (asked instanceof PendingAsk) this.endWith(asked, () => abortAsksOf(this.asker, this.turn))
   }
 

@@ -1,3 +1,4 @@
+import type { Cancellable } from '../../runtime/runtime.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import type { Caller } from './caller.ts'
 
@@ -20,6 +21,16 @@ export interface Origin {
   readonly caller?: Caller | null
   /** Whether it is an ask that admission control may refuse. */
   readonly isRefusable?: boolean
+  /** The whole time of an ask, in ms. */
+  readonly timeoutMs?: number
+  /** The round trip to the node of its caller, in ms. */
+  readonly roundTripMs?: number
+  /** Whether a handler with a slot of `maxInFlight` waits for this ask, directly or through other asks. */
+  readonly isNested?: boolean
+  /** Only an ask of another node has it: a timer that `begin` and any answer cancel. */
+  waitLimit?: Cancellable | null
+  /** For a placeholder: the `InFlightLimit.nextArrival` of the message that it stands for. */
+  readonly arrival?: number | undefined
   /** A handler has stashed or forwarded the ask, and may have had effects. So a later refusal ends it as `unknown`. */
   markHandled?(): void
   /** A handler is about to run. @returns false when nobody wants that any more: the message is skipped */
@@ -51,6 +62,13 @@ export function nameOf(head: Head): string {
 
 export function originOf(head: Head): Origin | null {
   return typeof head === 'string' ? null : head
+}
+
+/** An origin without the wrappers of hooks and traces. */
+export function askIn(origin: Origin): Origin {
+  let ask = origin
+  while (ask.inner != null) ask = ask.inner
+  return ask
 }
 
 /** Whether the message is an ask whose caller still waits. */

@@ -1,115 +1,101 @@
 import { ReplyError } from '../../errors.ts'
-import type { Admission } from '../../runtime/admission.ts'
-import type { Dispatcher } from '../../runtime/dispatcher.ts'
+import { Admission, type DueAsk, hasWaited, spareMs } from '../../runtime/admission.ts'
+import type { Lanes } from '../../runtime/lanes.ts'
+import type { Cancellable, Clock } from '../../runtime/runtime.ts'
+import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import { OVERLOADED } from './ask.ts'
-import type { Origin } from './origin.ts'
+import { InFlightLimit } from './in-flight-limit.ts'
+import { askIn, isAwaited, type Origin } from './origin.ts'
+import { type Miss, OverloadLog, type Refusals } from './overload-log.ts'
 
-/** A refusal waits for up to this time, so that a caller who retries in a loop cannot occupy the thread. */
-const PAUSE_MS = 20
-/** An ask with less time left is refused without that pause. */
-const MIN_PAUSED_MS = 5 * PAUSE_MS
-/** Refusals belong to one overload if they are at most this far apart. */
-const GAP_MS = 5_000
-/** A shorter overload is a burst. */
-const LASTING_MS = 10_000
-/** Programs may generate the ids of their protocols. Further ones are counted together. */
-const MAX_KINDS = 1_000
-/** A key is hot if it leads all others together by this many asks. A lead counts up to twice as many, so an old one soon ends. */
-const HOT_LEAD = 32
-
-/** The refused asks to the actors of one protocol, or to one entity type, on this node. */
-export interface Refusals {
-  readonly kind: string
-  /** Since the start of the node. */
-  readonly total: number
-  /** Null unless asks have been refused or have expired for 10 s, and still do. `count` includes both. */
-  readonly lasting: { readonly forMs: number; readonly count: number } | null
-  /** The entity with most of the latest of those asks, if there is one. */
-  readonly hotKey: string | null
+/** The definition of an actor or an entity. */
+interface Kind {
+  readonly id: string
+  readonly options?: { readonly maxInFlight?: number | undefined } | undefined
 }
 
 /** The mailbox of an actor or an entity. */
 export interface AskQueue {
-  /** Null until it has a backlog. */
-  readonly admission: Admission | null
+  /** Null until an ask has waited in a backlog. */
+  admission: Admission | null
   readonly queued: number
 }
 
-interface Series {
-  total: number
-  count: number
-  sinceMs: number
-  lastMs: number
-  /** The candidate of a Boyer-Moore majority vote, and its lead. */
-  key: string | null
-  lead: number
-}
-
 /**
- * Applies admission control to the two queues in which an ask waits on this node: its mailbox, and the lane of its kind. It also
- * sends and counts all refusals.
+ * Applies admission control to the two queues in which an ask waits on this node. One is its mailbox. The other is that of its kind,
+ * whose actors wait for the thread, or for the slots of `maxInFlight`.
  */
 export class Overload {
-  readonly #dispatcher: Dispatcher
+  readonly #lanes: Lanes
+  readonly #clock: Clock
   readonly #timers: TimerQueue
-  readonly #warn: (line: string) => void
-  readonly #series = new Map<string, Series>()
-  readonly #paused: (() => void)[] = []
+  readonly #log: OverloadLog
+  /** By `maxInFlight`, and then by the id of the protocol. */
+  readonly #limits = new Map<number, Map<string, InFlightLimit>>()
   #cause: ReplyError | null = null
 
-  constructor(dispatcher: Dispatcher, timers: TimerQueue, warn: (line: string) => void) {
-    this.#dispatcher = dispatcher
+  constructor(lanes: Lanes, clock: Clock, timers: TimerQueue, warn: (line: string) => void) {
+    this.#lanes = lanes
+    this.#clock = clock
     this.#timers = timers
-    this.#warn = warn
+    this.#log = new OverloadLog(clock, warn)
   }
 
-  /** False on a node that keeps up, which then reads no deadline. */
-  mayRefuse({ admission }: AskQueue): boolean {
-    return this.#dispatcher.hasLanes || admission?.isSlow === true
+  /** Null for a kind without `maxInFlight`. */
+  limitOf({ id, options }: Kind): InFlightLimit | null {
+    const max = options?.maxInFlight
+    if (max === undefined) return null
+    if (!this.#limits.has(max)) this.#limits.set(max, new Map())
+    const limits = this.#limits.get(max)!
+    if (!limits.has(id)) limits.set(id, new InFlightLimit(max, this.#clock))
+    return limits.get(id)!
   }
 
-  /** See `Admission.admitsArrival`. */
-  admitsArrival(kind: string, { admission, queued }: AskQueue, remainingMs: number, afterMs = 0): boolean {
-    const nowMs = this.#nowMs
-    const lane = this.#dispatcher.lanes.of(kind)
-    if (lane !== undefined) {
-      // Each message before it passes through the whole lane, which stays this long only during an overload.
-      const rounds = lane.admission.isOverloaded(nowMs) ? queued + 1 : 1
-      if (!lane.admission.admitsArrival(nowMs, remainingMs, rounds * (lane.size + lane.expected), afterMs)) return false
+  /** The number of actors in the queue of a kind. */
+  waitingOf(kind: Kind): number {
+    return (this.limitOf(kind)?.waiting ?? 0) + (this.#lanes.of(kind.id)?.size ?? 0)
+  }
+
+  /** Whether an ask may be in a queue that refuses or times it. */
+  hasQueue(kind: Kind, { admission, queued }: AskQueue): boolean {
+    return queued > 0 || admission !== null || this.#admissionOf(kind) !== undefined
+  }
+
+  /** See `Admission.refuses`. */
+  refuses(kind: Kind, { admission, queued }: AskQueue, ask: DueAsk): boolean {
+    if (admission?.refuses(ask, queued) === true) return true
+    return this.#admissionOf(kind)?.refuses(ask, queued + this.waitingOf(kind)) === true
+  }
+
+  /** See `Admission.time`. */
+  time(kind: Kind, mailbox: AskQueue, ask: DueAsk): (() => void) | null {
+    if (mailbox.queued > 0 && hasWaited(ask.remainingMs, ask.timeoutMs))
+      mailbox.admission ??= new Admission(this.#clock)
+    const ofMailbox = mailbox.admission?.time(ask) ?? null
+    const ofKind = this.#admissionOf(kind)?.time(ask) ?? null
+    if (ofMailbox === null || ofKind === null) return ofMailbox ?? ofKind
+    return () => {
+      ofMailbox()
+      ofKind()
     }
-    if (admission?.admitsArrival(nowMs, remainingMs, queued, afterMs) === false) return false
-    if (lane !== undefined && queued === 0) lane.expected++
-    return true
   }
 
-  /** See `Admission.admitsTurn`. */
-  admitsTurn(kind: string, { admission, queued }: AskQueue, remainingMs: number, afterMs = 0): boolean {
-    const nowMs = this.#nowMs
-    const lane = this.#dispatcher.lanes.of(kind)
-    const isAdmitted =
-      admission?.admitsTurn(nowMs, remainingMs, queued, afterMs) !== false &&
-      lane?.admission.admitsTurn(nowMs, remainingMs, lane.size, afterMs) !== false
-    if (!isAdmitted) this.missed(kind)
-    else if (lane !== undefined) lane.isSkipping = false
-    return isAdmitted
-  }
-
-  /** An ask has run out of time before its turn. That counts for its lane too, although each single pass may have been short. */
-  missed(kind: string): void {
-    const lane = this.#dispatcher.lanes.of(kind)
-    if (lane === undefined) return
-    lane.isSkipping = true
-    lane.admission.timedOut(this.#nowMs)
+  hasLane({ id }: Kind): boolean {
+    return this.#lanes.of(id) !== undefined
   }
 
   /**
-   * Counts an ask that has expired in its queue, unless there is no backlog to blame, as behind one hanging handler.
-   *
-   * @param name of an entity type, which may differ from the kind of its lane
+   * Calls `refuse` when the margin of an ask begins. Use it in a lane, whose actors take turns. An ask's turn may come long after its
+   * timeout there, and its caller could not tell that it has had no effect.
    */
-  expired(kind: string, { admission }: AskQueue, key: string | null = null, name: string = kind): void {
-    if (admission?.isSlow || this.#dispatcher.lanes.of(kind)?.admission.isSlow) this.#count(name, key)
+  limitWait(ask: DueAsk, refuse: () => void): Cancellable | null {
+    const waitMs = spareMs(ask)
+    return waitMs > 0 ? this.#timers.after(waitMs, refuse) : null
+  }
+
+  #admissionOf(kind: Kind): Admission | undefined {
+    return (this.limitOf(kind) ?? this.#lanes.of(kind.id))?.admission
   }
 
   /** The cause of each refusal. They share it, because an error costs microseconds. */
@@ -120,54 +106,41 @@ export class Overload {
   }
 
   refuse(kind: string, origin: Origin): void {
-    this.answer(kind, origin.remainingMs() ?? 0, () => origin.undelivered('mailbox-full', this.cause))
+    this.count(kind, 'refused')
+    origin.undelivered('mailbox-full', this.cause)
   }
 
-  /** Counts a refusal, and calls `send` soon. */
-  answer(kind: string, remainingMs: number, send: () => void, key: string | null = null): void {
-    this.#count(kind, key).total++
-    if (remainingMs < MIN_PAUSED_MS) send()
-    else if (this.#paused.push(send) === 1) this.#timers.after(PAUSE_MS, () => this.flush())
-  }
-
-  /** Sends the refusals that wait. */
-  flush(): void {
-    for (const send of this.#paused.splice(0)) send()
+  /** @param kind the id of a protocol, or the name of an entity type */
+  count(kind: string, miss: Miss, key: string | null = null): void {
+    this.#log.count(kind, miss, key)
   }
 
   get refusals(): readonly Refusals[] {
-    return [...this.#series].map(([kind, { total, count, sinceMs, lastMs, key, lead }]) => {
-      const isLasting = lastMs - sinceMs >= LASTING_MS && this.#timers.nowMs() - lastMs <= GAP_MS
-      const hotKey = isLasting && lead >= HOT_LEAD ? key : null
-      return { kind, total, lasting: isLasting ? { forMs: lastMs - sinceMs, count } : null, hotKey }
-    })
+    return this.#log.refusals
   }
+}
 
-  /** A busy dispatcher has looked at the clock a moment ago. */
-  get #nowMs(): number {
-    const { running, hasLanes, lastLookMs } = this.#dispatcher
-    return running !== null || hasLanes ? lastLookMs : this.#timers.nowMs()
-  }
+/** @returns null if no caller waits */
+export function dueAskOf(
+  origin: Origin,
+  name: string,
+  remainingMs: number | null = origin.remainingMs(),
+): DueAsk | null {
+  if (remainingMs === null) return null
+  const { timeoutMs = remainingMs, roundTripMs = 0 } = askIn(origin)
+  return { name, timeoutMs, remainingMs, roundTripMs }
+}
 
-  #count(id: string, key: string | null): Series {
-    const kind = this.#series.size < MAX_KINDS || this.#series.has(id) ? id : 'other'
-    const nowMs = this.#nowMs
-    const series: Series = this.#series.get(kind) ?? { total: 0, count: 0, sinceMs: nowMs, lastMs: nowMs, key, lead: 0 }
-    this.#series.set(kind, series)
-    if (nowMs - series.lastMs > GAP_MS) {
-      series.count = 0
-      series.lead = 0
-      series.sinceMs = nowMs
-    }
-    if (series.lead === 0) series.key = key
-    series.lead = Math.min(2 * HOT_LEAD, series.lead + (series.key === key ? 1 : -1))
-    series.count++
-    const lastingAtMs = series.sinceMs + LASTING_MS
-    if (series.lastMs < lastingAtMs && nowMs >= lastingAtMs)
-      this.#warn(
-        `"${kind}" is overloaded, with ${series.count} asks refused or expired; add capacity, or send fewer asks`,
-      )
-    series.lastMs = nowMs
-    return series
+/** Calls the handler of an ask. If the ask is nested, so are those of the handler. */
+export function passingNested<T>(origin: Origin | null, handler: () => T): T {
+  if (origin === null || askIn(origin).isNested !== true || currentScope() !== undefined) return handler()
+  return runInScope(scopeOf(origin), handler)
+}
+
+function scopeOf(origin: Origin): Scope {
+  return {
+    get isOpen() {
+      return isAwaited(origin)
+    },
   }
 }

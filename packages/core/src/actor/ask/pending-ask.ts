@@ -1,4 +1,5 @@
 import { ActorFailedError, isInstance, ReplyError, textsOf } from '../../errors.ts'
+import { currentScope, type Scope } from '../../runtime/scope.ts'
 import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer-queue.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import { onAbort } from './abort-signals.ts'
@@ -35,6 +36,8 @@ const ABORTED_WITH_ASKER = 32
 const OF_TELL = 64
 /** See `Origin.markHandled`. */
 const HANDLED = 128
+/** Given up before its timeout. */
+const ENDED_EARLY = 256
 
 /** Asks of this process that nobody waited for any more before they timed out: a full stash may have room again. */
 export let endedEarly = 0
@@ -52,6 +55,8 @@ class More {
   /** The cause of a time-out, where the carrier of the ask knows it. */
   whyLate: (() => string | null) | null = null
   caller: Caller | null = null
+  /** The handler that waits for a nested ask. */
+  scope: Scope | null = null
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -94,6 +99,14 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.message = message
     this.timeoutMs = timeoutMs
     this.#target = target
+    const scope = currentScope()
+    if (scope?.isOpen !== true) return
+    this.rare.scope = scope
+    scope.askStarted?.()
+  }
+
+  get isNested(): boolean {
+    return this.#more !== null && this.#more.scope !== null
   }
 
   get own(): boolean {
@@ -148,7 +161,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   }
 
   get isRefusable(): boolean {
-    return !this.isForTell
+    return (this.#state & (OF_TELL | ENDED_EARLY)) === 0
   }
 
   markHandled(): void {
@@ -312,7 +325,10 @@ export class PendingAsk implements Origin, LazyTimeout {
     const { onAborted } = rare
     rare.endedMs = endedMs
     this.#state |= GIVEN_UP
-    if (reason !== 'timeout') endedEarly++
+    if (reason !== 'timeout') {
+      this.#state |= ENDED_EARLY
+      endedEarly++
+    }
     this.reject(this.sent ? 'unknown' : 'not-sent', reason, detail, options)
     if (reason === 'aborted' && onAborted !== null) onAborted()
   }
@@ -361,7 +377,9 @@ export class PendingAsk implements Origin, LazyTimeout {
   protected release(more: More): void {
     if (more.onEnd !== null) more.onEnd()
     if (more.unlisten !== null) more.unlisten()
+    more.scope?.askEnded?.()
     // The name is needed for messages.
+    more.scope = null
     more.onEnd = null
     more.onAborted = null
     more.unlisten = null

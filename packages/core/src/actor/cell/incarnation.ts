@@ -20,6 +20,7 @@ import { childNamed, stopChild } from './children.ts'
 import { drains, type StopOptions } from './life.ts'
 import { drainAndStopItself, stopItself } from './lifecycle.ts'
 import { GoneTarget, LocalRef } from './local-ref.ts'
+import { enqueueOwn } from './offers.ts'
 import { type CleanUp, OwedReply, Resources } from './resources.ts'
 import { stashCurrent, unstash } from './stash.ts'
 
@@ -220,7 +221,7 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   protected pipeResult(name: string, payload: unknown): void {
-    if (this.#live) this.#cell.enqueueOwn(new OwnMessage(name, this), payload)
+    if (this.#live) enqueueOwn(this.#cell, new OwnMessage(name, this), payload)
     else this.#cell.host.report({ type: 'stale-result', path: this.#cell.path })
   }
 
@@ -293,7 +294,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   /** See `Resources.notify`. */
   notify(origin: Origin, payload: unknown): void {
-    if (this.#resources === null) this.#cell.enqueueOwn(origin, payload)
+    if (this.#resources === null) enqueueOwn(this.#cell, origin, payload)
     else this.#resources.notify(origin, payload)
   }
 

@@ -10,6 +10,7 @@ import type { PendingHandler } from './cell-host.ts'
 import { callHandler } from './handler-table.ts'
 import { turnEnded } from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
+import { admit, countExpiredInHandler, needsAdmission } from './refusals.ts'
 import { TracedHead, untraced } from './tracing.ts'
 import { turnFailed } from './turns.ts'
 import type { Waiting } from './waiting.ts'
@@ -58,6 +59,7 @@ export function schedule(cell: Cell, waiting: Waiting, names: ReadonlySet<string
 
 function post(cell: Cell, waiting: Waiting): void {
   if (waiting.interleavedPosted || waiting.interleaved === null || waiting.interleaved.size === 0) return
+  if (waiting.slots !== null) return void waiting.slots.request()
   waiting.interleavedPosted = true
   cell.dispatcher.post(cell, VISIT_INTERLEAVED, undefined)
 }
@@ -94,7 +96,12 @@ export function visit(cell: Cell): void {
   cell.schedule()
 }
 
-export function handle(cell: Cell, queued: Head, payload: unknown): void {
+export function handle(cell: Cell, head: Head, payload: unknown): void {
+  if (typeof head !== 'string' && needsAdmission(cell, head)) admit(cell, head, payload, runTurn)
+  else runTurn(cell, head, payload)
+}
+
+function runTurn(cell: Cell, queued: Head, payload: unknown): void {
   const head = untraced(queued)
   const origin = originOf(head)
   if (origin !== null && !origin.begin()) return
@@ -129,9 +136,11 @@ function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Or
   waiting.interleavedTurns ??= new RenewedSet()
   waiting.interleavedTurns.add(turn)
   cell.host.pendingHandlers.add(turn)
+  cell.dispatcher.promise = promise
   promise.then(
     (value) => {
       if (!ends(cell, turn)) return
+      if (origin?.remainingMs() === 0) countExpiredInHandler(cell, origin)
       origin?.settle(value)
       cell.host.hooks?.handled(head, null)
     },

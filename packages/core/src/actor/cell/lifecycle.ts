@@ -18,6 +18,7 @@ import { CHILD_FAILED, type ChildFailed } from '../protocol.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import { CLEANING, countRestarting, Ending, HELD, OVER, PARKED, WINDING } from './life.ts'
+import { enqueueOwn, rejectOffers } from './offers.ts'
 import { untraced } from './tracing.ts'
 import { takeOldest } from './waiting.ts'
 
@@ -89,7 +90,7 @@ export function drainAndStopItself(cell: Cell): void {
 
 /** Calls `task` when the actor has handled all that is queued by now, unless it stops before that. */
 export function afterQueued(cell: Cell, task: () => void): void {
-  cell.enqueueOwn(new DrainMarker(task), undefined)
+  enqueueOwn(cell, new DrainMarker(task), undefined)
 }
 
 function drain(cell: Cell, stopIt: (cell: Cell) => void): void {
@@ -127,7 +128,7 @@ export function kill(cell: Cell, why: string): void {
   cell.useQueues()
   countRestarting(cell.state, STOPPING)
   cell.state = STOPPING
-  cell.rejectOffers()
+  rejectOffers(cell)
   const { ownLife } = cell
   ownLife.ending ??= new Ending(false)
   const { ending } = ownLife
@@ -158,7 +159,7 @@ function windDown(
   if (details === STOPPED_ITSELF && cell.state === RUNNING && cell.life === null) {
     cell.endAfterTurn()
     cell.state = STOPPING
-    cell.rejectOffers()
+    rejectOffers(cell)
     cell.incarnation?.abort()
     return
   }
@@ -166,7 +167,7 @@ function windDown(
   cell.useQueues()
   countRestarting(cell.state, towards)
   cell.state = towards
-  if (towards === STOPPING) cell.rejectOffers()
+  if (towards === STOPPING) rejectOffers(cell)
   const { ownLife } = cell
   ownLife.ending ??= new Ending(!started && ownLife.restarts === 0)
   const { ending } = ownLife
@@ -459,7 +460,7 @@ function childFailed(parent: Cell, failure: ChildFailed, supervision: Supervisio
     const scope = parent.options.keepChildren === true ? ALWAYS : parent.incarnation
     if (scope === null) return
     const notice = new OwnMessage(CHILD_FAILED, scope)
-    if (parent.incarnation === null) parent.enqueueOwn(notice, failure)
+    if (parent.incarnation === null) enqueueOwn(parent, notice, failure)
     else parent.incarnation.notify(notice, failure)
   }
   // Wait until the siblings that stop with the child have terminated, so that their names are free.

@@ -1,72 +1,64 @@
 // Admission control for the mailbox of a plain actor.
-import { UnboundedMailbox } from '../../mailbox/fifo.ts'
-import { Admission } from '../../runtime/admission.ts'
-import type { Origin } from '../ask/origin.ts'
+import { type DueAsk, hasWaited } from '../../runtime/admission.ts'
+import { askIn, type Origin } from '../ask/origin.ts'
+import { dueAskOf, passingNested } from '../ask/overload.ts'
 import type { Cell } from './cell.ts'
-import type { Waiting } from './waiting.ts'
+import { DIRECT } from './modes.ts'
 
-/** Most queues are empty again within this time, in ms, and are never measured. */
-const UNMEASURED_MS = 50
+/** False for most asks, whose handlers are then called directly. */
+export function needsAdmission(cell: Cell, origin: Origin): boolean {
+  const ask = askIn(origin)
+  if (ask.isRefusable !== true) return false
+  if (cell.dispatcher.hasLanes || cell.admission !== null || cell.waiting?.slots != null || ask.isNested) return true
+  return cell.mode !== DIRECT && hasWaited(ask.remainingMs() ?? Number.POSITIVE_INFINITY, ask.timeoutMs!)
+}
 
-/** Called at the first visit in a slice, and at each visit of a slow queue. */
-export function measureVisit({ dispatcher, ownWaiting: waiting }: Cell, queued: number): void {
-  const nowMs = dispatcher.lastLookMs
-  waiting.admission?.took(waiting.unmeasured)
-  waiting.unmeasured = 0
-  if (waiting.admission === null && queued > 1) {
-    waiting.backlogSinceMs ??= Math.floor(nowMs)
-    if (nowMs - waiting.backlogSinceMs >= UNMEASURED_MS) waiting.admission = new Admission()
+/** Refuses an ask at its turn, or calls `handle` and times the handler. */
+export function admit(
+  cell: Cell,
+  origin: Origin,
+  payload: unknown,
+  handle: (cell: Cell, origin: Origin, payload: unknown) => void,
+): void {
+  const { overload } = cell.host
+  const turn = (): void => handle(cell, origin, payload)
+  if (isInfrastructure(cell)) return void turn()
+  const ask = refusableAsk(cell, origin)
+  if (ask?.remainingMs === 0) {
+    overload.count(cell.actor.id, 'expired')
+    return void turn()
   }
-  waiting.admission?.serving(nowMs, queued)
-  waiting.measuredSlice = waiting.admission?.isSlow === true ? -1 : dispatcher.slices
+  if (ask !== null && overload.refuses(cell.actor, cell, ask)) return void overload.refuse(cell.actor.id, origin)
+
+  const onEnd = ask === null ? null : overload.time(cell.actor, cell, ask)
+  const promise = cell.dispatcher.promiseOfTurn(() => passingNested(origin, turn))
+  if (onEnd === null) return
+  if (promise === null) onEnd()
+  else promise.then(onEnd, onEnd)
 }
 
-/** Called when the actor becomes idle after a backlog. */
-export function measureRest(waiting: Waiting, nowMs: number): void {
-  waiting.admission?.rest()
-  if (waiting.admission?.isOverloaded(nowMs) === true) return
-  waiting.admission = null
-  waiting.backlogSinceMs = null
-}
-
-/** Refuses an arriving ask that would wait too long. @returns whether it did */
-export function refusesArrival(cell: Cell, origin: Origin): boolean {
+/** See `Overload.limitWait`. A local caller needs no refusal, because its timeout says that no handler has started. */
+export function limitWait(cell: Cell, origin: Origin): void {
   const { overload } = cell.host
-  const mailbox = cell.waiting?.mailbox ?? null
-  // In any other mailbox, the ask may overtake or displace the queued messages.
-  const isLast =
-    (mailbox === null || mailbox instanceof UnboundedMailbox) && !cell.interleavedNames?.has(origin.message)
-  const remainingMs = isLast ? refusableMs(cell, origin) : null
-  if (remainingMs === null || overload.admitsArrival(cell.actor.id, cell, remainingMs)) return false
-  overload.refuse(cell.actor.id, origin)
-  return true
+  const remote = askIn(origin)
+  const ask = remote.waitLimit === null && overload.hasLane(cell.actor) ? refusableAsk(cell, origin) : null
+  if (ask !== null) remote.waitLimit = overload.limitWait(ask, () => overload.refuse(cell.actor.id, origin))
 }
 
-/** Refuses an ask that has waited too long for its handler to end in time. @returns whether it did */
-export function refusesTurn(cell: Cell, origin: Origin): boolean {
-  const { overload } = cell.host
-  const remainingMs = refusableMs(cell, origin)
-  if (remainingMs === null) return false
-  if (remainingMs > 0 && overload.admitsTurn(cell.actor.id, cell, remainingMs)) return false
-  cell.admission?.skipped()
-  if (remainingMs === 0) {
-    overload.missed(cell.actor.id)
-    overload.expired(cell.actor.id, cell)
-  } else overload.refuse(cell.actor.id, origin)
-  return remainingMs > 0
+/** Counts an ask that has run out of time while its handler awaited something. */
+export function countExpiredInHandler(cell: Cell, origin: Origin): void {
+  if (refusableAsk(cell, origin) !== null) cell.host.overload.count(cell.actor.id, 'expired-in-handler')
 }
 
-/** The time that an ask has left. Null for any other message, for Troupe's own actors, and for names that begin with `$`. */
-export function refusableMs(cell: Cell, origin: Origin): number | null {
-  let ask = origin
-  while (ask.inner != null) ask = ask.inner
-  const isRefusable = ask.isRefusable === true && cell.kind !== null && !origin.message.startsWith('$')
-  return isRefusable && !isInfrastructure(cell) ? ask.remainingMs() : null
+/** Null for any message but an ask, for Troupe's own actors, and for names that begin with `$`. */
+export function refusableAsk(cell: Cell, origin: Origin): DueAsk | null {
+  const isRefusable = askIn(origin).isRefusable === true && !origin.message.startsWith('$')
+  return isRefusable && !isInfrastructure(cell) ? dueAskOf(origin, origin.message) : null
 }
 
 /** A protocol in Troupe's namespace exempts no children, because those of a singleton's manager are the program's. */
 function isInfrastructure(cell: Cell): boolean {
   for (let above: Cell | null = cell; above !== null; above = above.parent)
     if (above.actor.isNeverRefused === true) return true
-  return cell.actor.id.startsWith('troupe.') || cell.actor.id.startsWith('troupe/')
+  return cell.kind === null || cell.actor.id.startsWith('troupe.') || cell.actor.id.startsWith('troupe/')
 }

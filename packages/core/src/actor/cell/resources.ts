@@ -16,6 +16,7 @@ import type { Terminated, Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
 import { LocalRef } from './local-ref.ts'
+import { enqueueOwn } from './offers.ts'
 
 /** The resources of one incarnation, such as timers and watches. Makes them, and ends them with the incarnation. */
 export class Resources {
@@ -101,11 +102,11 @@ export class Resources {
   notify(origin: Origin, payload: unknown): void {
     const cell = this.#cell
     const held = this.#heldNotices
-    if (this.pipes === 0 && held.length === 0) return void cell.enqueueOwn(origin, payload)
+    if (this.pipes === 0 && held.length === 0) return void enqueueOwn(cell, origin, payload)
     held.push([origin, payload])
     if (held.length > 1) return
     cell.host.runtime.scheduler.yield(() => {
-      for (const notice of held.splice(0)) cell.enqueueOwn(...notice)
+      for (const notice of held.splice(0)) enqueueOwn(cell, ...notice)
     })
   }
 

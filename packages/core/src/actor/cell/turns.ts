@@ -1,14 +1,39 @@
-// The turns that do not end with a returned value: the handler throws, or it returns a promise.
+// The turns beside the fast path: the message is traced, or the handler throws or returns a promise.
 import { HandlerOverdueError, toError } from '../../errors.ts'
 import { BY_A_REQUEST, IN_A_TURN } from '../../supervision/judge.ts'
 import { RUNNING } from '../../supervision/states.ts'
 import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
-import { type Head, nameOf, type Origin } from '../ask/origin.ts'
+import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
+import { callHandler } from './handler-table.ts'
 import * as lifecycle from './lifecycle.ts'
+import { promiseOf } from './promise-of.ts'
+import { countExpiredInHandler } from './refusals.ts'
+import type { TracedHead } from './tracing.ts'
+
+/** Calls the handler of a message in its trace context. */
+export function handleTraced(cell: Cell, traced: TracedHead, payload: unknown): void {
+  const { head } = traced
+  const origin = originOf(head)
+  if (origin !== null && !origin.begin()) return
+  const { dispatcher } = cell
+  dispatcher.head = head
+  dispatcher.payload = payload
+  cell.origin = origin
+  let result: unknown
+  try {
+    result = traced.call(() => callHandler(cell, nameOf(head), payload))
+  } catch (thrown) {
+    turnFailed(cell, head, cell.takeOrigin(), toError(thrown))
+    return
+  }
+  const promise = promiseOf(result)
+  if (promise !== null) awaitTurn(cell, promise)
+  else cell.answer(result)
+}
 
 /**
  * Handles the error of a handler. The actor does not fail if the asker's timeout or the actor's stop has interrupted the handler.
@@ -24,6 +49,7 @@ export function turnFailed(
 ): void {
   const interruption = interruptionOf(error, origin, cell.incarnation?.ownSignal ?? null)
   if (origin !== null) {
+    if (interruption === 'timeout' || origin.remainingMs() === 0) countExpiredInHandler(cell, origin)
     if (interruption === null) failFor(origin, error)
     else origin.abandoned(interruption, causeOfInterruption(error))
   }
@@ -48,6 +74,7 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   turn.overMs = null
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
+  dispatcher.promise = promise
   dispatcher.lanes.awaited(cell)
   promise.then(turn.onValue, turn.onReason)
 }
@@ -110,6 +137,7 @@ export class PendingTurn implements PendingHandler {
     const { head } = this
     if (cell.dispatcher.lanes.timesContinuations === true) cell.dispatcher.lanes.continued(cell.kind)
     if (this.#end()) {
+      if (cell.origin?.remainingMs() === 0) countExpiredInHandler(cell, cell.origin)
       cell.answer(value)
       if (head !== null) cell.host.hooks?.handled(head, null)
     }

@@ -5,6 +5,7 @@ import type { RenewedSet } from '../../runtime/renewed.ts'
 import type { NestedAsk } from '../ask/nested-ask.ts'
 import type { OfferLine } from '../ask/offer.ts'
 import type { InterleavedTurn } from './interleaving.ts'
+import type { Slots } from './slots.ts'
 import type { Stash } from './stash.ts'
 import type { PendingTurn } from './turns.ts'
 
@@ -57,11 +58,8 @@ export class Waiting {
   outlet: Outlet | null = null
   /** Counts the visits that have found a message, and the progress of the outlet. */
   taken = 0
-  /** The time of the first visit that has found several messages, since the actor was idle. */
-  backlogSinceMs: number | null = null
-  /** The slice of the dispatcher in which the queue needs no further measurement, and the messages taken since the last one. */
-  measuredSlice = -1
-  unmeasured = 0
+  /** Null without `maxInFlight`. */
+  slots: Slots | null = null
   admission: Admission | null = null
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */

@@ -8,7 +8,7 @@ import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { ActorFailedError, describe, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
-import type { Clock } from '../../runtime/runtime.ts'
+import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import type { RemotingContext } from '../context.ts'
 import type { Question } from '../outbound/messages.ts'
 import type { Association } from '../peers/association.ts'
@@ -46,6 +46,11 @@ export class AnswerRoute {
 
   get association(): Association {
     return this.#association
+  }
+
+  /** In whole ms. The links of clients are not measured. */
+  get roundTripMs(): number {
+    return Math.round(this.#link.meter?.roundTripMs ?? 0)
   }
 
   /** Calls `listener` when the link ends; immediately if it has ended. @returns removes the listener */
@@ -106,6 +111,9 @@ export class RemoteReply implements Origin, Question {
   /** Decides whether the asker may still get a value, and otherwise gives the reason. Null for most asks. */
   guard: ((decided: (error?: Error) => void) => void) | null = null
   readonly route: AnswerRoute
+  readonly timeoutMs: number
+  isNested = false
+  waitLimit: Cancellable | null = null
   /** The asked actor, or a name. An actor builds its path only when that is read. */
   readonly #target: { readonly path: string } | string
   readonly #clock: Clock
@@ -127,6 +135,7 @@ export class RemoteReply implements Origin, Question {
     this.route = route
     this.#clock = clock
     this.#correlation = correlation
+    this.timeoutMs = ttlMs
     this.#deadlineMs = clock.now() + ttlMs
   }
 
@@ -142,13 +151,18 @@ export class RemoteReply implements Origin, Question {
     return true
   }
 
+  get roundTripMs(): number {
+    return this.route.roundTripMs
+  }
+
   markHandled(): void {
     this.#isHandled = true
   }
 
   /** An ask that has timed out has failed on the asking side, and is not handled. */
   begin(): boolean {
-    return this.#clock.now() < this.#deadlineMs
+    this.waitLimit?.cancel()
+    return !this.#answered && this.#clock.now() < this.#deadlineMs
   }
 
   remainingMs(): number | null {
@@ -180,6 +194,7 @@ export class RemoteReply implements Origin, Question {
   }
 
   #send(reason: WireReason, error: Error | null): void {
+    this.waitLimit?.cancel()
     this.#answered = true
     this.route.fail(this.#correlation, reason, error, this)
   }

@@ -4,7 +4,7 @@ import { handOn } from '../../actor/ask/ask-failure.ts'
 import { type Caller, CallerTell, callerIn } from '../../actor/ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../../actor/ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, refusedOffer } from '../../actor/ask/offer.ts'
-import type { Origin } from '../../actor/ask/origin.ts'
+import { askIn, type Origin } from '../../actor/ask/origin.ts'
 import { type Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
 import { wrongName } from '../../actor/protocol.ts'
 import { ActorRef, type AnyRef } from '../../actor/ref.ts'
@@ -15,6 +15,7 @@ import { toError } from '../../errors.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import type { Remoting } from '../remoting.ts'
 import type { To } from '../wire/envelopes.ts'
+import { withNestedMark } from '../wire/nested-mark.ts'
 import type { Association } from './association.ts'
 
 /** A ref to an actor on another node. A message is encoded at once, and sent at the end of the turn. */
@@ -174,9 +175,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     }
     try {
       const { caller, message } = pending
-      const contexts = this.#contexts(message, 'ask')
-      if (caller === null || association.peer.role === 'client')
-        association.sender.ask(this.#to, this, message, payload, pending, contexts)
+      const isClient = association.peer.role === 'client'
+      const traces = this.#contexts(message, 'ask')
+      const contexts = pending.isNested && !isClient ? withNestedMark(traces) : traces
+      if (caller === null || isClient) association.sender.ask(this.#to, this, message, payload, pending, contexts)
       else association.sender.sendWithCaller(this.#to, this, [caller, message, payload], pending, contexts)
     } catch (thrown) {
       const cause = toError(thrown)
@@ -207,6 +209,10 @@ class RelayedAsk extends PendingAsk {
   constructor(target: Asked, message: string, origin: Origin) {
     super(target, message, origin.remainingMs() ?? 0)
     this.#origin = origin
+  }
+
+  override get isNested(): boolean {
+    return askIn(this.#origin).isNested === true
   }
 
   protected override succeedWith(value: unknown): void {

@@ -15,20 +15,14 @@ export function arrive(request: Request, refusal: Failure | null): void {
   const id = mode.kind === 'ask' && mode.id !== null ? scopedId(mode.id, caller) : null
   const { loading } = activation
   // These requests must be checked against the row first. The mailbox keeps all others in order.
-  if (loading !== null && (isRepeated || id !== null || refusal !== null || request.mayBeRefused || loading.hasTasks))
+  if (loading !== null && (isRepeated || id !== null || refusal !== null || loading.hasTasks))
     return void loading.afterLoad(() => arrive(request, refusal))
   // An earlier attempt may have been committed here, or by a node that died before it answered.
   const first = isRepeated ? activation.row.requests?.outcomeOf(request.sender, request.number) : undefined
   if (first !== undefined) answerWhenSaved(request, first ?? notKept())
   else if (refusal !== null) request.refuse(refusal)
   else if (id !== null) arriveWithId(request, id)
-  else enqueueInTime(request)
-}
-
-function enqueueInTime(request: Request): void {
-  const refusal = request.arrivalRefusal()
-  if (refusal === null) request.activation.runner.enqueue(request)
-  else request.refuse(refusal)
+  else request.enqueue()
 }
 
 /** The outcome for an id has a row of its own. The request keeps its place in the mailbox while that row loads. */
@@ -48,20 +42,16 @@ function arriveWithId(request: Request, id: string): void {
   mailbox.ids.set(id, request)
   request.id = requestId
   request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
-  // It may have been handled before, so a refusal waits for that row.
-  const refusal = request.arrivalRefusal()
   shard.load({
     row: requestId.row,
     loaded: (stored) => {
       const first = requestId.loaded(stored, type.clock.wall())
       if (first !== null && !request.hasOutcome)
         answerWhenSaved(request, reuseOf(id, first, request.name, fingerprint) ?? first.outcome ?? notKept())
-      else if (refusal !== null && !request.hasOutcome && request.duplicates === null) request.refuse(refusal)
       runner.resume()
     },
   })
-  runner.enqueue(request)
-  if (refusal !== null) mailbox.discount(request)
+  request.enqueue()
 }
 
 /** Frees the id of a request that is answered, and gives its duplicates the same outcome. */

@@ -1,4 +1,5 @@
 import type { Caller } from '@troupe/core'
+import type { Origin } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
@@ -33,6 +34,8 @@ export abstract class Inbound implements Handled {
   readonly sender: string
   /** The trace context, which most messages lack. */
   readonly trace: Uint8Array | undefined
+  /** Its place in the order of `maxInFlight`; undefined without that option. */
+  readonly arrival: number | undefined
   /** Whether its sender waits for an answer. */
   isAwaited = false
   /** The number of its turns that have failed, or found no handler. */
@@ -41,6 +44,8 @@ export abstract class Inbound implements Handled {
   next: Inbound | null = null
   /** Whether it counts in `Mailbox.queued`. Only the mailbox sets it. */
   isQueued = false
+  /** `Mailbox.turns` at its arrival. */
+  turnsBefore = 0
   #phase: Phase = 'open'
 
   constructor(activation: Activation, name: string, sender: string, trace?: Uint8Array) {
@@ -48,6 +53,7 @@ export abstract class Inbound implements Handled {
     this.name = name
     this.sender = sender
     this.trace = trace
+    this.arrival = activation.type.overload.limitOf(activation.type.definition)?.nextArrival()
     activation.mailbox.opened()
   }
 
@@ -78,6 +84,11 @@ export abstract class Inbound implements Handled {
 
   /** The time left for the answer in ms; null unless it is awaited. */
   remainingMs(): number | null {
+    return null
+  }
+
+  /** The ask of a request that is not answered yet; otherwise null. */
+  get origin(): Origin | null {
     return null
   }
 

@@ -1,5 +1,4 @@
-import type { Clock } from '@troupe/core'
-import { Admission as QueueAdmission } from '@troupe/core/internal'
+import { askIn, type Origin, type Admission as QueueAdmission } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { answerWhenSaved } from './commit.ts'
@@ -65,7 +64,11 @@ export class Mailbox {
   #open = 0
   /** The number of messages that wait only for the turns before theirs. */
   queued = 0
-  /** Null until a message has waited behind another one. */
+  /** The number of turns so far. */
+  turns = 0
+  /** The latest nested ask, until the queue is empty. It may need the slot of the handler that waits for it. */
+  nested: Origin | null = null
+  /** Null until an ask has waited in a backlog. */
   admission: QueueAdmission | null = null
 
   /** The number of messages that are not answered, and of clean-ups in progress. */
@@ -98,6 +101,10 @@ export class Mailbox {
     return this.#queue.first !== null || this.#front !== null || this.#isResumed
   }
 
+  get first(): Inbound | null {
+    return this.#front?.first ?? this.#queue.first
+  }
+
   get stashed(): number {
     return this.#stash?.length ?? 0
   }
@@ -105,18 +112,17 @@ export class Mailbox {
   push(message: Inbound): void {
     this.#queue.push(message)
     message.isQueued = true
+    message.turnsBefore = this.turns
     this.queued++
+    const { origin } = message
+    if (origin !== null && askIn(origin).isNested === true) this.nested = origin
   }
 
   /** Called when a message leaves the queue, or needs no turn any more. */
   discount(message: Inbound): void {
     if (message.isQueued) this.queued--
     message.isQueued = false
-  }
-
-  /** Called for a message that arrives while no handler runs. */
-  noteIdle(): void {
-    if (this.queued === 0) this.admission?.rest()
+    if (this.queued === 0) this.nested = null
   }
 
   pushFront(message: Inbound): void {
@@ -160,11 +166,9 @@ export class Mailbox {
   }
 
   /** Takes the next message that can run. */
-  take(clock: Clock): Inbound | null {
-    if (this.queued > 1) this.admission ??= new QueueAdmission()
-    this.admission?.serving(clock.now(), this.queued)
+  take(): Inbound | null {
     const message = this.#next()
-    if (message !== null) this.admission?.took(1)
+    if (message !== null) this.turns++
     return message
   }
 
@@ -223,14 +227,14 @@ function admissionOf(message: Inbound): Admission {
   if (message.hasOutcome) return 'skip'
   if (message.phase === 'held') return 'wait'
   if (message.remainingMs() !== 0) return message.admit()
-  const { overload, definition } = message.activation.type
-  overload.missed(definition.id)
   countExpired(message)
   return skip(message, null)
 }
 
-function countExpired({ activation: { type, mailbox, key } }: Inbound): void {
-  type.overload.expired(type.definition.id, mailbox, key, type.name)
+/** An ask that has expired behind one hanging handler, or while its entity loads, is no sign of an overload. */
+function countExpired({ activation: { type, mailbox, key }, turnsBefore }: Inbound): void {
+  if (mailbox.turns > turnsBefore + 1 || type.overload.waitingOf(type.definition) > 0)
+    type.overload.count(type.name, 'expired', key)
 }
 
 /** Answers a message that needs no turn. */

@@ -1,4 +1,5 @@
-import type { Caller } from '@troupe/core'
+import type { Caller, Cancellable } from '@troupe/core'
+import { dueAskOf, type Origin } from '@troupe/core/internal'
 import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
 import { type EntityRequest, packRead, REMEMBERED_MS, TRACKED_ASK } from '../format/region-protocol.ts'
 import { invitesRetry, type RequestId } from '../format/request-ids.ts'
@@ -6,7 +7,7 @@ import type { RequestRecord } from '../row/deduplication.ts'
 import { refusalAfter } from '../shard/backlog.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
 import { addsData } from '../turn/limits.ts'
-import type { RequestReceipt, Turn } from '../turn/turn.ts'
+import type { RequestReceipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { answerDuplicates } from './arrival.ts'
 import { reject } from './commit.ts'
@@ -43,7 +44,9 @@ export class Request extends Inbound implements RequestReceipt {
   #reportsRead = false
   /** False after a stash, whose turn may have had effects. */
   #isFirstTurn = true
-  #isRefused = false
+  /** Reports its time to admission control. */
+  #onAnswer: (() => void) | null = null
+  #waitLimit: Cancellable | null = null
 
   /** @param payload a value that the handler may mutate */
   constructor(activation: Activation, sent: EntityRequest, payload: unknown, address: ReturnAddress) {
@@ -78,6 +81,10 @@ export class Request extends Inbound implements RequestReceipt {
     return leftMs
   }
 
+  override get origin(): Origin | null {
+    return this.isAwaited ? this.#address.origin : null
+  }
+
   override get isRemote(): boolean {
     return this.#address.isRemote
   }
@@ -107,36 +114,39 @@ export class Request extends Inbound implements RequestReceipt {
     return 'run'
   }
 
-  get mayBeRefused(): boolean {
-    const { mailbox, type } = this.activation
-    return this.isAwaited && type.overload.mayRefuse(mailbox)
+  /** Joins the mailbox. See `Overload.limitWait`. */
+  enqueue(): void {
+    const { overload, definition } = this.activation.type
+    const { origin } = this
+    if (origin !== null && overload.hasLane(definition))
+      this.#waitLimit = overload.limitWait(dueAskOf(origin, this.name, this.remainingMs())!, () => this.#endWait())
+    this.activation.runner.enqueue(this)
+  }
+
+  /** A request whose id is not looked up yet may have been handled before, and a duplicate has a deadline of its own. */
+  #endWait(): void {
+    const { isLoaded, shard } = this.activation
+    const isWaiting = this.isQueued && !this.#isAdmitted && this.origin !== null && isLoaded && !shard.isOver
+    if (isWaiting && this.id?.isLoaded !== false && this.duplicates === null) this.refuse(this.#overloaded)
   }
 
   /** Fails the request because of an overload. */
   refuse(refusal: Failure): void {
-    this.#isRefused = true
+    const { type, key } = this.activation
+    type.overload.count(type.name, 'refused', key)
     reject(this, refusal)
   }
 
-  /** The failure of an ask that would wait too long for its turn; otherwise null. A repeated ask was admitted before. */
-  arrivalRefusal(): Failure | null {
-    const { mailbox, type } = this.activation
-    if (!this.mayBeRefused || this.sent.isRepeated) return null
-    const isAdmitted = type.overload.admitsArrival(type.definition.id, mailbox, this.remainingMs()!, this.#commitMs)
-    return isAdmitted ? null : this.#overloaded
-  }
-
+  /** Applies admission control. The time of an admitted ask includes its commit. @returns null if it is admitted */
   #turnRefusal(): Failure | null {
     const { mailbox, type } = this.activation
-    if (!this.mayBeRefused) return null
-    const isAdmitted = type.overload.admitsTurn(type.definition.id, mailbox, this.remainingMs()!, this.#commitMs)
-    return isAdmitted ? null : this.#overloaded
-  }
-
-  /** The write of a turn may have to wait for the entity's write in flight. */
-  get #commitMs(): number {
-    const { isSaved, shard } = this.activation
-    return (isSaved ? 1 : 2) * shard.backlog.commitMs
+    const { overload, definition } = type
+    const { origin } = this
+    if (origin === null || !overload.hasQueue(definition, mailbox)) return null
+    const ask = dueAskOf(origin, this.name, this.remainingMs())!
+    if (overload.refuses(definition, mailbox, ask)) return this.#overloaded
+    this.#onAnswer = overload.time(definition, mailbox, ask)
+    return null
   }
 
   /** The handler of a repeated request may have run on the previous owner, with effects outside of the entity. */
@@ -184,11 +194,18 @@ export class Request extends Inbound implements RequestReceipt {
     return cause === 'threw' && this.id?.isAutomatic === true ? 'give-up' : 'reject'
   }
 
+  /** A stashed ask or a deferred reply may wait for long, and holds up no other message. */
+  override applied(result: Result): void {
+    if (typeof result !== 'string') return
+    this.#onAnswer?.()
+    this.#onAnswer = null
+  }
+
   override answer(outcome: Outcome | null): void {
-    const { codec, name, overload } = this.activation.type
-    if (this.#isRefused)
-      overload.answer(name, this.remainingMs() ?? 0, () => this.#address.answer(outcome, codec), this.activation.key)
-    else if (this.#reportsRead && outcome instanceof Uint8Array)
+    const { codec } = this.activation.type
+    this.#waitLimit?.cancel()
+    this.#onAnswer?.()
+    if (this.#reportsRead && outcome instanceof Uint8Array)
       this.#address.settle(packRead(this.sent, codec.decode(outcome)))
     else this.#address.answer(this.#shown(outcome), codec)
     if (this.id === null) return

@@ -463,6 +463,14 @@ class Transmission implements Origin {
     return true
   }
 
+  get timeoutMs(): number {
+    return Math.min(MAX_ASK_MS, this.pending.message.ask?.timeoutMs ?? REPEATED_MS)
+  }
+
+  get isNested(): boolean {
+    return this.pending.message.ask?.isNested === true
+  }
+
   remainingMs(): number {
     const { ask } = this.pending.message
     return ask === null ? REPEATED_MS : Math.min(MAX_ASK_MS, ask.remainingMs() ?? 0)

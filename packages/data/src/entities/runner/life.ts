@@ -5,6 +5,7 @@ import {
   causeOfInterruption,
   interruptionOf,
   type Origin,
+  passingNested,
   promiseOf,
   spawnedActor,
   toError,
@@ -165,8 +166,10 @@ export class Life {
     }
     if (role === 'job') return this.#startJob(message, handler)
     const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
-    if (message.trace === undefined) return run()
-    return activation.type.carrier.callTraced(message.name, activation.path, message.trace, run)
+    if (message.trace === undefined) return passingNested(message.origin, run)
+    return activation.type.carrier.callTraced(message.name, activation.path, message.trace, () =>
+      passingNested(message.origin, run),
+    )
   }
 
   /** Timers, pipes, notices and messages to `ctx.self`. */
@@ -232,7 +235,17 @@ export class Life {
     } finally {
       if (isTimed) shard.busy.returned(key, 'turn', promise)
     }
-    return promise.then((result) => this.#finish(result, isShared, role)).catch((error) => this.#abort(error, origin))
+    const finish = (result: unknown): void => {
+      if (message?.origin?.remainingMs() === 0) this.#countExpired()
+      this.#finish(result, isShared, role)
+    }
+    return promise.then(finish).catch((error) => this.#abort(error, origin))
+  }
+
+  /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */
+  #countExpired(): void {
+    const { type, key } = this.activation
+    if (type.definition.calls === undefined) type.overload.count(type.name, 'expired-in-handler', key)
   }
 
   /** Completes the turn of a handler that has returned, and starts its commit. @param isShared whether a task may have run during the handler */
@@ -306,6 +319,7 @@ export class Life {
     const { activation, message } = this
     // The runtime does not restart an actor whose handler was interrupted by the caller's deadline.
     const interruption = interruptionOf(error, origin, this.ctx.signal)
+    if (interruption === 'timeout' || message?.origin?.remainingMs() === 0) this.#countExpired()
     const failure: Failure =
       interruption === null
         ? thrown(error)

@@ -78,7 +78,6 @@ export class Runner implements MessageRunner {
 
   enqueue(message: Inbound, isUrgent = false): void {
     const { mailbox } = this.activation
-    if (this.life?.phase !== 'running') mailbox.noteIdle()
     if (isUrgent) mailbox.pushFront(message)
     else mailbox.push(message)
     if (this.#phase instanceof BackingOff) failWithSetUp(message, this.#phase)
@@ -88,7 +87,12 @@ export class Runner implements MessageRunner {
 
   /** Sends a ticket to the actor if there is work. Control continues in `begin`, when the actor reaches that ticket. */
   wake(): void {
-    if (this.#ticket !== null || !(this.activation.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
+    const { hasWork, nested } = this.activation.mailbox
+    if (this.#ticket === null && (hasWork || this.life?.needsSmallTurn === true)) this.#sendTicket()
+    if (nested !== null && this.actor !== null) spawnedActor.expect(this.actor, nested)
+  }
+
+  #sendTicket(): void {
     const actor = this.start()
     if (actor === null) return
     this.#ticket = new Ticket(this)
@@ -112,7 +116,7 @@ export class Runner implements MessageRunner {
     // Effects from outside of handlers are committed separately, because they do not belong to the next message.
     ticket.own = life.isSmallTurnDue(activation.mailbox.hasWork)
     if (!ticket.own) {
-      ticket.inbound = activation.mailbox.take(activation.type.clock)
+      ticket.inbound = activation.mailbox.take()
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
     }
@@ -293,6 +297,10 @@ class Ticket implements Origin {
 
   begin(): boolean {
     return this.#runner.begin(this)
+  }
+
+  get arrival(): number | undefined {
+    return this.#runner.activation.mailbox.first?.arrival
   }
 
   get caller(): Caller | null {

@@ -1,5 +1,4 @@
 import type { Clock } from '@troupe/core'
-import { fitsDeadline } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Batch } from '../../rows/operations.ts'
 import { bytesOfChange, isLargeBatch } from '../../shards/shards.ts'
@@ -8,6 +7,8 @@ import type { Failure } from '../format/outcome.ts'
 
 /** Below this cost, a write's duration measures the latency of the storage, not its throughput. */
 const MEASURED_COST = WINDOW / 8
+/** An ask needs this multiple of the storage's wait. The rest is for its handler and the way back. */
+const WAIT_FACTOR = 1.5
 
 interface Operation {
   readonly sinceMs: number
@@ -31,9 +32,6 @@ export class Backlog {
   #msPerCost = 0
   /** Whether a large write is in progress that does not count. It travels in parts, and other writes pass between them. */
   #hasLarge = false
-  #lastWriteMs = 0
-  /** The time of a write: the shorter of the last two, so that one outlier does not count. */
-  commitMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -61,8 +59,6 @@ export class Backlog {
       const wasInProgress = this.#operations.delete(operation)
       assert(wasInProgress, 'a write finishes once')
       const tookMs = this.#clock.now() - operation.sinceMs
-      this.commitMs = Math.min(tookMs, this.#lastWriteMs)
-      this.#lastWriteMs = tookMs
       this.#cost -= cost
       if (this.#cost === 0) this.#msPerCost = 0
       else if (operation.ahead >= MEASURED_COST) this.#msPerCost = tookMs / operation.ahead
@@ -79,7 +75,7 @@ export class Backlog {
 
 /** @returns null if a request with `remainingMs` left can wait for `waitMs` */
 export function refusalAfter(waitMs: number, remainingMs: number): Failure | null {
-  if (fitsDeadline(waitMs, remainingMs)) return null
+  if (WAIT_FACTOR * waitMs < remainingMs) return null
   const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
   return {
     outcome: 'not-sent',

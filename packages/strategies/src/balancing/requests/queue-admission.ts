@@ -1,67 +1,52 @@
-import { type AnyRef, AskError, type Deferred, relayed } from '@troupe/core'
-import { Admission, type Overload, overloadOf } from '@troupe/core/internal'
+import { AskError, type Context, type Deferred, relayed } from '@troupe/core'
+import { Admission, type DueAsk, overloadOf } from '@troupe/core/internal'
 
-/** An ask in the queue of a balancer or a node. */
-interface QueuedAsk {
+/** The time of an ask when it has entered a queue. */
+export type Arrival = Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>
+
+/** A request in the queue of a balancer or a node. */
+export interface QueuedRequest {
   readonly name: string
   readonly reply: Deferred<unknown> | null
   readonly dueMs: number
+  /** Null unless it is an ask that has had to wait. */
+  arrival: Arrival | null
+  /** The owner of the queue calls it when the request is no longer in flight. */
+  onEnd: (() => void) | null
 }
 
-/**
- * Applies the runtime's admission control to a queue whose requests run concurrently once they have left it. By Little's law, each then
- * takes the queue's pace times the number in flight.
- */
+/** Applies the runtime's admission control to a queue. The time of a request in flight counts as that of its handler. */
 export class QueueAdmission {
-  readonly #admission = new Admission()
-  readonly #path: string
-  readonly #kind: string
-  readonly #overload: Overload
+  readonly #ctx: Pick<Context<object>, 'self' | 'clock'>
+  readonly #admission: Admission
+  readonly #node: ReturnType<typeof overloadOf>
 
-  constructor(self: AnyRef) {
-    const { overload, kind } = overloadOf(self)
-    this.#path = self.path
-    this.#kind = kind
-    this.#overload = overload
+  constructor(ctx: Pick<Context<object>, 'self' | 'clock'>) {
+    this.#ctx = ctx
+    this.#admission = new Admission(ctx.clock)
+    this.#node = overloadOf(ctx.self)
   }
 
-  /** @returns whether it has refused an ask that would join the queue */
-  refusesArrival(ask: QueuedAsk, nowMs: number, queued: number, inFlight: number): boolean {
-    if (this.#admission.admitsArrival(nowMs, ask.dueMs - nowMs, queued, this.#serviceMs(nowMs, inFlight))) return false
-    this.#refuse(ask, nowMs)
-    return true
+  /** Call it from the handler that queues an ask. */
+  enter(request: QueuedRequest): void {
+    request.arrival = { timeoutMs: request.dueMs - this.#ctx.clock.now(), roundTripMs: this.#node.roundTripMs() }
   }
 
-  /** Call it for each request that leaves the queue. @param ask null if it must not be refused @returns whether it was refused */
-  refusesTurn(ask: QueuedAsk | null, nowMs: number, queued: number, inFlight: number): boolean {
-    const admission = this.#admission
-    admission.serving(nowMs, queued + 1)
-    admission.took(1)
-    if (ask === null || admission.admitsTurn(nowMs, ask.dueMs - nowMs, queued, this.#serviceMs(nowMs, inFlight)))
-      return false
-    admission.skipped()
-    this.#refuse(ask, nowMs)
-    return true
-  }
-
-  /** A request did not have to wait. */
-  rest(): void {
-    this.#admission.rest()
-  }
-
-  /** A request in flight has timed out. */
-  timedOut(nowMs: number): void {
-    this.#admission.timedOut(nowMs)
-  }
-
-  /** The estimate is too rough to begin an overload: the requests in flight may be cheaper than the earlier ones. */
-  #serviceMs(nowMs: number, inFlight: number): number {
-    return this.#admission.isOverloaded(nowMs) ? inFlight * this.#admission.paceMs : 0
-  }
-
-  #refuse({ name, reply, dueMs }: QueuedAsk, nowMs: number): void {
-    const { cause } = this.#overload
-    const error = new AskError(this.#path, name, 'not-sent', 'mailbox-full', cause.message, { cause })
-    this.#overload.answer(this.#kind, dueMs - nowMs, () => reply?.reject(relayed(error)))
+  /** Call it for a request that leaves the queue. @returns false if it has refused the request */
+  admit(request: QueuedRequest, behind: number): boolean {
+    const { name, reply, dueMs, arrival } = request
+    if (arrival === null) return true
+    const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), ...arrival }
+    if (!this.#admission.refuses(ask, behind)) {
+      request.onEnd = this.#admission.time(ask)
+      return true
+    }
+    const { overload, kind } = this.#node
+    const { cause } = overload
+    overload.count(kind, 'refused')
+    reply?.reject(
+      relayed(new AskError(this.#ctx.self.path, name, 'not-sent', 'mailbox-full', cause.message, { cause })),
+    )
+    return false
   }
 }

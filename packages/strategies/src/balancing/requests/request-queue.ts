@@ -53,11 +53,11 @@ export class RequestQueue {
   readonly #settings: QueueSettings
   readonly #limits: Limits
   readonly #shedding: Shedding | null
-  readonly admission: QueueAdmission
+  readonly #admission: QueueAdmission
   readonly #queue = new PriorityQueue<Request>()
   /** No request has waited since the last one was served. A queue emptied by timeouts is as overloaded as before. */
   #isAtRest = true
-  /** Requests since the start that found the queue full, or too long for their deadlines. */
+  /** Requests since the start that found the queue full. */
   refused = 0
   /** Requests since the start that waited too long. */
   expired = 0
@@ -67,7 +67,7 @@ export class RequestQueue {
     this.#ctx = ctx
     this.#settings = queueSettings(options)
     this.#limits = limits
-    this.admission = new QueueAdmission(ctx.self)
+    this.#admission = new QueueAdmission(ctx)
     this.#shedding = this.#settings.shed === false ? null : new Shedding(this.#settings.shed)
   }
 
@@ -102,16 +102,10 @@ export class RequestQueue {
       this.#refuse(request, new QueueFullError(path, `${this.#limits.limitOf('pending')} requests`, targets))
     } else if (this.#isTooLarge(request)) {
       this.#refuse(request, new QueueFullError(path, `${this.#queue.sizeBytes} bytes of requests`, targets))
-    } else if (this.#refusesArrival(request)) this.refused++
-    else this.add(request)
-  }
-
-  /** With `shed`, the newest request does not wait for the others. */
-  #refusesArrival(request: Request): boolean {
-    if (request.reply === null || this.#shedding !== null) return false
-    const ahead = this.#limits.countOf('pending', request.priority)
-    const inFlight = this.#limits.countOf('inFlight', request.priority)
-    return this.admission.refusesArrival(request, this.#ctx.clock.now(), ahead, inFlight)
+    } else {
+      if (request.reply !== null) this.#admission.enter(request)
+      this.add(request)
+    }
   }
 
   #refuse(request: Request, error: QueueFullError): void {
@@ -135,9 +129,7 @@ export class RequestQueue {
   /** Removes the next request to be served; null when none may be sent. */
   take(): Request | null {
     for (let request = this.#next(); request !== null; request = this.#next()) {
-      const ask = request.reply !== null && request.doubt === null ? request : null
-      const inFlight = this.#limits.countOf('inFlight', request.priority)
-      if (!this.admission.refusesTurn(ask, this.#ctx.clock.now(), this.size, inFlight)) return request
+      if (request.doubt !== null || this.#admission.admit(request, this.size)) return request
       this.expired++
     }
     return null
@@ -158,7 +150,6 @@ export class RequestQueue {
 
   /** The queue is not overloaded: no request has to wait, or no target can be reached. */
   rest(): void {
-    this.admission.rest()
     this.#isAtRest = true
   }
 

@@ -1,6 +1,7 @@
 import type { Caller, Cancellable, Deferred } from '@troupe/core'
 import type { Member } from '../targets/member.ts'
 import type { Queued } from './priority-queue.ts'
+import type { Arrival, QueuedRequest } from './queue-admission.ts'
 
 /** One sending of a request, while its target has it. */
 interface Sent {
@@ -17,7 +18,7 @@ type Accepted = Pick<
 >
 
 /** A request that a balancer has accepted, until it is answered. */
-export class Request implements Queued {
+export class Request implements Queued, QueuedRequest {
   readonly sequence: number
   readonly name: string
   readonly payload: unknown
@@ -34,9 +35,11 @@ export class Request implements Queued {
   /** While it is queued: since when, in monotonic ms, and the timer that ends its wait. */
   waitsSinceMs = 0
   expiry: Cancellable | null = null
+  arrival: Arrival | null = null
+  onEnd: (() => void) | null = null
   /** While one target has it: the timer that sends it to a second one. */
   hedge: Cancellable | null = null
-  /** Targets that it was sent to. */
+  /** Targets that it was sent to, or that are too slow for it. */
   tried: readonly Member[] = NOTHING
   copies: readonly Sent[] = NOTHING
   /** The error after which it may have been handled; null while it surely was not. The asker gets this one rather than later ones. */

@@ -182,7 +182,6 @@ export class Sender {
   failed(copy: Copy, error: unknown, verdict: Verdict, nowMs: number): void {
     const { request, target } = copy
     this.#ended(copy, verdict, nowMs)
-    if (nowMs >= request.dueMs) this.queue.admission.timedOut(nowMs)
     if (request.copies.includes(copy)) {
       request.copies = request.copies.filter((other) => other !== copy)
       if (isSeen(verdict)) request.doubt = error
@@ -212,6 +211,7 @@ export class Sender {
   }
 
   #ended({ request, target, isTrial, sentMs }: Copy, verdict: Verdict, nowMs: number): void {
+    target.lastTookMs = nowMs - sentMs
     this.#health.ended(target, verdict, isTrial, request.dueMs - sentMs, nowMs, this.#isByKey ? request.key : undefined)
   }
 
@@ -223,6 +223,8 @@ export class Sender {
     // The slower target then answers that the request was aborted.
     for (const { abort } of copies) abort?.abort()
     request.hedge?.cancel()
+    request.onEnd?.()
+    request.onEnd = null
     limits.leave('inFlight', request.priority)
     if (request.isRetry) limits.leave('retries', request.priority)
     request.isRetry = false
@@ -244,7 +246,7 @@ export class Sender {
    */
   #obstacle(request: Request, verdict: Verdict): string | null {
     if (verdict === 'full' || verdict === 'draining' || verdict === 'away') return null
-    if (verdict === 'overloaded') return this.#hasSecondChoice(request) ? null : ''
+    if (verdict === 'overloaded') return this.#findSecondChoice(request) ? null : ''
     if (!isSeen(verdict) || !request.idempotent) return ''
     const { budget, limits } = this.#parts
     if (!limits.admits('retries', request.priority))
@@ -254,10 +256,18 @@ export class Sender {
     return null
   }
 
-  /** One other target is tried, unless a key ties the request to the first. More attempts would multiply the load of a whole cluster. */
-  #hasSecondChoice({ tried, key }: Request): boolean {
+  /**
+   * One other target is tried, unless a key ties the request to the first. More attempts would multiply the load of a whole cluster.
+   * A refusal leaves little time, so a target whose latest request took longer counts as tried.
+   */
+  #findSecondChoice(request: Request): boolean {
+    const { tried, key, dueMs } = request
     if (tried.length > 1 || (this.#isByKey && key !== undefined)) return false
-    return this.#targets.available(this.#ctx.clock.now()).some((target) => !tried.includes(target))
+    const nowMs = this.#ctx.clock.now()
+    const others = this.#targets.available(nowMs).filter((target) => !tried.includes(target))
+    const slow = others.filter(({ lastTookMs }) => nowMs + lastTookMs >= dueMs)
+    request.tried = [...tried, ...slow]
+    return slow.length < others.length
   }
 
   get #isByKey(): boolean {

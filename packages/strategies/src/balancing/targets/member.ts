@@ -34,6 +34,8 @@ export class Member implements Askable {
   givenWeight: number | undefined
   zone: string | undefined
   openAsks = 0
+  /** The duration of the latest ask, with any outcome. */
+  lastTookMs = 0
   readonly recent: RecentErrors = new RecentErrors()
   reports: boolean | null = null
   /** Whether it was found by the receptionist, which also removes it. */

@@ -1,0 +1,50 @@
+// Offers that wait for room in an actor's mailbox, and the actor's own messages that must follow them.
+import { STOPPING } from '../../supervision/states.ts'
+import { OfferLine, PendingOffer } from '../ask/offer.ts'
+import type { Head, Origin } from '../ask/origin.ts'
+import type { Cell } from './cell.ts'
+import { isFull, type Waiting } from './waiting.ts'
+
+export function offer(cell: Cell, head: Head, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
+  if (cell.state >= STOPPING) return cell.state === STOPPING ? 'stopping' : 'stopped'
+  const { waiting } = cell
+  if (waiting !== null && (waiting.offers?.empty === false || isFull(waiting))) return 'full'
+  return cell.enqueue(head, payload) ? null : 'full'
+}
+
+export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, head: Head): void {
+  const waiting = cell.ownWaiting
+  waiting.offers ??= new OfferLine(cell.host.timers)
+  waiting.offers.add(offer, () => !isFull(waiting) && cell.enqueue(head, payload))
+  // Queued messages may never reach the outlet, so each visit has to look for room.
+  if (waiting.outlet !== null) cell.useQueues()
+}
+
+/** The outlet may have room. */
+export function outletChanged(cell: Cell): void {
+  const waiting = cell.ownWaiting
+  if (waiting.offers === null || isFull(waiting)) return
+  waiting.taken++
+  admitOffers(waiting, waiting.offers)
+}
+
+export function admitOffers(waiting: Waiting, offers: OfferLine): void {
+  offers.admit()
+  if (offers.empty) waiting.offers = null
+}
+
+export function rejectOffers(cell: Cell): void {
+  cell.waiting?.offers?.rejectAll('stopping')
+}
+
+/** Queues a timer's tick, a notification or a piped result. Such a message never becomes a dead letter. */
+export function enqueueOwn(cell: Cell, origin: Origin, payload: unknown): void {
+  if (cell.state >= STOPPING) return
+  if (!cell.waiting?.offers?.promised || origin.last !== true) return void cell.enqueue(origin, payload)
+  // For their senders, offers of other nodes are queued already. So a watch notice or a drain follows them.
+  const behind = new PendingOffer(cell.ref, origin.message, Number.POSITIVE_INFINITY)
+  behind.isPromised = true
+  // It rejects only if the actor stops, which discards its own messages anyway.
+  behind.queued.catch(() => {})
+  cell.waitForRoom(behind, payload, origin)
+}
