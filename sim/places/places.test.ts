@@ -159,12 +159,18 @@ const PROGRAMS = {
     )
   },
 
-  async 'backpressure: a loop of offers loses nothing, and stays near the capacity'(t, { placeNarrow, here, kind }) {
+  async 'backpressure: a loop of offers loses nothing, and stays near the capacity'(
+    t,
+    { placeNarrow, here, kind, shared },
+  ) {
     const { ref } = await placeNarrow()
     const acceptedNs = []
+    const roundTrips = []
     for (const n of range(80)) {
       await ref.offer('work', n)
       acceptedNs.push(process.hrtime.bigint())
+      const fromMs = here.clock.now()
+      roundTrips.push(shared.ask('echo', n).then(() => here.clock.now() - fromMs))
     }
     const turns = await turnsOf(ref, here)
     t.deepEqual(
@@ -172,7 +178,10 @@ const PROGRAMS = {
       range(80),
     )
     const lead = Math.max(...turns.map(([n, atNs]) => acceptedNs.filter((ns) => ns < atNs).length - (n + 1)))
-    t.true(lead <= (kind === 'remote' ? 3 : 1) * CAPACITY, `${lead} ahead`)
+    // Each message takes a millisecond.
+    const perRoundTrip = Math.ceil(Math.max(...(await Promise.all(roundTrips)))) + 1
+    const window = kind === 'remote' ? Math.max(2 * CAPACITY, 4 * perRoundTrip) : 0
+    t.true(lead <= CAPACITY + window, `${lead} ahead`)
   },
 
   async 'cancellation: an offer that is aborted while it waits never arrives'(t, { placeNarrow, here }) {

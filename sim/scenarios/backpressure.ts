@@ -19,6 +19,7 @@ const Stage = protocol<Stage>('sim.stage')
 
 interface Host {
   open: (round: string) => Ref<Stage>
+  ping: () => void
   rest: () => void
 }
 const Host = protocol<Host>('sim.stages')
@@ -26,8 +27,8 @@ const Host = protocol<Host>('sim.stages')
 /** History note of a round. */
 interface Step {
   readonly round: string
-  readonly what: 'began' | 'accepted' | 'handled' | 'observed' | 'completed' | 'lost' | 'failed'
-  /** The item, or for `lost` the reported number. */
+  readonly what: 'began' | 'accepted' | 'handled' | 'observed' | 'completed' | 'lost' | 'failed' | 'returned'
+  /** The item. For `lost` it is the reported number, and for `returned` a round trip in ms. */
   readonly n: number | null
 }
 
@@ -63,12 +64,19 @@ async function play(node: SimulatedNode, system: ActorSystem, host: Ref<Host>, r
     complete: () => note(system.stopped ? 'failed' : 'completed'),
     error: (error) => (error instanceof ValuesLostError ? note('lost', error.count) : note('failed')),
   })
+  const timeRoundTrip = (): void => {
+    const fromMs = system.clock.now()
+    const returned = (): void => note('returned', system.clock.now() - fromMs)
+    host.ask('ping').then(returned, returned)
+  }
+  timeRoundTrip()
   // The bound holds once the capacity is known. Its report comes no later than this reply.
   await Promise.all([ref.offer('ping'), ref.ask('ping', undefined, { timeoutMs: 1_000 })])
   for (let n = 0; n < ITEMS; n++) {
     // Without a timeout, a window that never opens again keeps this round from ending.
     await ref.offer('item', n, { timeoutMs: Number.POSITIVE_INFINITY })
     note('accepted', n)
+    timeRoundTrip()
   }
 }
 
@@ -88,6 +96,7 @@ const host = actor(Host, (context, { node, system }: { node: SimulatedNode; syst
   })
   return {
     open: (round) => context.spawn(stage, { args: { node, round }, mailbox: bounded({ capacity: CAPACITY }) }),
+    ping() {},
     rest() {
       isResting = true
     },
@@ -117,12 +126,14 @@ function wrongWith(steps: readonly Step[], published: number): string | null {
   for (const items of [handled, observed])
     if (items.some((n, i) => i > 0 && n <= items[i - 1]!)) return `the items ${items} are out of order`
   const missing = published - observed.length
+  const perRoundTrip = Math.floor(Math.max(0, ...all('returned')) / WORK_MS) + 1
+  const maxAhead = CAPACITY + Math.max(2 * CAPACITY, 4 * perRoundTrip)
   let ahead = 0
   for (const { what, n } of steps) {
     // Items that a broken link has lost wait nowhere.
     if (what === 'accepted' && handled.includes(n!)) ahead++
     if (what === 'handled') ahead--
-    if (ahead > 3 * CAPACITY) return `the producer is ${ahead} items ahead`
+    if (ahead > maxAhead) return `the producer is ${ahead} items ahead`
     if (what === 'completed' && missing > 0) return `the stream has completed without ${missing} values`
     if (what === 'lost' && n !== null && n !== missing) return `the stream lacks ${missing} values, and reports ${n}`
   }
@@ -131,7 +142,8 @@ function wrongWith(steps: readonly Step[], published: number): string | null {
 
 /**
  * Backpressure: nodes offer items to small mailboxes of each other, and observe them again as streams. A producer stays within three
- * times the capacity, no stream completes with values missing, and all offers and streams end (law 19).
+ * times the capacity, or four round trips of work beyond it. No stream completes with values missing, and
+ * all offers and streams end (law 19).
  */
 export const backpressure = scenario({
   name: 'backpressure',

@@ -40,6 +40,7 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
     if (!push(item)) return false
     queuedBytes += item.payload.length
     window.queued++
+    window.pushed(now())
     window.early++
     return unsent.delete(offer)
   }
@@ -61,7 +62,7 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
       }
       unsent.set(offer, item)
       offer.onStall = (stallMs) => {
-        if (!expectsReports() || window.hasRoom(capacity || 1)) return false
+        if (!expectsReports() || (window.hasRoom(capacity || 1) && !window.isOverdrawn)) return false
         window.widen(now(), stallMs)
         line.progressMs = now()
         admit(line)
@@ -80,7 +81,7 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
       if (window.sent > 0) line.progressMs = now()
     },
     reported(arrived, waiting, reported) {
-      window.reported(arrived, waiting, now())
+      window.reported(arrived, waiting, reported, now())
       capacity = reported
       line.progressMs = now()
       if (capacity === GONE) refuse(line, 'stopped')

@@ -15,6 +15,7 @@ import { Introductions } from './handshake/greeting.ts'
 import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
+import { WaitGraph } from './outbound/wait-graph.ts'
 import { ClientMemory } from './peers/association.ts'
 import { linkTrouble } from './peers/link-trouble.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
@@ -38,6 +39,7 @@ export class Remoting implements RemotingContext {
   readonly tunnels: Tunnels = new Tunnels(this)
   readonly traffic: Traffic = new Traffic()
   readonly openFrames: OpenFrames = new OpenFrames()
+  readonly waitGraph: WaitGraph = new WaitGraph()
   readonly clientLimits: WireLimits
   readonly clientMemory: ClientMemory
   readonly clientLoad: ClientLoad

@@ -49,6 +49,7 @@ export class Account implements Inflow {
   /** The actor that got the last message. Null if none did. */
   target: LocalTarget | null = null
   waitingOffers = 0
+  openUntilMs = 0
 
   constructor(to: number) {
     this.to = to
@@ -69,6 +70,7 @@ const NONE: Set<Account> = new Set()
 export class CreditLedger {
   readonly #host: Pick<CellHost, 'dispatcher' | 'timers'>
   readonly #onCredit: () => void
+  readonly #probeCycle: () => boolean
   readonly #accounts = new Map<number | string, Account>()
   /** The first credits of the present connection, until they are sent. */
   #standing: Envelope[] = []
@@ -98,10 +100,14 @@ export class CreditLedger {
   /** Null until this link needs a report. */
   #reports: RoomReports | null = null
 
-  /** @param onCredit called when credit should be sent soon */
-  constructor(host: Pick<CellHost, 'dispatcher' | 'timers'>, onCredit: () => void) {
+  /**
+   * @param onCredit called when credit should be sent soon
+   * @param probeCycle see {@link RoomReports}
+   */
+  constructor(host: Pick<CellHost, 'dispatcher' | 'timers'>, onCredit: () => void, probeCycle: () => boolean) {
     this.#host = host
     this.#onCredit = onCredit
+    this.#probeCycle = probeCycle
   }
 
   /** Counts the messages of this peer, a client, with those of all clients. */
@@ -169,7 +175,7 @@ export class CreditLedger {
   }
 
   get #room(): RoomReports | null {
-    if (this.#reportsRoom) this.#reports ??= new RoomReports(this.#host.timers, this.#onCredit)
+    if (this.#reportsRoom) this.#reports ??= new RoomReports(this.#host.timers, this.#onCredit, this.#probeCycle)
     return this.#reports
   }
 

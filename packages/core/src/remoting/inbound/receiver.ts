@@ -122,6 +122,8 @@ export class Receiver {
         return void this.#association.goodbye()
       case Kind.idle:
         return void this.#association.idleSaid(envelope[1])
+      case Kind.waits:
+        return void sender.waits(envelope[1])
       case Kind.room:
         return void sender.room(envelope[1], envelope[2], envelope[3], envelope[4])
       case Kind.credit:

@@ -12,9 +12,11 @@ import { decodeBatch } from '../wire/read.ts'
 import { FrameWriter, writeBatch } from '../wire/write.ts'
 import { type MessageEnvelope, OutgoingAnswer, OutgoingMessage, type Question } from './messages.ts'
 import type { SendQueue } from './send-queue.ts'
+import type { WaitGraph } from './wait-graph.ts'
 
 export interface OutboundContext extends RemotingContext {
   readonly openFrames: OpenFrames
+  readonly waitGraph: WaitGraph
 }
 
 /** Size of the longest name with a number, as `encodePayload` counts it. */

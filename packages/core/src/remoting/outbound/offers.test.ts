@@ -316,6 +316,124 @@ for (const way of REMOTE)
     t.deepEqual(sink.done, range(18))
   })
 
+const distant = (ms) =>
+  simulatedNetwork({ random: new SeededRandom(1), model: { minLatencyMs: ms, meanLatencyMs: ms } })
+
+for (const way of REMOTE) {
+  for (const [latencyMs, workMs] of [
+    [1, 0],
+    [100, 0],
+    [100, 2],
+  ])
+    test(`${way}: a latency of ${latencyMs} ms costs a consumer of ${workMs} ms at most ten round trips`, async (t) => {
+      const { world, consumer } = await connected(t, way, DIALECT, distant(latencyMs))
+      const sink = await consumer(workMs, 1)
+      produce(sink, range(2_000))
+      await world.time.advance(2_000 * workMs + 20 * latencyMs)
+      t.is(sink.done.length, 2_000)
+    })
+
+  test(`${way}: a latency lets a producer lead by about four round trips of work`, async (t) => {
+    const { world, consumer } = await connected(t, way, DIALECT, distant(50))
+    const sink = await consumer(20, 1)
+    const producer = produce(sink, range(300))
+    await world.time.advance(6_500)
+    t.is(sink.done.length, 300)
+    t.true(producer.lead < 25, `${producer.lead} ahead`)
+  })
+
+  test(`${way}: offers outlast a pause of a fast consumer, although they have used up their credit`, async (t) => {
+    const { world, consumer } = await connected(t, way, DIALECT, distant(50))
+    const sink = await consumer(0, 1)
+    const producer = produce(sink, new Array(600).fill(new Uint8Array(30_000)))
+    while (sink.done.length < 200) await world.time.advance(100)
+    sink.local.tell('pause', 20_000)
+    await world.time.advance(30_000)
+    t.deepEqual([producer.failure, sink.done.length], [null, 600])
+  })
+}
+
+/** Offers numbers through one actor of capacity 1 on each system. The first actor is the producer, and in a cycle also the consumer. */
+function stationsOn(systems, workMs = 0) {
+  const state = { accepted: 0, done: 0 }
+  const station = actor(Desk, (ctx) => ({
+    async produce({ count, route: [next, ...rest] }) {
+      for (; state.accepted < count; state.accepted++) await next.offer('pass', rest)
+    },
+    pass([next, ...rest]) {
+      if (next) return next.offer('pass', rest)
+      state.done++
+      if (workMs > 0) return ctx.sleep(workMs)
+    },
+  }))
+  return { state, refs: systems.map(({ system }) => system.spawn(station, { mailbox: bounded({ capacity: 1 }) })) }
+}
+
+for (const way of REMOTE)
+  for (const latencyMs of [1, 100])
+    test(`${way}: a cycle of two actors finishes over a link of ${latencyMs} ms, without reports of waits`, async (t) => {
+      const dialect = { ...DIALECT, features: DIALECT.features & ~Feature.waitReports }
+      const { world, from, to, lend } = await connected(t, way, dialect, distant(latencyMs))
+      const { state, refs } = stationsOn([from, to])
+      refs[0].tell('produce', { count: 2_000, route: [await lend(refs[1]), refs[0]] })
+      await world.time.advance(500 + 26 * latencyMs)
+      t.is(state.done, 2_000)
+    })
+
+async function threeStations(t, latencyMs, workMs) {
+  const network = distant(latencyMs)
+  const world = new World(1, { transport: (address) => network.transport(address.at(-1)) })
+  t.teardown(() => world.stop())
+  const [a, b, c] = [await world.node('a'), await world.node('b'), await world.node('c')]
+  for (const [from, to] of [
+    [a, b],
+    [b, c],
+    [c, a],
+  ])
+    await world.connect(from, to)
+  const { state, refs } = stationsOn([a, b, c], workMs)
+  b.system.register(Desk, refs[1])
+  c.system.register(Desk, refs[2])
+  await world.time.advance(1_000)
+  return { world, state, first: refs[0], others: a.system.findAll(Desk) }
+}
+
+for (const latencyMs of [1, 100])
+  test(`a cycle through three nodes finishes over links of ${latencyMs} ms`, async (t) => {
+    const { world, state, first, others } = await threeStations(t, latencyMs, 0)
+    first.tell('produce', { count: 2_000, route: [...others, first] })
+    await world.time.advance(600 + 36 * latencyMs)
+    t.is(state.done, 2_000)
+  })
+
+test('a cycle that has used up its credit times out', async (t) => {
+  const { world, from, to, lend } = await connected(t, 'node to node')
+  const { refs } = stationsOn([from, to])
+  const route = [await lend(refs[1]), refs[0], null, new Uint8Array(200_000)]
+  refs[0].tell('produce', { count: 100, route })
+  await world.time.advance(40_000)
+  t.true([...from.events, ...to.events].some(({ error }) => error?.code === 'OFFER_NOT_QUEUED'))
+})
+
+test('a slow consumer holds its producer back through a relay on a third node', async (t) => {
+  const { world, state, first, others } = await threeStations(t, 1, 2_000)
+  first.tell('produce', { count: 100, route: others })
+  await world.time.advance(19_000)
+  t.deepEqual(state, { accepted: 17, done: 10 })
+})
+
+test('nodes hold each other back again after a cycle of stalls', async (t) => {
+  const { world, from, to, consumer } = await connected(t, 'node to node')
+  const there = await consumer(10, 1)
+  const paused = actor('paused', (ctx) => ({ put: (n) => ctx.sleep(n === 0 ? 1_000 : 1) }))
+  const here = await world.lend(from.system.spawn(paused, { mailbox: bounded({ capacity: 1 }) }), from, to)
+  there.local.tell('pause', 1_000)
+  produce({ ref: here, done: [] }, range(10))
+  const producer = produce(there, range(6_000))
+  await world.time.advance(55_005)
+  t.deepEqual([producer.lead, producer.accepted - there.done.length], [4_096, 3])
+})
+
 test('the notice of a producer’s stop follows its accepted offers', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()

@@ -57,6 +57,15 @@ export class Offers {
     return this.#lanes.size === 0
   }
 
+  /** Whether an offer waits for an actor that has made no progress after `sinceMs`. */
+  isBlocked(sinceMs: number): boolean {
+    for (const lane of this.#lanes.keys()) {
+      if (!lane.hasOffers) continue
+      if (lane.holdsOffers ? lane.offers!.progressMs <= sinceMs : lane.window.isBlocked(sinceMs)) return true
+    }
+    return false
+  }
+
   add(message: OutgoingMessage, offer: PendingOffer): void {
     const lane = this.#queue.lanes.of(message.to)
     if (!lane.hasOffers && this.#hasRoom(lane) && this.#push(lane, message)) return void offer.accept()
@@ -131,7 +140,7 @@ export class Offers {
       throw new MalformedFrameError(`received an invalid report of room for actor ${to}`)
     const lane = this.#queue.lanes.known(to)
     if (lane === null) return
-    lane.window.reported(arrived, waiting, this.#host.timers.nowMs())
+    lane.window.reported(arrived, waiting, capacity, this.#host.timers.nowMs())
     if (capacity === GONE) lane.offers?.rejectAll('stopped')
     else this.#capacities.set(to, capacity)
     if (this.#capacities.size > MAX_CAPACITIES) this.#capacities.delete(this.#capacities.keys().next().value!)
@@ -142,7 +151,8 @@ export class Offers {
   unreachable(): void {
     this.admit()
     const isQueueFull = this.comeFirst
-    for (const lane of this.#lanes.keys()) if (isQueueFull || lane.holdsOffers) lane.offers!.rejectAll('unreachable')
+    for (const lane of this.#lanes.keys())
+      if (!lane.window.isOverdrawn && (isQueueFull || lane.holdsOffers)) lane.offers!.rejectAll('unreachable')
     this.admit()
   }
 
@@ -153,7 +163,8 @@ export class Offers {
 
   /** @returns false if the offers wait for something other than their window */
   #widen(lane: Lane, { target }: OutgoingMessage, stallMs: number): boolean {
-    if (lane.holdsOffers || this.#hasRoom(lane) || !this.#expectsReports()) return false
+    const waitsForWindow = lane.window.isOverdrawn || (!lane.holdsOffers && !this.#hasRoom(lane))
+    if (!waitsForWindow || !this.#expectsReports()) return false
     const nowMs = this.#host.timers.nowMs()
     lane.window.widen(nowMs, stallMs)
     lane.offers!.progressed()
@@ -174,6 +185,7 @@ export class Offers {
   #push(lane: Lane, message: OutgoingMessage): boolean {
     if (lane.holdsOffers || lane.isFull || (this.comeFirst && this.#starved !== lane)) return false
     const isQueued = this.#queue.push(message)
+    if (isQueued) lane.window.pushed(this.#host.timers.nowMs())
     this.#starved = isQueued ? null : lane
     return isQueued
   }

@@ -425,7 +425,7 @@ function stage() {
   queue.setPortions(LARGE_PORTIONS)
   const offers = new Offers(
     queue,
-    { nowMs: () => 0 },
+    { timers: { nowMs: () => 0 } },
     () => false,
     () => {},
   )

@@ -18,6 +18,7 @@ import { NextFrame, type OutboundContext } from './next-frame.ts'
 import { Offers } from './offers.ts'
 import { type Lost, SendQueue } from './send-queue.ts'
 import { MAX_BACKLOG, SystemLog } from './system-log.ts'
+import { MAX_WAITS } from './wait-graph.ts'
 
 /** A system message is acknowledged after this time, in ms, unless another frame is sent before. */
 const ACKNOWLEDGE_MS = 50
@@ -188,12 +189,15 @@ export class Sender {
     if (this.#association.isDown) return void offer.reject('node-down')
     if (this.#association.isUnreachable) return void offer.reject('unreachable')
     const envelope = [Kind.offer, to, name, encoded] as const
-    this.#offers ??= new Offers(
-      this.#queue,
-      this.#remoting.node,
-      () => this.#expectsReports,
-      () => this.#scheduleFlush(),
-    )
+    if (this.#offers === null) {
+      this.#offers = new Offers(
+        this.#queue,
+        this.#remoting.node,
+        () => this.#expectsReports,
+        () => this.#scheduleFlush(),
+      )
+      this.#remoting.waitGraph.add(this.#scope.peerUid, this.#offers)
+    }
     this.#offers.add(new OutgoingMessage(envelope, encoded.end - encoded.start, payload, target, null), offer)
     this.#flushOrLater()
     this.#association.queuedMore()
@@ -309,6 +313,24 @@ export class Sender {
     this.#scheduleFlush()
   }
 
+  /** Handles a report of waits. */
+  waits(uids: string): void {
+    const { waitGraph, node } = this.#remoting
+    if (this.#exchangesWaits) waitGraph.reported(this.#scope.peerUid, uids.split('\n', MAX_WAITS), node.timers.nowMs())
+  }
+
+  /** Tells the peer, which waits for a blocked actor here, whom this node waits for. @returns whether that includes the peer */
+  probeCycle(): boolean {
+    const awaited = this.#remoting.waitGraph.awaited(this.#remoting.node.timers.nowMs())
+    if (awaited.size > 0 && this.#exchangesWaits && this.#link?.isFull === false)
+      this.#send([[Kind.waits, [...awaited].slice(0, MAX_WAITS).join('\n')]])
+    return awaited.has(this.#scope.peerUid)
+  }
+
+  get #exchangesWaits(): boolean {
+    return this.#link?.has(Feature.waitReports) === true
+  }
+
   /** Sends credit soon. */
   creditDue(): void {
     this.#scheduleFlush()
@@ -395,6 +417,7 @@ export class Sender {
   /** This run of the peer is over, and nothing more is sent. */
   end(reason: 'node-down' | 'unreachable'): void {
     this.#credit.close()
+    if (this.#offers !== null) this.#remoting.waitGraph.delete(this.#scope.peerUid)
     this.#offers?.rejectAll(reason)
     for (const message of this.#queue.takeAll()) this.#association.undelivered(reason, message)
   }

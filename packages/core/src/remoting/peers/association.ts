@@ -58,7 +58,11 @@ export class Association {
     this.links = new LinkHistory(lastMet)
     this.peer = peer
     this.#scope = new PeerScope(remoting, peer)
-    this.#credit = new CreditLedger(remoting.node, () => this.sender.creditDue())
+    this.#credit = new CreditLedger(
+      remoting.node,
+      () => this.sender.creditDue(),
+      () => this.sender.probeCycle(),
+    )
     this.sender = new Sender(remoting, this, this.#scope, this.#credit)
     this.watches = new RemoteWatches(this.sender, this.#scope.local)
     this.receiver = new Receiver(remoting, this, this.#scope, this.#credit)

@@ -22,6 +22,8 @@ export const Feature = {
   tunnels: 64,
   /** The receiver of offers reports the room in their mailbox. */
   roomReports: 128,
+  /** Between nodes: a node with a blocked actor reports which peers its own offers wait for. */
+  waitReports: 256,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -56,7 +58,7 @@ export const MIN_LIMIT_BYTES: number = 256 * 1024
 const BESIDE_BYTES = 128 * 1024
 
 /** The features that links with clients never use. */
-export const NODE_FEATURES: number = Feature.metering | Feature.tunnels
+export const NODE_FEATURES: number = Feature.metering | Feature.tunnels | Feature.waitReports
 
 /** The dialect of this version. Nodes of preview 1 and later speak the same, with fewer features. */
 export const DIALECT: Dialect = {

@@ -40,6 +40,8 @@ export const Kind = {
   relayed: 19,
   /** The state of the sender's offers to one actor. */
   room: 20,
+  /** The peers that the offers of the sending node wait for. */
+  waits: 21,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -93,6 +95,8 @@ export type Envelope =
   | readonly [kind: typeof Kind.credit, to: number, messages: number, payloadBytes: number]
   /** `arrived` counts the offers since the last report of this link, and `waiting` all that are in front of the mailbox now. */
   | readonly [kind: typeof Kind.room, to: number, arrived: number, waiting: number, capacity: number]
+  /** `uids` has one uid on each line. @see WaitGraph */
+  | readonly [kind: typeof Kind.waits, uids: string]
 
 /** `uid` names the other end of the tunnel. @see Tunnels */
 export type Packet = readonly [
