@@ -9,7 +9,7 @@ import { scenarioNames } from './scenario-files.ts'
 test.serial('every scenario draws from all values of defaults', async (t) => {
   for (const name of scenarioNames()) {
     const { defaults } = (await import(`./scenarios/${name}.ts`))[constantName(name)]
-    t.deepEqual(defaults, name === 'run-programs' ? ALL_DEFAULTS.slice(1) : ALL_DEFAULTS, name)
+    t.deepEqual(defaults, name === 'run-programs' ? ALL_DEFAULTS.filter(Boolean) : ALL_DEFAULTS, name)
   }
 })
 
@@ -22,8 +22,8 @@ test.serial('a seed gives all systems of a run the same defaults, and moves no o
     t.deepEqual(users, { hash: ours.hash, releases: [undefined] })
     drawn.add(ours.releases[0])
   }
-  t.deepEqual([...drawn].sort(), [...ALL_DEFAULTS].sort())
-  t.true(drawn.has('0.3'))
+  t.deepEqual([...drawn].sort(), [...new Set(ALL_DEFAULTS)].sort())
+  t.true(drawn.has('0.4'))
 })
 
 test.serial('scenario rejects defaults that are not a list of releases', (t) => {

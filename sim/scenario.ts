@@ -2,8 +2,11 @@ import type { DefaultsRelease } from '@troupe/core'
 import { defaultsReleases } from '@troupe/core/internal'
 import { scenario as checkedScenario, type Scenario } from '@troupe/testkit'
 
-/** No `defaults`, and then each value that the option has. */
-export const ALL_DEFAULTS: readonly (DefaultsRelease | undefined)[] = [undefined, ...defaultsReleases()]
+/** Each value of `defaults`, alternating with none. A new release then leaves the seeds without `defaults` as they were. */
+export const ALL_DEFAULTS: readonly (DefaultsRelease | undefined)[] = defaultsReleases().flatMap((release) => [
+  undefined,
+  release,
+])
 
 /** Defines a scenario of this repository. Each seed draws one of {@link ALL_DEFAULTS}. */
 export const scenario: typeof checkedScenario = (options) =>

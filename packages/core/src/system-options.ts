@@ -31,7 +31,8 @@ export interface CreateSystemOptions {
   /**
    * Selects the defaults of a release. Set the newest one in a new program. With `'0.3'` failed actors restart, errors block a run
    * instead of undoing it, clients see only replied errors, a cluster starts with a majority of its seeds, and a type without a disk is
-   * refused in production. Explicit options win. Default: the behaviour of 0.2.
+   * refused in production. `'0.4'` includes that, but an actor resumes after a failed request. Explicit options win.
+   * Default: the behaviour of 0.2.
    */
   readonly defaults?: DefaultsRelease
   /** Connects the system with other nodes. Default: none, and no other nodes. */
@@ -105,7 +106,7 @@ export interface CreateSystemOptions {
   readonly log?: LogSink | FieldLogger | boolean
   /**
    * Supervises actors that are spawned without `supervise`, for example with `alwaysRestart`. Actors of this library have their
-   * own. Default: `alwaysRestart` with `defaults`, and otherwise the first failure ends an actor.
+   * own. Default: that of `defaults`, and without it the first failure ends an actor.
    */
   readonly supervise?: Supervision
   /**

@@ -31,7 +31,7 @@ async function started(options = {}, isProduction = false) {
 }
 
 test('an unknown value of defaults is rejected with the known ones', async (t) => {
-  for (const defaults of ['0.4', '0.3.0', 0.3, 'toString', null])
+  for (const defaults of ['0.2', '0.3.0', 0.3, 'toString', null])
     await t.throwsAsync(started({ defaults }), {
       code: 'INVALID_OPTION',
       message: /"defaults" must be the string '0.3'/,

@@ -16,7 +16,7 @@ export interface LaunchPlan {
   readonly explain: (error: Error, part: 'system' | 'console') => Error
 }
 
-/** Starts a node that restarts its failed actors, stops gracefully on a signal, and has a console. Stops it if a step fails. */
+/** Starts a node that supervises its actors, stops gracefully on a signal, and has a console. Stops it if a step fails. */
 export function launch(plan: LaunchPlan): Promise<ActorSystem> {
   const starting = start(plan)
   reportJoin(starting, Boolean(plan.system.membership))
@@ -24,11 +24,10 @@ export function launch(plan: LaunchPlan): Promise<ActorSystem> {
 }
 
 async function start(plan: LaunchPlan): Promise<ActorSystem> {
-  const system = await createSystem({ supervise: alwaysRestart, stopOnSignals: true, ...plan.system }).catch(
-    (error) => {
-      throw plan.explain(error, 'system')
-    },
-  )
+  const supervision = plan.system.defaults === undefined ? { supervise: alwaysRestart } : {}
+  const system = await createSystem({ ...supervision, stopOnSignals: true, ...plan.system }).catch((error) => {
+    throw plan.explain(error, 'system')
+  })
   for (const warning of plan.warnings ?? []) system.log.warn(warning)
   try {
     await plan.prepare?.(system)

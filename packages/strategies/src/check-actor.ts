@@ -1,4 +1,5 @@
-import { alwaysRestart, InvalidOptionError, type Supervision } from '@troupe/core'
+import { type AnyRef, InvalidOptionError, type Supervision } from '@troupe/core'
+import { hostedSupervision } from '@troupe/core/internal'
 
 /** Rejects a value that is not an actor, such as a ref, before it is spawned. @throws {InvalidOptionError} */
 export function checkActor(where: string, option: string, given: unknown): void {
@@ -12,9 +13,9 @@ interface AnyActor {
 }
 
 /**
- * Returns the supervision of an actor that this library spawns for a user. By default it always restarts, so that
+ * Returns the supervision of an actor that this library spawns for a user. By default
  * neither a bad request nor an outage stops the actor for good.
  */
-export function supervisionOf({ options }: AnyActor, given: Supervision | undefined): Supervision {
-  return given ?? options?.supervise ?? alwaysRestart
+export function supervisionOf(self: AnyRef, { options }: AnyActor, given: Supervision | undefined): Supervision {
+  return given ?? options?.supervise ?? hostedSupervision(self)
 }

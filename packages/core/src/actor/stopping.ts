@@ -1,4 +1,6 @@
 import { STOPPING } from '../supervision/states.ts'
+import { alwaysRestart } from '../supervision/strategies.ts'
+import type { Supervision } from '../supervision/supervision.ts'
 import { isAwaited } from './ask/origin.ts'
 import { Cell } from './cell/cell.ts'
 import { afterQueued, drainAndStop } from './cell/lifecycle.ts'
@@ -30,6 +32,16 @@ export function timeToStopMs(ref: AnyRef): number | null {
  */
 export function isStopping(ref: AnyRef): boolean {
   return ref instanceof LocalRef && (!(ref.target instanceof Cell) || ref.target.state >= STOPPING)
+}
+
+/**
+ * The default supervision of the services that an actor of the library hosts. It never stops them.
+ *
+ * @internal for the nodes, pools and fences of `@troupe/strategies`
+ */
+export function hostedSupervision(self: AnyRef): Supervision {
+  if (!(self instanceof LocalRef) || !(self.target instanceof Cell)) return alwaysRestart
+  return self.target.host.defaults.superviseHosted
 }
 
 const RETIRE_CHECK_MS = 50

@@ -236,7 +236,8 @@ const IN_ADVANCE_MS = 1_000
 /**
  * Restarts an actor however often it fails: no request and no outage ends it. It restarts as soon as a message waits, so bad
  * requests do not delay others, unless there are more than 1,000 of them in a second. Otherwise it waits for 100 ms at first, and for up to 1 s later. After the failure of a set-up, a
- * tick or a task it always waits. Services that the library hosts, such as those behind a `node`, have this by default.
+ * tick or a task it always waits. Services that the library hosts, such as those behind a `node`, have this by default
+ * before `defaults: '0.4'`.
  *
  * ```ts
  * const system = await createSystem({ name: 'a', supervise: alwaysRestart })
@@ -267,17 +268,26 @@ const RESUME: Decision = { directive: 'resume', delayMs: 0, limitReached: false 
  * Resumes an actor with its next message and its present state, however often its handlers fail. A failed set-up or child
  * restarts it, as with {@link alwaysRestart}. Use it for handlers that have changed nothing by the time they throw.
  */
-export const alwaysResume: Supervision = {
-  name: 'always-resume',
-  enforcement,
-  supervise() {
-    const restarts = alwaysRestart.supervise()
-    return {
-      decide(failure) {
-        return isByMessage(failure) ? RESUME : restarts.decide(failure)
-      },
-    }
-  },
+export const alwaysResume: Supervision = /* @__PURE__ */ resuming('always-resume', isByMessage)
+
+/**
+ * The supervision of `defaults: '0.4'`. A restart after a failed request would block the mailbox until all pending handlers have ended,
+ * and discard deferred replies and children. Other failures need the restart: it replaces a dead task or an overdue handler.
+ */
+export const resumeAfterRequest: Supervision = /* @__PURE__ */ resuming(
+  'resume-after-request',
+  ({ byRequest }) => byRequest === true,
+)
+
+function resuming(name: string, resumes: (failure: Failure) => boolean): Supervision {
+  return {
+    name,
+    enforcement,
+    supervise() {
+      const restarts = alwaysRestart.supervise()
+      return { decide: (failure) => (resumes(failure) ? RESUME : restarts.decide(failure)) }
+    },
+  }
 }
 
 /** Whether the actor has handlers, and one of them has failed. */

@@ -2,16 +2,22 @@
  * Every default that has changed, by release. To change another one, add its field here with both values, read it where its option
  * is read, and add its row to docs/defaults.md. Nodes with both values must work in one cluster. A published set never changes.
  */
-import { alwaysRestart } from '../supervision/strategies.ts'
+import { alwaysRestart, resumeAfterRequest } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 
 /** The releases that have changed defaults: the values of the option `defaults`. */
-export type DefaultsRelease = '0.3'
+export type DefaultsRelease = '0.3' | '0.4'
 
 export interface Defaults {
   /** The value of the option `defaults`. */
   readonly release: DefaultsRelease | undefined
   readonly supervise: Supervision | undefined
+  /** For the actors that the library hosts for a user, such as the service of a `node`. It never stops one. */
+  readonly superviseHosted: Supervision
+  /** Whether a throw after `ctx.reply()` fails that reply if the actor resumes. */
+  readonly throwFailsReply: boolean
+  /** Whether `ctx.ask` after an await inherits the pending handler's deadline, although an interleaved handler may be the caller. */
+  readonly sharesDeadline: boolean
   readonly clientErrors: 'replied' | undefined
   readonly blockOnErrors: boolean
   /** `resume`: a blocked run frees its slot, and repeats its failing step by itself. */
@@ -32,6 +38,9 @@ export interface Defaults {
 const ORIGINAL: Defaults = {
   release: undefined,
   supervise: undefined,
+  superviseHosted: alwaysRestart,
+  throwFailsReply: false,
+  sharesDeadline: true,
   clientErrors: undefined,
   blockOnErrors: false,
   blockedRuns: 'wait',
@@ -43,21 +52,33 @@ const ORIGINAL: Defaults = {
   memoryInProduction: 'allowed',
 }
 
-const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = {
-  '0.3': {
-    release: '0.3',
-    supervise: alwaysRestart,
-    clientErrors: 'replied',
-    blockOnErrors: true,
-    blockedRuns: 'resume',
-    deadlineIncludesLine: false,
-    guardsReplacements: true,
-    purgesReplacements: true,
-    unusedChildOptions: 'refused',
-    minMembers: 'majority-of-seeds',
-    memoryInProduction: 'refused',
-  },
+const OF_0_3: Defaults = {
+  release: '0.3',
+  supervise: alwaysRestart,
+  superviseHosted: alwaysRestart,
+  throwFailsReply: false,
+  sharesDeadline: true,
+  clientErrors: 'replied',
+  blockOnErrors: true,
+  blockedRuns: 'resume',
+  deadlineIncludesLine: false,
+  guardsReplacements: true,
+  purgesReplacements: true,
+  unusedChildOptions: 'refused',
+  minMembers: 'majority-of-seeds',
+  memoryInProduction: 'refused',
 }
+
+// A bundler could not leave a spread out of a page.
+const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
+  release: '0.4',
+  supervise: resumeAfterRequest,
+  superviseHosted: resumeAfterRequest,
+  throwFailsReply: true,
+  sharesDeadline: false,
+} as const)
+
+const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }
 
 /** All values of the option `defaults`, the oldest first. */
 export function defaultsReleases(): DefaultsRelease[] {

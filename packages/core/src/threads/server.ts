@@ -8,7 +8,6 @@ import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { NoHandlersError, toError } from '../errors.ts'
-import { alwaysRestart } from '../supervision/strategies.ts'
 import type { DefaultsRelease } from '../system/defaults.ts'
 import { LocalSystem } from '../system/local-system.ts'
 import { checkSystemOptions } from '../system-options.ts'
@@ -111,7 +110,7 @@ export class Server implements Receiver<ToThread> {
       (id) => this.post(['abort-offer', id]),
     )
     const definition = { ...this.#definition, setup: this.#setUp.bind(this) } as Actor<unknown, unknown>
-    const supervise = definition.options?.supervise ?? alwaysRestart
+    const supervise = definition.options?.supervise ?? system.defaults.superviseHosted
     const options = { supervise, stopTimeoutMs, args: unpack(args, outside.refTo) }
     const ref = system.spawn(definition, options) as LocalRef<unknown>
     this.#running = { system, ref, outside }

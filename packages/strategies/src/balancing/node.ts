@@ -39,7 +39,7 @@ export interface NodeOptions {
   readonly tellTimeoutMs?: number
   /** Its weight in the balancers and groups that `follow` it, unless `$add` gives it another one. Default 1. */
   readonly weight?: number
-  /** The supervision of the service. Default: `alwaysRestart`. The node stops when its service does. */
+  /** The supervision of the service. Default: that of `defaults`, or `alwaysRestart`. The node stops when its service does. */
   readonly supervise?: Supervision
 }
 
@@ -108,7 +108,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
       if (options.weight !== undefined) announceWeight(ctx, options.weight)
       const ref = ctx.spawn(hosted(service), {
         name: SERVICE_NAME,
-        supervise: supervisionOf(service, options.supervise),
+        supervise: supervisionOf(ctx.self, service, options.supervise),
       })
       ctx.watch(ref, '$ended')
       return new Node(ctx, ref, { ...DEFAULTS, ...defined(options) })

@@ -29,8 +29,13 @@ export interface CellHost {
   readonly registry: Registry
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
-  /** The option `defaults`, which threads inherit. */
-  readonly defaults: { readonly release: string | undefined }
+  /** The fields of the system's `Defaults` that concern actors. Threads inherit `release`. */
+  readonly defaults: {
+    readonly release: string | undefined
+    readonly superviseHosted: Supervision
+    readonly throwFailsReply: boolean
+    readonly sharesDeadline: boolean
+  }
   /** Supervises actors that are spawned without a supervision; undefined: their first failure ends them. */
   readonly supervise: Supervision | undefined
   /** Finds actors that wait for one another; null if the system does not report them. */

@@ -168,7 +168,11 @@ export class Incarnation implements Context<AnyProtocol> {
     this.check('ask')
     const ask = (ref as Partial<AnyAsking> | undefined)?.ask
     if (typeof ask !== 'function') throw new InvalidOptionError('ctx.ask', 'ref', 'a ref', ref)
-    return this.#cell.asking(() => ask.call(ref, name, ...payloadAndOptions))
+    const cell = this.#cell
+    const send = (): Promise<never> => ask.call(ref, name, ...payloadAndOptions)
+    // After an await any pending handler may be the caller, and the deadline of one request must not end another.
+    const hasSeveral = cell.pendingOwn !== null && (cell.waiting?.interleavedTurns?.size ?? 0) > 0
+    return hasSeveral && !cell.host.defaults.sharesDeadline ? send() : cell.asking(send)
   }
 
   become(handlers: object): void {
@@ -285,6 +289,12 @@ export class Incarnation implements Context<AnyProtocol> {
 
   get ownSignal(): AbortSignal | null {
     return this.#resources?.ownSignal ?? null
+  }
+
+  /** Fails the reply that a handler has deferred before it threw. Without a restart, its caller would wait for the timeout. */
+  failReplyTo(head: Origin | string | null, error: Error): void {
+    if (head === null || typeof head === 'string' || !this.#cell.host.defaults.throwFailsReply) return
+    this.#resources?.owedTo(head)?.fail(error)
   }
 
   /** Calls `task` when this incarnation ends. Unlike a clean-up, it also runs after a kill. */

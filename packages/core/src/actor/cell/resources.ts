@@ -4,7 +4,7 @@ import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
 import { RenewedSet } from '../../runtime/renewed.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
-import { refuse } from '../ask/ask-failure.ts'
+import { failFor, refuse } from '../ask/ask-failure.ts'
 import { isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
 import { asReplied } from '../ask/replied.ts'
@@ -137,6 +137,10 @@ export class Resources {
     return reply
   }
 
+  owedTo(origin: Origin): OwedReply | undefined {
+    return [...this.#owed].find((reply) => reply.origin === origin)
+  }
+
   get owesReplies(): boolean {
     return [...this.#owed].some((reply) => isAwaited(reply.origin))
   }
@@ -242,6 +246,11 @@ export class OwedReply implements Deferred<unknown> {
   reject(error: unknown): void {
     const origin = this.#take()
     if (origin !== null) refuse(origin, asReplied(error))
+  }
+
+  fail(error: Error): void {
+    const origin = this.#take()
+    if (origin !== null) failFor(origin, error)
   }
 
   abandon(): void {

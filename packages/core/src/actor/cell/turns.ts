@@ -59,6 +59,7 @@ export function turnFailed(
   const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
   const failed = head ?? (handled as Head | null | undefined)
   lifecycle.failed(cell, error, failed == null ? circumstances : { ...circumstances, message: nameOf(failed) })
+  if (origin === null && cell.state === RUNNING) cell.incarnation?.failReplyTo(head, error)
 }
 
 /** Blocks the mailbox until the promise of the current handler settles. */

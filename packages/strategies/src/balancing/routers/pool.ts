@@ -29,7 +29,7 @@ export interface PoolOptions extends RouterOptions {
    * known, and later messages do not overtake that message.
    */
   readonly size: number
-  /** Supervises the routees. Default: `alwaysRestart`, which keeps the queue of a failed routee. */
+  /** Supervises the routees. Default: that of `defaults`, or `alwaysRestart`, which keeps the queue of a failed routee. */
   readonly supervise?: Supervision
   /**
    * How long after the end of a routee it is replaced, in ms; false: never. Default 100. The new one gets the keys of the
@@ -109,7 +109,7 @@ export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptio
       new Pool(ctx, hosted(definition), {
         ...DEFAULTS,
         ...defined(options),
-        supervise: supervisionOf(definition, options.supervise),
+        supervise: supervisionOf(ctx.self, definition, options.supervise),
       }).handlers,
     { supervise: alwaysResume },
   )
