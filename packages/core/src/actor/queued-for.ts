@@ -4,6 +4,7 @@ import { Cell } from './cell/cell.ts'
 import { isAnyRestarting } from './cell/life.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import type { AnyRef } from './ref.ts'
+import { threadLoadOf } from './threading.ts'
 
 /**
  * How many messages an actor of this node still has to handle, the one whose handler is pending included. Costs two
@@ -29,9 +30,13 @@ export function isRestarting(ref: AnyRef, service: string): boolean {
   if (!isAnyRestarting() || !(ref instanceof LocalRef)) return false
   const { target } = ref
   if (!(target instanceof Cell)) return false
-  if (target.isRestarting) return true
+  if (awaitsRestart(target)) return true
   const child = target.oldestChild
-  return child?.isRestarting === true && child.givenName === service
+  return child?.givenName === service && awaitsRestart(child)
+}
+
+function awaitsRestart(cell: Cell): boolean {
+  return cell.isRestarting || threadLoadOf(cell.ref).isFailingToStart === true
 }
 
 /** The admission control of the node of a running local actor, and the actor's kind. @internal for the routers of `@troupe/strategies` */

@@ -31,6 +31,8 @@ export interface ThreadLoad {
   readonly load: number
   /** Whether a new message would wait behind work that nobody waits for. */
   readonly isStalled: boolean
+  /** Whether its last thread or setup has failed to start. */
+  readonly isFailingToStart: boolean
   /** Whether the thread holds a tell, or an ask whose caller waits. */
   readonly hasOpenWork: boolean
   /** Calls `task` once, when the thread holds no message. It replaces an earlier task. */

@@ -130,6 +130,12 @@ export class PoolQueue implements SharedQueue {
     for (const task of this.#remove((one) => hasExited || isAsk(one))) reject(this.#cell, task, 'stopped', error)
   }
 
+  /** Rejects the matching tasks with the error of a failed start, unless a thread is ready for them. */
+  rejectUnstarted(matches: (task: Task) => boolean, cause: Error): void {
+    if (this.#routees.some(({ thread }) => thread?.isReady)) return
+    for (const task of this.#remove(matches)) reject(this.#cell, task, 'stopped', cause)
+  }
+
   get #cannotStart(): boolean {
     if (this.#startError === null || this.#failedStarts < this.#routees.length) return false
     return !this.#routees.some(({ thread }) => thread?.isReady)

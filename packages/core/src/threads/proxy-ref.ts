@@ -13,6 +13,7 @@ import type { ThreadLoad } from '../actor/threading.ts'
 import { toError } from '../errors.ts'
 import { isMarked, snapshot } from './payloads.ts'
 import type { PoolQueue } from './pool-queue.ts'
+import { StartFailure } from './start-failure.ts'
 import { isRefused, isShared, reject, type Task } from './task.ts'
 import type { Thread } from './thread.ts'
 
@@ -134,7 +135,9 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
   wake: (() => void) | null = null
   /** Null unless its pool has a shared queue. */
   queue: PoolQueue | null = null
-  /** The reason why the last thread or setup has not started. */
+  /** Null unless the last thread or setup has failed to start. */
+  startFailure: StartFailure | null = null
+  /** The error of that failure, once messages no longer wait for another thread. */
   startError: Error | null = null
   /** The number of starts that have exceeded `maxBlockedMs`. */
   slowStarts = 0
@@ -147,6 +150,10 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     return this.thread?.isStalled ?? false
   }
 
+  get isFailingToStart(): boolean {
+    return this.startFailure !== null
+  }
+
   get hasOpenWork(): boolean {
     return this.thread?.hasOpenWork ?? false
   }
@@ -156,8 +163,13 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
   }
 
   override ask(name: string, payload?: unknown, options?: AskOptions): Promise<never> {
-    if (this.startError === null || !this.cell.isRestarting) return super.ask(name, payload, options)
-    return this.rejectedAsk(name, payload, 'stopped', this.startError)
+    const { startFailure, cell } = this
+    if (startFailure === null || !cell.isRestarting || isRefused(name, options))
+      return super.ask(name, payload, options)
+    // Between two threads it would wait in the mailbox, and time out without the cause.
+    if (startFailure.outlasts(options?.timeoutMs ?? cell.host.askTimeoutMs))
+      return this.rejectedAsk(name, payload, 'stopped', startFailure.error)
+    return super.ask(name, payload, options)
   }
 
   whenEmpty(task: () => void): void {
@@ -165,10 +177,19 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
   }
 
   started(): void {
+    this.startFailure?.end()
+    this.startFailure = null
     this.startError = null
     this.queue?.started()
   }
 
+  attemptFailed(error: Error): StartFailure {
+    this.startFailure ??= new StartFailure(this, error)
+    this.startFailure.error = error
+    return this.startFailure
+  }
+
+  /** No thread is expected to start, so a pool need not keep tasks for this routee. */
   startFailed(error: Error): void {
     this.startError = error
     this.queue?.startFailed(error, this.thread === null)

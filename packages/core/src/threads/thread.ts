@@ -63,6 +63,7 @@ export class Thread implements LinkListener {
   /** The held requests whose handlers have not ended. */
   readonly #active = new Set<Held>()
   readonly #freeIds: number[] = []
+  readonly #hasArgs: boolean = true
   #posted = 0
   #received = 0
   #isReceiving = false
@@ -97,6 +98,7 @@ export class Thread implements LinkListener {
         host.defaults.release,
       ])
     } catch (cause) {
+      this.#hasArgs = false
       const why = `its args cannot be cloned: ${toError(cause).message}`
       this.#setupError = new ThreadExitedError(proxy.path, why, { cause })
       host.runtime.scheduler.defer(() => this.end(this.#setupError))
@@ -123,10 +125,10 @@ export class Thread implements LinkListener {
     return this.#active.size === 0
   }
 
-  /** Whether it is held up by work that nobody waits for, or by a failing setup. */
+  /** Whether it is held up by work that nobody waits for. */
   get isStalled(): boolean {
     const [oldest] = this.#active
-    return this.#setupError !== null || this.#isBehind || (oldest !== undefined && !isAwaited(oldest))
+    return this.#isBehind || (oldest !== undefined && !isAwaited(oldest))
   }
 
   get hasOpenWork(): boolean {
@@ -157,8 +159,9 @@ export class Thread implements LinkListener {
     const { name, payload, origin } = task
     const leftMs = origin?.remainingMs() ?? null
     if (leftMs === 0) return
-    if (leftMs !== null && this.#setupError !== null) return void reject(this.#cell, task, 'stopped', this.#setupError)
-    if (this.load >= this.#settings.maxQueued) return void reject(this.#cell, task, 'mailbox-full')
+    if (!this.#hasArgs) return void reject(this.#cell, task, 'stopped', this.#setupError!)
+    if (this.load >= this.#settings.maxQueued)
+      return void reject(this.#cell, task, 'mailbox-full', isAsk(task) ? this.#proxy.startFailure?.error : undefined)
     const id = this.#freeIds.pop() ?? this.load
     const sentMs = this.#link.nowMs()
     const dueMs = sentMs + (leftMs ?? Infinity)
@@ -186,6 +189,10 @@ export class Thread implements LinkListener {
     return this.#takeBack(isReturnable).filter(isShared)
   }
 
+  rejectUnstarted(matches: (task: Task) => boolean, cause: Error): void {
+    for (const task of this.#takeBack(matches)) reject(this.#cell, task, 'stopped', cause)
+  }
+
   /** Lets the running handler finish, and then the thread exit. @param drains whether it first handles all that it holds */
   stop(drains: boolean): void {
     if (!drains) this.#proxy.giveBack(this.#takeBack(() => true))
@@ -211,11 +218,22 @@ export class Thread implements LinkListener {
     this.#held.clear()
     this.#active.clear()
     this.#onEnd(failure)
-    if (failure === null || !isStarting) return void this.#proxy.giveBack(unstarted, failure ?? undefined)
-    // The next thread would fail in the same way, and the askers would only see a timeout.
-    const cause = this.#setupError ?? failure
-    for (const task of unstarted) reject(this.#cell, task, 'stopped', cause)
-    this.#proxy.startFailed(cause)
+    if (failure !== null && isStarting) this.#exitedAtStart(unstarted, this.#setupError ?? failure)
+    else this.#proxy.giveBack(unstarted, failure ?? undefined)
+  }
+
+  /** Keeps the tasks that can wait for the next thread, and rejects the others. */
+  #exitedAtStart(tasks: readonly Task[], cause: Error): void {
+    const failure = this.#proxy.attemptFailed(cause)
+    // Args that could not be posted would fail each thread.
+    const mayRecover = failure.exited() && this.#hasArgs
+    const kept: Task[] = []
+    for (const task of tasks) {
+      if (mayRecover && !failure.outlasts(task.origin?.remainingMs() ?? Infinity)) kept.push(task)
+      else reject(this.#cell, task, 'stopped', cause)
+    }
+    this.#proxy.giveBack(kept, cause)
+    if (!mayRecover) this.#proxy.startFailed(cause)
   }
 
   // The link's listener
@@ -289,15 +307,14 @@ export class Thread implements LinkListener {
     }
   }
 
-  /** While the setup fails, asks fail with its error. Tells wait for the next attempt. */
+  /** While the setup fails, messages wait for its next attempt, and the tasks of a pool for any thread. */
   #setUp(error: Error | null): void {
     if (this.#phase === 'stopped') return
     this.#setupError = error
     this.#phase = error === null ? 'ready' : 'starting'
     if (error === null) return void this.#proxy.started()
     this.#proxy.giveBack(this.#takeBack(isReturnable))
-    for (const task of this.#takeBack(isAsk)) reject(this.#cell, task, 'stopped', error)
-    this.#proxy.startFailed(error)
+    this.#proxy.attemptFailed(error)
   }
 
   #notRead(position: number, error: Error): void {

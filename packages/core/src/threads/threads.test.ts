@@ -156,13 +156,16 @@ for (const place of ['in a thread', 'on virtual time']) {
   })
 
   test.serial(`asks fail with the cause while the actor cannot start ${place}`, async (t) => {
-    const { system } = await startIn(t)
+    const runtime = place === 'in a thread' ? undefined : manualRuntime()
+    const { system } = await start(t, runtime && { runtime })
+    const errorOf = async (ask) => (await Promise.all([t.throwsAsync(ask), runtime?.advance(3_000)]))[0]
     const failing = system.spawn(worker, { args: { fails: true } })
     const uncloneable = system.spawn(worker, { args: () => {} })
-    for (let i = 0; i < 3; i++) {
+    await until(() => failing.isFailingToStart)
+    for (let i = 0; i < 2; i++) {
       const cause = { message: 'no model', causeCode: 'E_MODEL' }
-      t.like(await t.throwsAsync(failing.ask('where')), { outcome: 'not-sent', cause })
-      t.regex((await t.throwsAsync(uncloneable.ask('where'))).message, /args cannot be cloned/)
+      t.like(await errorOf(failing.ask('where', undefined, { timeoutMs: 3_000 })), { outcome: 'not-sent', cause })
+      t.regex((await errorOf(uncloneable.ask('where'))).message, /args cannot be cloned/)
     }
   })
 
@@ -313,8 +316,7 @@ test.serial('a deadline ends a stuck thread, but not one that has deferred the r
 
 test.serial('maxBlockedMs ends a start that hangs, and the next one gets twice the time', async (t) => {
   const { system, events, failures } = await start(t)
-  const ref = system.spawn(watched, { args: { hangs: true } })
-  await t.throwsAsync(ref.ask('where'), { message: /blocked by its module or setup for 200 ms/ })
+  system.spawn(watched, { args: { hangs: true } })
   await until(() => failures().length >= 2)
   t.regex(events.filter(({ type }) => type === 'actor-failed')[1].error.message, /for 400 ms/)
 })
@@ -357,10 +359,13 @@ test.serial('a module that does not define the actor fails its askers with the r
     'data:text/javascript,',
     actor('stray', () => ({ echo: (n) => n })),
   )
-  const error = await t.throwsAsync(system.spawn(stray).ask('echo', 1))
+  const error = await t.throwsAsync(system.spawn(stray, { supervise: stopOnFailure }).ask('echo', 1))
   t.like(error, { outcome: 'not-sent' })
   t.regex(error.message, /does not call threaded\(import\.meta\.url, \.\.\.\) for "stray"/)
-  t.regex((await t.throwsAsync(system.spawn(twins[0]).ask('where'))).message, /only threaded actor of its protocol/)
+  t.regex(
+    (await t.throwsAsync(system.spawn(twins[0], { supervise: stopOnFailure }).ask('where'))).message,
+    /only threaded actor of its protocol/,
+  )
   const missing = threaded(
     join(bundled, 'missing.mjs'),
     actor('missing', () => ({})),

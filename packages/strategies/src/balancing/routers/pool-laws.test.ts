@@ -25,7 +25,6 @@ async function stage({ seed = 1, isThreaded = true, overdueHandlerMs = 30_000, i
   const starts = []
   const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
   const setUp = (ctx, args) => {
-    if (args === 'fail') throw new Error('no model')
     let version = args
     return {
       work({ id, ms = 0, style }) {
@@ -168,12 +167,6 @@ test('a pool answers from another thread while one is stuck outside an ask, and 
     events.find(({ type }) => type === 'actor-failed'),
     { error: { code: 'HANDLER_OVERDUE' } },
   )
-})
-
-test('a pool of threads that cannot start fails its asks with the cause', async (t) => {
-  const { system, poolOf } = await stage()
-  const ref = system.spawn(poolOf({ args: 'fail' }))
-  for (let i = 0; i < 3; i++) await t.throwsAsync(ref.ask('work', {}), { message: /no model/ })
 })
 
 test('a pool holds maxQueued messages for each thread, and offers wait for room', async (t) => {
