@@ -108,11 +108,11 @@ export function commitOutcome(message: Inbound, outcome: Outcome): void {
 }
 
 /** Fails a message without a turn or a write. */
-export function reject(message: Inbound, failure: Failure): void {
+export function reject(message: Inbound, failure: Failure, answer: typeof answerNow = answerWhenSaved): void {
   const { activation, receipt } = message
-  if (receipt?.kind !== 'request') return void answerWhenSaved(message, failure)
+  if (receipt?.kind !== 'request') return void answer(message, failure)
   // The row records the failure: if its answer is lost, the retried request must not run after a later one. Its id stays unused.
   recordRequest(activation.row, receipt, failure, false, activation.type.clock.latestWall())
-  answerWhenSaved(message, failure)
+  answer(message, failure)
   pollIfDue(activation, message.sender)
 }

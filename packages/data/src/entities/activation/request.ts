@@ -10,7 +10,7 @@ import { addsData } from '../turn/limits.ts'
 import type { RequestReceipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { answerDuplicates } from './arrival.ts'
-import { reject } from './commit.ts'
+import { answerNow, reject } from './commit.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
@@ -127,14 +127,16 @@ export class Request extends Inbound implements RequestReceipt {
   #endWait(): void {
     const { isLoaded, shard } = this.activation
     const isWaiting = this.isQueued && !this.#isAdmitted && this.origin !== null && isLoaded && !shard.isOver
-    if (isWaiting && this.id?.isLoaded !== false && this.duplicates === null) this.refuse(this.#overloaded)
+    if (!isWaiting || this.id?.isLoaded === false || this.duplicates !== null) return
+    // There is no time to wait for the storage, and a refusal reveals no state.
+    this.refuse(this.#overloaded, answerNow)
   }
 
   /** Fails the request because of an overload. */
-  refuse(refusal: Failure): void {
+  refuse(refusal: Failure, answer?: typeof answerNow): void {
     const { type, key } = this.activation
     type.overload.count(type.name, 'refused', key)
-    reject(this, refusal)
+    reject(this, refusal, answer)
   }
 
   /** Applies admission control. The time of an admitted ask includes its commit. @returns null if it is admitted */
