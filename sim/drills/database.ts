@@ -1,7 +1,7 @@
 import type { SimulatedNode } from '@troupe/testkit'
 import { sleep } from './program.ts'
 
-const CONNECTIONS = 2
+export const CONNECTIONS = 2
 const SLOWDOWN = 30
 
 /** Runs one query on the rows. */

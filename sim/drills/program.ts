@@ -1,5 +1,5 @@
 /** The parts that the programs of the drills share. */
-import type { ActorSystem, CreateSystemOptions } from '@troupe/core'
+import { type ActorSystem, actor, alwaysResume, type CreateSystemOptions } from '@troupe/core'
 import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
 
 /** The options of a node in production. A simulated node would otherwise encode its local messages too. */
@@ -16,6 +16,19 @@ export const untilFailover: NonNullable<DrillOptions<unknown>['mayFail']> = ({ a
 
 export function joinCluster(node: SimulatedNode, options: Partial<CreateSystemOptions> = {}): Promise<ActorSystem> {
   return node.createSystem({ ...PRODUCTION, seeds: node.others, membership: true, ...options })
+}
+
+/** Puts an actor with `maxInFlight` before a function, as docs/overload.md teaches. */
+export function limited<I, O>(
+  system: ActorSystem,
+  maxInFlight: number,
+  call: (input: I) => Promise<O>,
+): (input: I) => Promise<O> {
+  const handlers = { call: (input: unknown): Promise<unknown> => call(input as I) }
+  const ref = system.spawn(
+    actor('limited', () => handlers, { interleave: ['call'], maxInFlight, supervise: alwaysResume }),
+  )
+  return (input) => ref.ask('call', input) as Promise<O>
 }
 
 export function sleep(node: SimulatedNode, ms: number): Promise<void> {

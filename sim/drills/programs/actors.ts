@@ -32,13 +32,17 @@ export function actors(): DrillOptions<App> {
           return { find: work, hold: work }
         }),
       )
-      const visitor = actor(protocol<Visitor>('visitor'), (ctx) => ({
-        async book() {
-          await ctx.ask(fares, 'quote')
-          await ctx.ask(seats, 'find')
-          await ctx.ask(seats, 'hold')
-        },
-      }))
+      const visitor = actor(
+        protocol<Visitor>('visitor'),
+        (ctx) => ({
+          async book() {
+            await ctx.ask(fares, 'quote')
+            await ctx.ask(seats, 'find')
+            await ctx.ask(seats, 'hold')
+          },
+        }),
+        { maxInFlight: 8 },
+      )
       const printer = actor(protocol<Printer>('printer'), (ctx) => ({
         print: () => ctx.sleep(PRINT_MS),
         progress: () => 0,

@@ -1,8 +1,8 @@
 import { type Protocol, protocol, type Ref, SeededRandom } from '@troupe/core'
 import { type Cache, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
 import type { DrillEvent, DrillOptions } from '@troupe/testkit'
-import { Database } from '../database.ts'
-import { joinCluster, range } from '../program.ts'
+import { CONNECTIONS, Database, type Pool } from '../database.ts'
+import { joinCluster, limited, range } from '../program.ts'
 
 const POPULAR_KEYS = 301
 const EXPIRING_KEYS = 160
@@ -17,7 +17,7 @@ export function cached(event: DrillEvent): DrillOptions<Prices> {
   const isHit = (index: number): boolean => index % 5 >= queriesOfFive
   let hits = 0
   return {
-    start: ownerAndReader(database),
+    start: ownerAndReader(database, true),
     async prepare(prices) {
       for (const i of range(POPULAR_KEYS)) await prices.ask('get', `popular-${i}`)
     },
@@ -35,12 +35,12 @@ export function cached(event: DrillEvent): DrillOptions<Prices> {
   }
 }
 
-/** The same cache with entries that expire, under more reads than the database could answer. */
+/** The same cache without `maxInFlight`, with entries that expire, under more reads than the database could answer. */
 export function expiring(): DrillOptions<Prices> {
   const database = new Database(750)
   const random = new SeededRandom(1)
   return {
-    start: ownerAndReader(database, { ttlMs: 40_000 }),
+    start: ownerAndReader(database, false, { ttlMs: 40_000 }),
     // This takes about as long as an entry lives, so the entries expire evenly.
     async prepare(prices) {
       for (const i of range(EXPIRING_KEYS / 5))
@@ -57,11 +57,16 @@ export function expiring(): DrillOptions<Prices> {
 }
 
 /** Each member owns a share of the keys. */
-function ownerAndReader(database: Database, options: { readonly ttlMs?: number } = {}): DrillOptions<Prices>['start'] {
+function ownerAndReader(
+  database: Database,
+  isLimited: boolean,
+  options: { readonly ttlMs?: number } = {},
+): DrillOptions<Prices>['start'] {
   const ownerOn = (name: string): Protocol<Cache<number>> => protocol<Cache<number>>(`prices-${name}`)
   return async (node, meter) => {
     const system = await joinCluster(node)
-    const query = database.poolOf(node)
+    const pool = database.poolOf(node)
+    const query = isLimited ? (limited(system, CONNECTIONS, pool) as Pool) : pool
     const load = (key: string): Promise<number> => {
       meter.load(key)
       return query((rows) => rows.get(key) ?? -1)

@@ -1,6 +1,6 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import type { DrillOptions } from '@troupe/testkit'
-import { Database } from '../database.ts'
+import { CONNECTIONS, Database } from '../database.ts'
 import { PRODUCTION, range } from '../program.ts'
 
 type Session = { save: (visit: number) => void }
@@ -16,9 +16,13 @@ export function pool(): DrillOptions<App> {
     async start(node) {
       const system = await node.createSystem({ ...PRODUCTION, seeds: node.others })
       const query = database.poolOf(node)
-      const session = actor(protocol<Session>('session'), () => ({
-        save: (visit) => query((rows) => void rows.set(`visit-${visit}`, 1)),
-      }))
+      const session = actor(
+        protocol<Session>('session'),
+        () => ({
+          save: (visit) => query((rows) => void rows.set(`visit-${visit}`, 1)),
+        }),
+        { maxInFlight: CONNECTIONS },
+      )
       const rates = actor(protocol<Rates>('rates'), (ctx) => ({ update: () => ctx.sleep(250), get: () => 1 }))
       return { sessions: range(499).map(() => system.spawn(session)), rates: system.spawn(rates) }
     },

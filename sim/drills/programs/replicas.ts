@@ -2,7 +2,7 @@ import { type Actor, type ActorSystem, actor, oneForOne, protocol, type Ref } fr
 import { singleton } from '@troupe/core/cluster'
 import { appoint, PrimaryBackup, type QueryableReplica, replica } from '@troupe/strategies/replication'
 import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
-import { countMissing, DATA, joinCluster, range, untilFailover } from '../program.ts'
+import { countMissing, DATA, joinCluster, limited, range, untilFailover } from '../program.ts'
 
 const APPLY_MS = 20
 
@@ -10,13 +10,13 @@ type Note = { readonly id: string; readonly text: Uint8Array }
 type Notes = QueryableReplica<Note, void, string, boolean>
 type Group = Pick<Notes, 'write' | 'query'>
 type Front = Group & { changed: (replicas: readonly Ref<Notes>[]) => void }
+type App = { readonly group: Ref<Group>; save(note: Note): Promise<unknown> }
 const Notes = protocol<Notes>('notes')
 
 /** A state machine in memory, with the failover of the guide on replicas. */
-export function replicas(): DrillOptions<Ref<Group>> {
+export function replicas(): DrillOptions<App> {
   let leader = ''
-  const write = (group: Ref<Group>, id: string, bytes = 20): Promise<unknown> =>
-    group.ask('write', { id, text: new Uint8Array(bytes) })
+  const write = (app: App, id: string, bytes = 20): Promise<unknown> => app.save({ id, text: new Uint8Array(bytes) })
   const initial = range(DATA.values).map((i) => `initial-${i}`)
   return {
     async start(node) {
@@ -27,13 +27,14 @@ export function replicas(): DrillOptions<Ref<Group>> {
         return front(epoch)
       }
       const supervise = oneForOne({ maxRestarts: Number.POSITIVE_INFINITY, backoff: { maxMs: 500 } })
-      return singleton(system, { name: 'notes', service, supervise })
+      const group: Ref<Group> = singleton(system, { name: 'notes', service, supervise })
+      return { group, save: limited(system, 8, (note: Note) => group.ask('write', note)) }
     },
-    async prepare(group) {
-      for (const id of initial) await write(group, id, DATA.valueBytes)
+    async prepare(app) {
+      for (const id of initial) await write(app, id, DATA.valueBytes)
     },
-    request: (group, index) => write(group, `note-${index}`),
-    countLost: (group, answered, imported) =>
+    request: (app, index) => write(app, `note-${index}`),
+    countLost: ({ group }, answered, imported) =>
       countMissing(
         [...initial, ...answered.map((index) => `note-${index}`), ...imported.map((index) => `imported-${index}`)],
         (id) => group.ask('query', id),
@@ -42,7 +43,7 @@ export function replicas(): DrillOptions<Ref<Group>> {
     // The primary and the backups apply a batch of writes in turn.
     capacity: 1_000 / (2 * APPLY_MS),
     bytesPerSecond: DATA.bytesPerSecond,
-    batch: { size: 1_000, inFlight: 20, request: (group, index) => write(group, `imported-${index}`) },
+    batch: { size: 1_000, inFlight: 20, request: (app, index) => write(app, `imported-${index}`) },
     victim: () => leader,
     mayFail: untilFailover,
   }
