@@ -446,6 +446,7 @@ export class Dispatcher {
     else if (lane.size > 0) {
       const { actor, head, payload } = lane.take()
       cell = actor as Runnable
+      this.stretch = 1
       this.running = cell
       cell.receive(head, payload)
     } else if (lane.tasks.size > 0) {

@@ -13,7 +13,7 @@ const LIGHT_TURNS = 3
 export const CROWD = 512
 /** The messages of a crowd are too fast to hold up anything below this time each, in ms. */
 const CROWD_MESSAGE_MS = 1 / 64
-/** An actor's time in one round, as a multiple of the mean costly entry. It suffices for one of those, and not for two. */
+/** An actor's time in one round, as a multiple of the mean costly message. It suffices for one of those, and not for two. */
 const BUDGET = 1.5
 /** In a lane of this length, an actor may handle up to `MAX_IN_A_ROW` costly messages in a row, if that empties its mailbox. */
 const LONG_LANE = 16
@@ -47,7 +47,7 @@ export class Lane {
   #lightTurns = 0
   /** The time that actors have left in this round. */
   readonly #budgets = new WeakMap<object, number>()
-  #meanEntryMs = LIGHT_TURN_MS
+  #meanMs = COSTLY_MS
   /** The actor of the latest of `entries`, and its visits since then. */
   #latest: object | null = null
   #inARow = 0
@@ -84,14 +84,15 @@ export class Lane {
     const entry = this.entries.shift()!
     this.#latest = entry.actor
     this.#inARow = 0
-    this.#budgets.set(entry.actor, BUDGET * Math.max(LIGHT_TURN_MS, this.#meanEntryMs))
+    this.#budgets.set(entry.actor, BUDGET * this.#meanMs)
     return entry
   }
 
   /** Records the time of an entry. @param messages the number that it has handled */
   handled(actor: object, tookMs: number, messages: number): void {
     if (actor === this.#latest) {
-      if (this.#inARow === 0 && tookMs >= COSTLY_MS) this.#meanEntryMs += (tookMs - this.#meanEntryMs) / 4
+      const messageMs = tookMs / Math.max(1, messages)
+      if (this.#inARow === 0 && messageMs >= COSTLY_MS) this.#meanMs += (messageMs - this.#meanMs) / 4
       this.#inARow += messages
     }
     // A clock may be too coarse for a cheap entry.
