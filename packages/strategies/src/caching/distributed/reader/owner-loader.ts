@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { isOverloaded, warnLimited } from '@troupe/core/internal'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'
@@ -113,6 +113,8 @@ export class OwnerLoader {
 
   /** @throws the error, unless the values may be found without this owner */
   async #failed(owner: Owner, error: unknown, sent: Sent): Promise<void> {
+    // Another load would add to that overload.
+    if (isUnanswered(error) && isOverloaded(error.cause)) throw error
     const isOverdue = this.#ctx.clock.now() >= sent.atMs + this.#owners.terms.timeoutMs
     if (!isUnanswered(error) || error.reason === 'link-lost' || (error.reason === 'timeout' && isOverdue))
       return owner.missed(error)
