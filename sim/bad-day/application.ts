@@ -89,23 +89,27 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
 }
 
 function counter(node: SimulatedNode, day: Day, perform: (task: Task) => Promise<void>) {
-  return entity(Counter, (ctx) => {
-    const state = ctx.state<{ count: number } & RushState>({ count: 0 })
-    const names = ctx.rows<string, number>('names')
-    return {
-      add(name) {
-        names.append(name)
-        return ++state.count
-      },
-      count: query(() => state.count),
-      names: query((after) => names.list({ start: after + 1, limit: 200 })),
-      work: query((busyMs) => reportWork(node, busyMs)),
-      block: (task) => blockOnce(node, day, task),
-      rush: (ticket) => node.outside(rushOf).handle(node, state, ticket),
-      start: (task) => ctx.job('perform', task, { attempts: ATTEMPTS }),
-      perform: job(perform),
-    }
-  })
+  return entity(
+    Counter,
+    (ctx) => {
+      const state = ctx.state<{ count: number } & RushState>({ count: 0 })
+      const names = ctx.rows<string, number>('names')
+      return {
+        add(name) {
+          names.append(name)
+          return ++state.count
+        },
+        count: query(() => state.count),
+        names: query((after) => names.list({ start: after + 1, limit: 200 })),
+        work: query((busyMs) => reportWork(node, busyMs)),
+        block: (task) => blockOnce(node, day, task),
+        rush: (ticket) => node.outside(rushOf).handle(node, state, ticket),
+        start: (task) => ctx.job('perform', task, { attempts: ATTEMPTS }),
+        perform: job(perform),
+      }
+    },
+    node.random.stream('limit').below(2) === 0 ? { maxInFlight: 4 } : {},
+  )
 }
 
 /** The handler of all background work. */

@@ -96,7 +96,8 @@ function joinEntities(node: SimulatedNode): void {
     if (message) message.isDeadLetter = true
   })
   const work = (): void => reportWork(node, has(program, 'surge') ? 2 * SURGE_GAP_MS : 0)
-  const surroundings = { system, journal, version: Number(node.version), plain, stopped, work }
+  const isLimited = node.random.stream('limit').below(3) === 0
+  const surroundings = { isLimited, system, journal, version: Number(node.version), plain, stopped, work }
   const replicas = {
     ...spreadOf(node),
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),

@@ -57,6 +57,8 @@ export interface Surroundings {
   readonly journal: Journal
   /** Version 2 adds the type `added` and the message and alarm `runNew`, and stores the ids of turns negated. */
   readonly version: number
+  /** Whether its types have `maxInFlight`. Each node draws this, as during an update that adds the option. */
+  readonly isLimited: boolean
   readonly plain: Ref<Interpreted>
   readonly stopped: Ref<Interpreted>
   /** Reports the busy time of a handler. */
@@ -105,6 +107,7 @@ export function interpreter(type: string, node: Surroundings): Entity<Interprete
   }
   return entity(PROTOCOLS[type]!, setup, {
     ...(has(partsOf(program), 'hang') && { overdueHandlerMs: OVERDUE_MS }),
+    ...(node.isLimited && { maxInFlight: 2 }),
     ...(has(program, 'list') && {
       index: { parity, sorted: { sortBy: parity } },
     }),
