@@ -21,17 +21,19 @@ import { type ActorInfo, infoOf } from './inspect.ts'
 import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
-import { DIRECT, DISTURBED, LAST, QUEUED } from './modes.ts'
+import { MODES } from './modes.ts'
 import * as offers from './offers.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
 import { enqueueQueued } from './queueing.ts'
 import { admit, needsAdmission } from './refusals.ts'
 import { Slots } from './slots.ts'
 import { emptyStash } from './stash.ts'
-import { TracedHead } from './tracing.ts'
+import { TracedHead, untraced } from './tracing.ts'
 import { awaitTurn, handleTraced, type PendingTurn, turnFailed } from './turns.ts'
 import { postStart, receiveQueued, scheduleVisit } from './visits.ts'
 import { type Handler, Waiting, waitingIn } from './waiting.ts'
+
+const { DIRECT, DISTURBED, LAST, QUEUED } = MODES
 
 /**
  * One running actor: its state, and the fast path of its messages. The other files of this folder work on a cell: `queueing.ts` fills its
@@ -133,8 +135,16 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
   }
 
+  /** Handles a message from the actor's own queues. */
+  handle(head: Head, payload: unknown): void {
+    if (typeof head === 'string') this.handleTell(head, payload)
+    else this.handleFrom(head, payload)
+    const { hooks } = this.host
+    if (hooks !== null && this.pendingOwn === null) hooks.handled(untraced(head), null)
+  }
+
   /** Calls the handler of a plain tell. */
-  handleTell(name: string, payload: unknown): void {
+  private handleTell(name: string, payload: unknown): void {
     const { dispatcher } = this
     dispatcher.head = name
     dispatcher.payload = payload
@@ -153,7 +163,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   /** Calls the handler of a message with an origin: an ask, a tick or a notification. */
-  handleFrom(origin: Origin, payload: unknown): void {
+  private handleFrom(origin: Origin, payload: unknown): void {
     if (needsAdmission(this, origin)) admit(this, origin, payload, handleAdmitted)
     else this.handleAdmitted(origin, payload)
   }

@@ -8,15 +8,18 @@ import { type Head, nameOf, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import * as interleaving from './interleaving.ts'
 import * as lifecycle from './lifecycle.ts'
-import { DIRECT, FRESH, QUEUED } from './modes.ts'
+import { MODES } from './modes.ts'
 import { limitWait } from './refusals.ts'
 import { TracedHead, type Tracing, untraced } from './tracing.ts'
 import type { Waiting } from './waiting.ts'
 
-/** The tells of a burst need none of the checks below (`npm run bench -- tell`). */
+const { DIRECT, FRESH, QUEUED } = MODES
+
+/** The messages of a burst need none of the checks below (`npm run bench -- tell`). */
 export function enqueueQueued(cell: Cell, head: Head, payload: unknown): boolean {
   const { waiting } = cell
-  const isPlain = typeof head === 'string' && (cell.mode & QUEUED) !== 0 && cell.host.tracing === null
+  const isPlain =
+    (cell.mode & QUEUED) !== 0 && cell.host.tracing === null && (typeof head === 'string' || !cell.dispatcher.hasLanes)
   if (!isPlain || waiting === null || waiting.plainMailbox === null || cell.state >= STOPPING)
     return enqueueScreened(cell, head, payload)
   return pushInto(cell, waiting.plainMailbox, waiting, head, payload)

@@ -3,14 +3,13 @@ import { type DueAsk, hasWaited } from '../../runtime/admission.ts'
 import { askIn, type Origin } from '../ask/origin.ts'
 import { dueAskOf, passingNested } from '../ask/overload.ts'
 import type { Cell } from './cell.ts'
-import { DIRECT } from './modes.ts'
 
 /** False for most asks, whose handlers are then called directly. */
 export function needsAdmission(cell: Cell, origin: Origin): boolean {
   const ask = askIn(origin)
   if (ask.isRefusable !== true) return false
   if (cell.dispatcher.hasLanes || cell.admission !== null || cell.waiting?.slots != null || ask.isNested) return true
-  return cell.mode !== DIRECT && hasWaited(ask.remainingMs() ?? Number.POSITIVE_INFINITY, ask.timeoutMs!)
+  return cell.waiting !== null && hasWaited(ask.remainingMs() ?? Number.POSITIVE_INFINITY, ask.timeoutMs!)
 }
 
 /** Refuses an ask at its turn, or calls `handle` and times the handler. */

@@ -6,21 +6,28 @@ import { type Head, nameOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import * as interleaving from './interleaving.ts'
 import * as lifecycle from './lifecycle.ts'
-import { DISTURBED, FRESH, QUEUED, START, VISIT } from './modes.ts'
+import { MODES } from './modes.ts'
 import { admitOffers, outletChanged } from './offers.ts'
 import { Slots } from './slots.ts'
-import { untraced } from './tracing.ts'
 import { HIGH_WATER, takeOldest, type Waiting, waitingIn } from './waiting.ts'
+
+const { DISTURBED, FRESH, QUEUED } = MODES
+
+// Entries of the ring that are not messages.
+
+const START: unknown = Object.freeze({ entry: 'start' })
+/** A visit handles the messages in the actor's own queues. */
+const VISIT: unknown = Object.freeze({ entry: 'visit' })
 
 export function receiveQueued(cell: Cell, head: unknown, payload: unknown): void {
   if (head === VISIT) return void visitInTurn(cell)
   if (head === EARLY_VISIT) return void visitEarly(cell)
   if (head === START) return void startInTurn(cell)
   if (head === interleaving.VISIT_INTERLEAVED) return void interleaving.visit(cell)
-  if (head instanceof Slots) return void visitInSlot(cell, head)
+  if (typeof head !== 'string' && head instanceof Slots) return void visitInSlot(cell, head)
   cell.inRing--
   const waiting = cell.ownWaiting
-  if (cell.canHandle && waiting.deferred === null) handle(cell, head as Head, payload)
+  if (cell.canHandle && waiting.deferred === null) cell.handle(head as Head, payload)
   else if (cell.state === STOPPED) cell.undelivered('stopped', head as Head, payload)
   else if (cell.interleavedNames?.has(nameOf(head as Head)) === true && interleaving.mayOvertake(cell, waiting))
     interleaving.handle(cell, head as Head, payload)
@@ -72,7 +79,7 @@ function visit(cell: Cell): void {
     const { head, payload } = queue
     // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
     if (waiting.offers !== null && waiting.outlet === null) admitOffers(waiting, waiting.offers)
-    handle(cell, head as Head, payload)
+    cell.handle(head as Head, payload)
     if (cell.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
   }
   if (waiting.outlet !== null) outletChanged(cell)
@@ -107,13 +114,6 @@ export function scheduleVisit(cell: Cell): void {
   waiting.mailbox?.forget()
   if (cell.host.queuesOnly || cell.actor.isUrgent === true || waiting.offers !== null || waiting.slots !== null) return
   if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) cell.mode &= ~(QUEUED | DISTURBED)
-}
-
-function handle(cell: Cell, head: Head, payload: unknown): void {
-  if (typeof head === 'string') cell.handleTell(head, payload)
-  else cell.handleFrom(head, payload)
-  const { hooks } = cell.host
-  if (hooks !== null && cell.pendingOwn === null) hooks.handled(untraced(head), null)
 }
 
 // The first start
