@@ -1,7 +1,7 @@
 // [slow] The option `maxInFlight` of actors and entities.
 import { actor, bounded, InvalidOptionError, protocol } from '@troupe/core'
 import { entities, entity, memoryEngine, store } from '@troupe/data'
-import { node as hostOf } from '@troupe/strategies'
+import { balancer, node as hostOf, RoundRobin } from '@troupe/strategies'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { faultsOf } from '../packages/console/src/cluster-view.ts'
@@ -130,6 +130,26 @@ for (const [kind, define] of Object.entries(KINDS)) {
     t.like(scene.pool, { started: 30, most: 2 })
   })
 
+  test.serial(`${kind} with maxInFlight ask an actor that is waiting for one of them (law 22)`, async (t) => {
+    const scene = await start()
+    const relay = scene.system.spawn(actor('relay', (ctx) => ({ pass: () => ctx.ask(refOf(99), 'load'), ping() {} })))
+    const setup = (ctx) => ({ load: scene.query, work: () => scene.query().then(() => ctx.ask(relay, 'ping')) })
+    const refOf = await define(scene, 'user', setup, { maxInFlight: 2 })
+    const asks = [...range(20).map((key) => refOf(key).ask('work')), scene.sleep(50).then(() => relay.ask('pass'))]
+    await t.notThrowsAsync(scene.world.during(Promise.all(asks)))
+  })
+
+  test.serial(`${kind} keep their maxInFlight for the asks of another limited type (law 22)`, async (t) => {
+    const scene = await start()
+    const auth = scene.system.spawn(actor('auth', (ctx) => ({ check: () => ctx.sleep(1) })))
+    const refOf = await define(scene, 'user', (ctx) => ({ load: () => ctx.ask(auth, 'check').then(scene.query) }), {
+      maxInFlight: 2,
+    })
+    const all = () => Promise.all(range(30).map((key) => refOf(key).ask('load')))
+    await scene.world.during(scene.system.spawn(actor('front', () => ({ all }), { maxInFlight: 1 })).ask('all'))
+    t.like(scene.pool, { started: 30, most: 2 })
+  })
+
   test.serial(`${kind} with maxInFlight free the slots of handlers that fail or hang (law 22)`, async (t) => {
     const scene = await start()
     const setup = () => ({
@@ -150,8 +170,9 @@ for (const [kind, define] of Object.entries(KINDS)) {
     t.not(await outcomeOf(0, 'fail'), 'ok')
     t.is(await outcomeOf(1, 'load'), 'ok')
     t.deepEqual([await outcomeOf(2, 'hang'), await outcomeOf(3, 'load')], ['timeout', 'timeout'])
+    refOf(4).tell('load')
     await scene.world.advance(30_000)
-    t.is(await outcomeOf(4, 'load'), 'ok')
+    t.is(scene.pool.started, 2)
   })
 }
 
@@ -162,6 +183,23 @@ test.serial('maxInFlight counts interleaved handlers, also behind a node (law 22
   t.true(report.perSecond >= 18, JSON.stringify(report))
   t.is(pool.most, 2)
 })
+
+for (const way of ['node', 'balancer', 'offer'])
+  test.serial(`actors with maxInFlight reach each other without a delay, by ${way} (law 22)`, async (t) => {
+    const { world, system } = await start()
+    const send = () => target[way === 'offer' ? 'offer' : 'ask']('put')
+    const user = actor('user', (ctx) => ({ put: () => ctx.sleep(1), work: () => Promise.all(range(3).map(send)) }), {
+      maxInFlight: 2,
+    })
+    const sibling = system.spawn(user, { mailbox: bounded({ capacity: 1 }) })
+    const target = {
+      node: system.spawn(hostOf(user, { maxInFlight: 1 })),
+      balancer: system.spawn(balancer({ targets: [sibling], strategy: new RoundRobin(), maxInFlight: 1 })),
+      offer: sibling,
+    }[way]
+    const asks = range(6).map(() => system.spawn(user).ask('work', undefined, { timeoutMs: 90 }))
+    await t.notThrowsAsync(world.during(Promise.all(asks)))
+  })
 
 test.serial('maxInFlight keeps all offers and their order (law 22)', async (t) => {
   const { world, system, pool, query } = await start()

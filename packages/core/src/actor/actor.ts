@@ -73,7 +73,7 @@ export interface ActorOptions<P> {
    * The maximum number of pending handlers of all these actors on one node, such as the size of their database's pool. Further
    * messages wait in their mailboxes, in the order of their arrival. Default: no limit.
    *
-   * A handler that waits for an ask lends its slot to the asks of such handlers, so these actors may ask each other.
+   * A handler that waits for an ask lends its slot to the asks that such handlers cause, so these actors may ask each other.
    */
   readonly maxInFlight?: number
   /** Supervises actors that are spawned without `supervise`. Default: the option `supervise` of `createSystem`. */

@@ -1,9 +1,11 @@
 // Follows a handler through its awaits, so that `maxInFlight` knows the asks that it waits for. Programs without that option pay nothing.
 
-/** A handler whose asks are nested: a request in flight waits for them. */
+/** A handler that has a slot, or for which one with a slot waits. */
 export interface Scope {
   /** False once the request has ended. Its timers and sockets may still have this scope. */
   readonly isOpen: boolean
+  /** See `Origin.heldLimits`. */
+  heldLimits: readonly number[]
   askStarted?(): void
   askEnded?(): void
 }
@@ -28,6 +30,7 @@ export function currentScope(): Scope | undefined {
 
 /** @param scope undefined for the runtime's own tasks, which serve many requests */
 export function runInScope<T>(scope: Scope | undefined, task: () => T): T {
+  if (scope === currentScope()) return task()
   storage ??= createStorage()
   return storage.run(scope, task)
 }

@@ -175,7 +175,7 @@ export interface SpawnedActor {
   /** Its children, watches and timers; only periodic timers with `areLasting`. */
   resourcesOf(ref: AnyRef, areLasting?: boolean): readonly object[]
   /** Tells `maxInFlight` of an ask that waits for the actor outside of its mailbox. */
-  expect(ref: AnyRef, ask: Origin): void
+  expect(ref: AnyRef, heldLimits: readonly number[], arrival: number): void
   /** The asks that its pending handler has made, and that are not over. */
   awaitedBy(ref: AnyRef): readonly { readonly target: string; readonly message: string }[]
 }
@@ -186,7 +186,7 @@ export const spawnedActor: SpawnedActor = {
   isOccupied: (ref) => isOccupied(cellOf(ref)),
   isTimer: (value) => value instanceof ActorTimer || value instanceof TimerKey,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,
-  expect: (ref, ask) => cellOf(ref).waiting?.slots?.expect(ask),
+  expect: (ref, heldLimits, arrival) => cellOf(ref).waiting?.slots?.expect(heldLimits, arrival),
   resourcesOf(ref, areLasting = false) {
     const { incarnation, children } = cellOf(ref)
     const all = [...children, ...(incarnation?.senders ?? [])]

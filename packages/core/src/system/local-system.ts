@@ -188,7 +188,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       onSlowTurn: (path, tookMs, exact) => this.report({ type: 'slow-turn', path, tookMs, exact }),
       strategy: this.runtime.dispatch,
     })
-    this.overload = new Overload(this.dispatcher.lanes, clock, this.timers, (line) => this.log.warn(line))
+    this.overload = new Overload(this.dispatcher.lanes, this.runtime, this.timers, (line) => this.log.warn(line))
     this.hooks = systemHooks(settings, this.dispatcher, clock, this.#reports, this.cbor)
     this.queuesOnly = this.hooks !== null || this.runtime.dispatch !== undefined
     const report = (event: CellEvent): void => this.report(event)

@@ -13,7 +13,16 @@ import {
   relayed,
   type Supervision,
 } from '@troupe/core'
-import { askingFor, defined, hosted, inFrontOf, isOverloaded, isStopping } from '@troupe/core/internal'
+import {
+  askingFor,
+  currentScope,
+  defined,
+  hosted,
+  inFrontOf,
+  isOverloaded,
+  isStopping,
+  runInScope,
+} from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
@@ -182,6 +191,7 @@ class Node {
       dueMs,
       reports,
       isTold,
+      scope: currentScope(),
       arrival: null,
       onEnd: null,
     }
@@ -281,7 +291,7 @@ class Node {
     if (this.#ctx.signal.aborted) return
     this.#dropExpired()
     const next = this.#take()
-    if (next !== undefined) this.#serve(next)
+    if (next !== undefined) runInScope(next.scope, () => this.#serve(next))
     this.#endIfDrained()
   }
 

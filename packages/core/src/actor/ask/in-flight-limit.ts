@@ -1,126 +1,160 @@
 import { Admission } from '../../runtime/admission.ts'
+import { hash32 } from '../../runtime/random.ts'
 import { Ring } from '../../runtime/ring.ts'
-import type { Clock } from '../../runtime/runtime.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { Scope } from '../../runtime/scope.ts'
+import { ArrivalQueue } from './arrival-queue.ts'
 
-/** New messages cause a search for hanging handlers at most this often. */
-const SWEEP_MS = 1_000
+/** While messages wait, the limit checks this often for hanging handlers and for a stall. */
+const CHECK_MS = 100
+/** A stall grants a spare slot after one check to the ask of an actor, and after this many to any message. */
+const CHECKS_FOR_ANY = 10
 
-/** The actor that waits for a slot, or has it. */
-export interface SlotHolder {
-  /** It must not run a handler synchronously. */
-  granted(): void
-}
+/** The sender of a message that a handler may be waiting for: a handler of this limit, also indirectly, or another actor. */
+export type Sender = 'holder' | 'actor'
 
 /**
  * The option `maxInFlight` for one kind of actor on one node. Each handler needs a slot, and messages get the slots in the order of their
- * arrival.
+ * arrival. Two further kinds of slot prevent deadlocks:
  *
- * A handler that waits for an ask lends its slot to a nested ask, and to no other. So new requests cannot overtake half-finished ones.
- * Nor can the limit cause a deadlock: if all handlers wait for asks, there are more lenders than borrowers.
+ * - A handler that waits for an ask lends its slot to the asks of the limit's own holders. If all handlers wait, there are more lenders than
+ *   borrowers. New requests never borrow, so they cannot overtake half-finished ones.
+ * - A handler may also wait for an actor that waits for a slot on behalf of somebody else. Only a stall shows that, and adds a spare slot.
  */
 export class InFlightLimit {
+  /** The same on each node. */
+  readonly id: number
   readonly admission: Admission
   /** The number of slots that are not granted yet. */
   waiting = 0
   readonly #max: number
-  readonly #clock: Clock
-  /** Both queues may have slots that the other one has granted. */
+  readonly #runtime: Runtime
+  /** Each queue may have slots that another one has granted. */
   readonly #queue = new ArrivalQueue()
-  readonly #nested = new Ring<Slot>()
+  readonly #bySender: Readonly<Record<Sender, Ring<Slot>>> = { holder: new Ring(), actor: new Ring() }
   readonly #own = new Set<Slot>()
   readonly #borrowed = new Set<Slot>()
+  readonly #spare = new Set<Slot>()
   readonly #lenders = new Set<Slot>()
+  /** It returns to 0 when no ask of an actor waits. */
+  #maxSpare = 0
   #arrivals = 0
-  #sweptMs = Number.NEGATIVE_INFINITY
+  #isChecking = false
+  /** The checks since a handler or one of its asks has ended. */
+  #idleChecks = 0
 
-  constructor(max: number, clock: Clock) {
+  constructor(kind: string, max: number, runtime: Runtime) {
+    this.id = hash32(kind)
+    this.admission = new Admission(runtime.clock)
     this.#max = max
-    this.#clock = clock
-    this.admission = new Admission(clock)
+    this.#runtime = runtime
   }
 
   /** Numbers the messages of all actors. */
   nextArrival(): number {
-    this.#sweep()
     return this.#arrivals++
   }
 
-  request(holder: SlotHolder, arrival: number): Slot {
-    const slot = new Slot(this, holder, arrival)
+  /** @param onGranted must not run a handler synchronously */
+  request(arrival: number, onGranted: () => void): Slot {
+    const slot = new Slot(this, arrival, onGranted)
+    if (this.#queue.size > 2 * this.waiting) this.#queue.compact()
     this.#queue.push(slot)
     this.waiting++
     this.#grant()
+    this.#checkLater()
     return slot
   }
 
-  /** A nested ask waits for this slot, or behind it. */
-  markNested(slot: Slot): void {
-    if (slot.phase !== 'waiting') return
-    slot.phase = 'waiting-nested'
-    this.#nested.push(slot)
+  /** A message of this sender waits for the slot, or behind it. */
+  mark(slot: Slot, sender: Sender): void {
+    if (slot.phase !== 'waiting' || slot.sender === sender || slot.sender === 'holder') return
+    slot.sender = sender
+    this.#bySender[sender].push(slot)
     this.#grant()
   }
 
-  /** Called when a handler has started its first ask, or has ended its last one. */
-  setLending(slot: Slot, isLending: boolean): void {
-    if (isLending) this.#lenders.add(slot)
-    else this.#lenders.delete(slot)
+  askStarted(slot: Slot): void {
+    this.#lenders.add(slot)
     this.#grant()
+  }
+
+  askEnded(slot: Slot, isLast: boolean): void {
+    this.#idleChecks = 0
+    if (isLast) this.#lenders.delete(slot)
   }
 
   /** Frees a granted slot. A second call has no effect. */
   release(slot: Slot): void {
     slot.phase = 'released'
-    this.#own.delete(slot)
-    this.#borrowed.delete(slot)
-    this.setLending(slot, false)
+    for (const slots of [this.#own, this.#borrowed, this.#spare, this.#lenders]) slots.delete(slot)
+    this.#idleChecks = 0
+    this.#grant()
   }
 
   #grant(): void {
-    this.#grantFrom(this.#nested, this.#borrowed, this.#lenders.size)
+    const { holder, actor } = this.#bySender
+    this.#grantFrom(holder, this.#borrowed, this.#lenders.size)
     this.#grantFrom(this.#queue, this.#own, this.#max)
+    this.#grantFrom(actor, this.#spare, this.#maxSpare)
+    if (actor.size === 0) this.#maxSpare = 0
   }
 
-  #grantFrom(queue: Pick<Ring<Slot>, 'peek' | 'shift'>, granted: Set<Slot>, max: number): void {
+  #grantFrom(queue: Ring<Slot> | ArrivalQueue, granted: Set<Slot>, max: number): void {
     for (let slot = queue.peek(); slot !== undefined; slot = queue.peek()) {
-      if (slot.isWaiting && granted.size >= max) return
+      if (slot.phase === 'waiting' && granted.size >= max) return
       queue.shift()
-      if (!slot.isWaiting) continue
+      if (slot.phase !== 'waiting') continue
       this.waiting--
       granted.add(slot)
       slot.phase = 'granted'
-      slot.holder.granted()
+      slot.onGranted()
     }
   }
 
-  #sweep(): void {
-    const nowMs = this.#clock.now()
-    if (nowMs - this.#sweptMs < SWEEP_MS) return
-    this.#sweptMs = nowMs
-    for (const slot of [...this.#own, ...this.#borrowed]) if (nowMs >= slot.overdueAtMs) this.release(slot)
+  #checkLater(): void {
+    if (this.#isChecking || this.waiting === 0) return
+    this.#isChecking = true
+    this.#runtime.scheduler.after(CHECK_MS, () => this.#check(), true)
+  }
+
+  #check(): void {
+    const nowMs = this.#runtime.clock.now()
+    const granted = [...this.#own, ...this.#borrowed, ...this.#spare]
+    for (const slot of granted) if (nowMs >= slot.overdueAtMs) this.release(slot)
+    if (this.#lenders.size < granted.length) this.#idleChecks = 0
+    else this.#stalled(this.#idleChecks++)
+    this.#isChecking = false
+    this.#checkLater()
+  }
+
+  /** A slow receiver looks like a deadlock, so each further spare slot takes twice as long. */
+  #stalled(checks: number): void {
+    const spares = this.#spare.size
+    if (this.#bySender.actor.size > 0) {
+      if (checks >= 2 ** spares) this.#maxSpare = spares + 1
+    } else if (checks >= CHECKS_FOR_ANY * 2 ** spares) this.#grantFrom(this.#queue, this.#spare, spares + 1)
+    this.#grant()
   }
 }
 
-/** The right to run one handler. */
+/** The right to run one handler. Only its limit sets `phase` and `sender`. */
 export class Slot implements Scope {
-  readonly holder: SlotHolder
   readonly arrival: number
-  /** Only its limit sets it. */
-  phase: 'waiting' | 'waiting-nested' | 'granted' | 'released' = 'waiting'
+  readonly onGranted: () => void
+  heldLimits: readonly number[]
+  phase: 'waiting' | 'granted' | 'released' = 'waiting'
+  sender: Sender | null = null
   /** From this time on, its handler counts as hanging, and loses the slot. */
   overdueAtMs: number = Number.POSITIVE_INFINITY
   readonly #limit: InFlightLimit
   #asks = 0
 
-  constructor(limit: InFlightLimit, holder: SlotHolder, arrival: number) {
+  constructor(limit: InFlightLimit, arrival: number, onGranted: () => void) {
     this.#limit = limit
-    this.holder = holder
     this.arrival = arrival
-  }
-
-  get isWaiting(): boolean {
-    return this.phase === 'waiting' || this.phase === 'waiting-nested'
+    this.onGranted = onGranted
+    this.heldLimits = [limit.id]
   }
 
   get isOpen(): boolean {
@@ -128,45 +162,11 @@ export class Slot implements Scope {
   }
 
   askStarted(): void {
-    if (this.#asks++ === 0) this.#limit.setLending(this, true)
+    this.#asks++
+    this.#limit.askStarted(this)
   }
 
   askEnded(): void {
-    if (--this.#asks === 0) this.#limit.setLending(this, false)
-  }
-}
-
-/** A binary heap. The next message of an actor may be older than those of all other actors. */
-class ArrivalQueue {
-  readonly #slots: Slot[] = []
-
-  peek(): Slot | undefined {
-    return this.#slots[0]
-  }
-
-  push(slot: Slot): void {
-    const slots = this.#slots
-    let at = slots.length
-    for (let parent = (at - 1) >> 1; at > 0 && slot.arrival < slots[parent]!.arrival; parent = (at - 1) >> 1) {
-      slots[at] = slots[parent]!
-      at = parent
-    }
-    slots[at] = slot
-  }
-
-  shift(): Slot | undefined {
-    const slots = this.#slots
-    const first = slots[0]
-    const last = slots.pop()
-    if (last === undefined || last === first) return first
-    let at = 0
-    for (let child = 1; child < slots.length; child = 2 * at + 1) {
-      if (child + 1 < slots.length && slots[child + 1]!.arrival < slots[child]!.arrival) child++
-      if (last.arrival < slots[child]!.arrival) break
-      slots[at] = slots[child]!
-      at = child
-    }
-    slots[at] = last
-    return first
+    this.#limit.askEnded(this, --this.#asks === 0)
   }
 }

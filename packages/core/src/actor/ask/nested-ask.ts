@@ -7,6 +7,7 @@ import { type Asked, PendingAsk } from './pending-ask.ts'
 export const NO_TURN = -1
 /** The turn of an ask that is made for no message: in a set-up, or by what goes on after an answer. */
 const OUT_OF_TURN = -2
+const NO_LIMITS: readonly number[] = []
 
 /** An actor, as one that asks others. */
 export abstract class Asker {
@@ -35,7 +36,7 @@ export class NestedAsk extends PendingAsk {
   at: Asker | null = null
   /** The handler of that actor was called. */
   begun = false
-  /** That of the ask whose deadline it may inherit. */
+  /** The round trip of the ask whose deadline it may inherit. */
   roundTripMs = 0
   /** When the time of whoever waits for the asker is over; 0 where that does not matter, or is not known yet. */
   #limitMs = 0
@@ -48,6 +49,10 @@ export class NestedAsk extends PendingAsk {
     this.older = older
     if (older !== null) older.younger = this
     asker.newestAsk = this
+  }
+
+  override get heldLimits(): readonly number[] {
+    return super.heldLimits ?? NO_LIMITS
   }
 
   override begin(): boolean {

@@ -1,4 +1,5 @@
 import { TroupeError } from '../../errors.ts'
+import { currentScope, type Scope } from '../../runtime/scope.ts'
 import { Deadline, type TimerQueue } from '../../runtime/timer-queue.ts'
 import { onAbort } from './abort-signals.ts'
 import type { UnawaitedAsks } from './answer.ts'
@@ -92,6 +93,8 @@ export class PendingOffer extends Deadline {
   #stallMs = Number.POSITIVE_INFINITY
   #deadlineMs = Number.POSITIVE_INFINITY
   #timers: TimerQueue | null = null
+  /** The handler that waits for it, if `maxInFlight` follows that. */
+  readonly scope: Scope | null
   line: OfferLine | null = null
   before: PendingOffer | null = null
   behind: PendingOffer | null = null
@@ -106,6 +109,9 @@ export class PendingOffer extends Deadline {
       this.#reject = reject
     })
     this.queued = queued as Promise<void>
+    const scope = currentScope()
+    this.scope = scope?.isOpen === true ? scope : null
+    this.scope?.askStarted?.()
   }
 
   /** @param stallMs the time without progress until `onStall`, unless the timeout is shorter */
@@ -158,6 +164,7 @@ export class PendingOffer extends Deadline {
   #end(): boolean {
     if (this.#settled) return false
     this.#settled = true
+    this.scope?.askEnded?.()
     this.cancel()
     this.#unlisten?.()
     this.line?.remove(this)

@@ -25,8 +25,11 @@ export interface Origin {
   readonly timeoutMs?: number
   /** The round trip to the node of its caller, in ms. */
   readonly roundTripMs?: number
-  /** Whether a handler with a slot of `maxInFlight` waits for this ask, directly or through other asks. */
-  readonly isNested?: boolean
+  /**
+   * The ids of the `InFlightLimit`s whose handlers wait for this ask, directly or through other asks. It is empty for the ask of another
+   * local actor, and null if no actor is known to wait.
+   */
+  readonly heldLimits?: readonly number[] | null
   /** Only an ask of another node has it: a timer that `begin` and any answer cancel. */
   waitLimit?: Cancellable | null
   /** For a placeholder: the `InFlightLimit.nextArrival` of the message that it stands for. */

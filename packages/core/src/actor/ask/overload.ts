@@ -1,7 +1,7 @@
 import { ReplyError } from '../../errors.ts'
 import { Admission, type DueAsk, hasWaited, spareMs } from '../../runtime/admission.ts'
 import type { Lanes } from '../../runtime/lanes.ts'
-import type { Cancellable, Clock } from '../../runtime/runtime.ts'
+import type { Cancellable, Runtime } from '../../runtime/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import { OVERLOADED } from './ask.ts'
@@ -28,18 +28,18 @@ export interface AskQueue {
  */
 export class Overload {
   readonly #lanes: Lanes
-  readonly #clock: Clock
+  readonly #runtime: Runtime
   readonly #timers: TimerQueue
   readonly #log: OverloadLog
   /** By `maxInFlight`, and then by the id of the protocol. */
   readonly #limits = new Map<number, Map<string, InFlightLimit>>()
   #cause: ReplyError | null = null
 
-  constructor(lanes: Lanes, clock: Clock, timers: TimerQueue, warn: (line: string) => void) {
+  constructor(lanes: Lanes, runtime: Runtime, timers: TimerQueue, warn: (line: string) => void) {
     this.#lanes = lanes
-    this.#clock = clock
+    this.#runtime = runtime
     this.#timers = timers
-    this.#log = new OverloadLog(clock, warn)
+    this.#log = new OverloadLog(runtime.clock, warn)
   }
 
   /** Null for a kind without `maxInFlight`. */
@@ -48,7 +48,7 @@ export class Overload {
     if (max === undefined) return null
     if (!this.#limits.has(max)) this.#limits.set(max, new Map())
     const limits = this.#limits.get(max)!
-    if (!limits.has(id)) limits.set(id, new InFlightLimit(max, this.#clock))
+    if (!limits.has(id)) limits.set(id, new InFlightLimit(id, max, this.#runtime))
     return limits.get(id)!
   }
 
@@ -71,7 +71,7 @@ export class Overload {
   /** See `Admission.time`. */
   time(kind: Kind, mailbox: AskQueue, ask: DueAsk): (() => void) | null {
     if (mailbox.queued > 0 && hasWaited(ask.remainingMs, ask.timeoutMs))
-      mailbox.admission ??= new Admission(this.#clock)
+      mailbox.admission ??= new Admission(this.#runtime.clock)
     const ofMailbox = mailbox.admission?.time(ask) ?? null
     const ofKind = this.#admissionOf(kind)?.time(ask) ?? null
     if (ofMailbox === null || ofKind === null) return ofMailbox ?? ofKind
@@ -131,14 +131,19 @@ export function dueAskOf(
   return { name, timeoutMs, remainingMs, roundTripMs }
 }
 
-/** Calls the handler of an ask. If the ask is nested, so are those of the handler. */
-export function passingNested<T>(origin: Origin | null, handler: () => T): T {
-  if (origin === null || askIn(origin).isNested !== true || currentScope() !== undefined) return handler()
-  return runInScope(scopeOf(origin), handler)
+/** Calls the handler of an ask, whose own asks then inherit its `heldLimits`. */
+export function inScopeOf<T>(origin: Origin | null, handler: () => T): T {
+  const heldLimits = origin && askIn(origin).heldLimits
+  if (origin === null || !heldLimits?.length) return handler()
+  const slot = currentScope()
+  if (slot === undefined) return runInScope(scopeOf(origin, heldLimits), handler)
+  slot.heldLimits = [...new Set([...slot.heldLimits, ...heldLimits])]
+  return handler()
 }
 
-function scopeOf(origin: Origin): Scope {
+function scopeOf(origin: Origin, heldLimits: readonly number[]): Scope {
   return {
+    heldLimits,
     get isOpen() {
       return isAwaited(origin)
     },

@@ -55,7 +55,7 @@ class More {
   /** The cause of a time-out, where the carrier of the ask knows it. */
   whyLate: (() => string | null) | null = null
   caller: Caller | null = null
-  /** The handler that waits for a nested ask. */
+  /** The handler that has made it, if `maxInFlight` follows that. */
   scope: Scope | null = null
 }
 
@@ -105,8 +105,8 @@ export class PendingAsk implements Origin, LazyTimeout {
     scope.askStarted?.()
   }
 
-  get isNested(): boolean {
-    return this.#more !== null && this.#more.scope !== null
+  get heldLimits(): readonly number[] | null {
+    return this.#more?.scope?.heldLimits ?? null
   }
 
   get own(): boolean {

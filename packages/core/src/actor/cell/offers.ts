@@ -15,7 +15,14 @@ export function offer(cell: Cell, head: Head, payload: unknown): 'full' | 'stopp
 export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, head: Head): void {
   const waiting = cell.ownWaiting
   waiting.offers ??= new OfferLine(cell.host.timers)
-  waiting.offers.add(offer, () => !isFull(waiting) && cell.enqueue(head, payload))
+  const expect = (): void => waiting.slots?.expect(offer.scope?.heldLimits ?? [])
+  expect()
+  waiting.offers.add(offer, () => {
+    const isQueued = !isFull(waiting) && cell.enqueue(head, payload)
+    // The next offer waits behind this one.
+    if (isQueued) expect()
+    return isQueued
+  })
   // Queued messages may never reach the outlet, so each visit has to look for room.
   if (waiting.outlet !== null) cell.useQueues()
 }

@@ -1,14 +1,15 @@
 // Admission control for the mailbox of a plain actor.
 import { type DueAsk, hasWaited } from '../../runtime/admission.ts'
 import { askIn, type Origin } from '../ask/origin.ts'
-import { dueAskOf, passingNested } from '../ask/overload.ts'
+import { dueAskOf, inScopeOf } from '../ask/overload.ts'
 import type { Cell } from './cell.ts'
 
 /** False for most asks, whose handlers are then called directly. */
 export function needsAdmission(cell: Cell, origin: Origin): boolean {
   const ask = askIn(origin)
   if (ask.isRefusable !== true) return false
-  if (cell.dispatcher.hasLanes || cell.admission !== null || cell.waiting?.slots != null || ask.isNested) return true
+  if (cell.dispatcher.hasLanes || cell.admission !== null || cell.waiting?.slots != null) return true
+  if (ask.heldLimits?.length) return true
   return cell.waiting !== null && hasWaited(ask.remainingMs() ?? Number.POSITIVE_INFINITY, ask.timeoutMs!)
 }
 
@@ -30,7 +31,7 @@ export function admit(
   if (ask !== null && overload.refuses(cell.actor, cell, ask)) return void overload.refuse(cell.actor.id, origin)
 
   const onEnd = ask === null ? null : overload.time(cell.actor, cell, ask)
-  const promise = cell.dispatcher.promiseOfTurn(() => passingNested(origin, turn))
+  const promise = cell.dispatcher.promiseOfTurn(() => inScopeOf(origin, turn))
   if (onEnd === null) return
   if (promise === null) onEnd()
   else promise.then(onEnd, onEnd)

@@ -2,7 +2,7 @@ import { bindOnAccess } from '../../bind-on-access.ts'
 import type { TerminationReason } from '../../errors.ts'
 import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
-import { RenewedSet } from '../../runtime/renewed.ts'
+import { RenewedMap, RenewedSet } from '../../runtime/renewed.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
 import { failFor, refuse } from '../ask/ask-failure.ts'
 import { isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
@@ -30,7 +30,7 @@ export class Resources {
   readonly #watches = new Map<string, Watch>()
   /** By the id of the linked actor. */
   readonly #links = new Map<string, Link>()
-  readonly #owed = new RenewedSet<OwedReply>()
+  readonly #owed = new RenewedMap<Origin, OwedReply>()
   #cleanUps: CleanUps | null = null
   /** How to end each. Not clean-ups, because a kill leaves those out. */
   readonly subscriptions: (() => void)[] = []
@@ -132,17 +132,17 @@ export class Resources {
 
   /** Takes over the answer to whoever waits. */
   owe(origin: Origin): OwedReply {
-    const reply = new OwedReply(origin, () => this.#owed.delete(reply))
-    this.#owed.add(reply)
+    const reply = new OwedReply(origin, () => this.#owed.delete(origin))
+    this.#owed.set(origin, reply)
     return reply
   }
 
   owedTo(origin: Origin): OwedReply | undefined {
-    return [...this.#owed].find((reply) => reply.origin === origin)
+    return this.#owed.get(origin)
   }
 
   get owesReplies(): boolean {
-    return [...this.#owed].some((reply) => isAwaited(reply.origin))
+    return [...this.#owed.values()].some((reply) => isAwaited(reply.origin))
   }
 
   onStop(cleanUp: CleanUp): void {
@@ -166,7 +166,7 @@ export class Resources {
     for (const timer of this.keyedTimers.values()) timer.cancel()
     for (const watch of this.#watches.values()) watch.end()
     for (const link of this.#links.values()) link.end(actorEnds)
-    for (const reply of this.#owed) reply.abandon()
+    for (const reply of this.#owed.values()) reply.abandon()
     for (const unsubscribe of this.subscriptions) unsubscribe()
     // One still under way has been given up.
     this.#cleanUps?.giveUp()

@@ -1,17 +1,19 @@
 import { Ring } from '../../runtime/ring.ts'
 import { runInScope } from '../../runtime/scope.ts'
-import type { InFlightLimit, Slot, SlotHolder } from '../ask/in-flight-limit.ts'
-import { askIn, type Head, isAwaited, type Origin, originOf } from '../ask/origin.ts'
+import type { InFlightLimit, Sender, Slot } from '../ask/in-flight-limit.ts'
+import { askIn, type Head, type Origin, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 
 /** A handler keeps its slot for this long after its ask has timed out, because its query probably still occupies the database. */
 const OVERDUE_MS = 30_000
+/** The longest time for which a handler without a caller keeps its slot. */
+const MAX_TELL_MS = 300_000
 
 /**
  * The slots of one actor with `maxInFlight`. It requests one at a time, in place of posting a visit. This object is also the entry of the
  * ring for a granted slot, because a stopped actor no longer has it.
  */
-export class Slots implements SlotHolder {
+export class Slots {
   readonly #cell: Cell
   readonly #limit: InFlightLimit
   /** The numbers of the queued messages in the limit's order. A mailbox that reorders its messages keeps the same numbers. */
@@ -20,8 +22,8 @@ export class Slots implements SlotHolder {
   #next: Slot | null = null
   /** The slots of the pending handlers, oldest first. */
   readonly #pending = new Set<Slot>()
-  /** The messages before these asks count as nested too. */
-  readonly #nestedAsks = new Set<Origin>()
+  /** The number of the latest message of each sender. The messages before it hold it up, and so share its rights. */
+  readonly #latest: Record<Sender, number> = { holder: -1, actor: -1 }
 
   constructor(cell: Cell, limit: InFlightLimit) {
     this.#cell = cell
@@ -31,38 +33,35 @@ export class Slots implements SlotHolder {
   /** Call it before a message joins the mailbox. */
   arrived(origin: Origin | null): void {
     this.#dropTaken()
-    this.#arrivals.push((origin && askIn(origin).arrival) ?? this.#limit.nextArrival())
-    if (origin !== null) this.expect(origin)
+    const ask = origin && askIn(origin)
+    const arrival = ask?.arrival ?? this.#limit.nextArrival()
+    this.#arrivals.push(arrival)
+    if (ask?.heldLimits != null) this.expect(ask.heldLimits, arrival)
   }
 
-  /** Notes an ask that waits for this actor. */
-  expect(origin: Origin): void {
-    if (askIn(origin).isNested !== true) return
-    this.#nestedAsks.add(origin)
-    this.#markIfNested()
+  /** Notes a message of an actor, which may also wait outside of the mailbox. */
+  expect(heldLimits: readonly number[], arrival: number = this.#limit.nextArrival()): void {
+    const sender = heldLimits.includes(this.#limit.id) ? 'holder' : 'actor'
+    this.#latest[sender] = Math.max(this.#latest[sender], arrival)
+    if (this.#next !== null) this.#mark(this.#next)
   }
 
   request(): void {
     if (this.#next !== null) return
+    const cell = this.#cell
     this.#dropTaken()
-    this.#next = this.#limit.request(this, this.#arrivals.peek() ?? this.#limit.nextArrival())
-    this.#markIfNested()
+    const arrival = this.#arrivals.peek() ?? this.#limit.nextArrival()
+    this.#next = this.#limit.request(arrival, () => cell.dispatcher.postVisit(cell, this, cell.queued))
+    this.#mark(this.#next)
   }
 
   #dropTaken(): void {
     while (this.#arrivals.size > this.#cell.queued) this.#arrivals.shift()
   }
 
-  #markIfNested(): void {
-    for (const ask of this.#nestedAsks) {
-      if (isAwaited(ask)) break
-      this.#nestedAsks.delete(ask)
-    }
-    if (this.#nestedAsks.size > 0 && this.#next !== null) this.#limit.markNested(this.#next)
-  }
-
-  granted(): void {
-    this.#cell.dispatcher.postVisit(this.#cell, this, this.#cell.queued)
+  #mark(slot: Slot): void {
+    if (slot.arrival <= this.#latest.holder) this.#limit.mark(slot, 'holder')
+    else if (slot.arrival <= this.#latest.actor) this.#limit.mark(slot, 'actor')
   }
 
   /** Uses the granted slot. @param visit handles at most one message */
@@ -75,8 +74,8 @@ export class Slots implements SlotHolder {
     this.#cell.schedule()
     if (promise === null) return void this.#limit.release(slot)
 
-    const remainingMs = originOf((dispatcher.head ?? '') as Head)?.remainingMs() ?? Number.POSITIVE_INFINITY
-    slot.overdueAtMs = dispatcher.lastLookMs + remainingMs + OVERDUE_MS
+    const remainingMs = originOf((dispatcher.head ?? '') as Head)?.remainingMs() ?? null
+    slot.overdueAtMs = dispatcher.lastLookMs + (remainingMs === null ? MAX_TELL_MS : remainingMs + OVERDUE_MS)
     this.#pending.add(slot)
     const release = (): void => this.#release(slot)
     promise.then(release, release)

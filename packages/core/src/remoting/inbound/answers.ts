@@ -112,7 +112,7 @@ export class RemoteReply implements Origin, Question {
   guard: ((decided: (error?: Error) => void) => void) | null = null
   readonly route: AnswerRoute
   readonly timeoutMs: number
-  isNested = false
+  heldLimits: readonly number[] | null = null
   waitLimit: Cancellable | null = null
   /** The asked actor, or a name. An actor builds its path only when that is read. */
   readonly #target: { readonly path: string } | string

@@ -13,7 +13,7 @@ import { FromPeer } from '../peers/peer.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import type { Remoting } from '../remoting.ts'
 import { type Envelope, Kind, type To } from '../wire/envelopes.ts'
-import { hasNestedMark } from '../wire/nested-mark.ts'
+import { heldLimitsIn } from '../wire/held-limits.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { hasCaller, readWithCaller } from '../wire/with-caller.ts'
 import { AnswerRoute, failFromWire, RemoteReply } from './answers.ts'
@@ -181,7 +181,7 @@ export class Receiver {
     let sent: Head = origin ?? name
     // Strangers may neither name a caller nor fill the records of traces.
     const trusted = contexts === undefined || this.#scope.isStranger ? undefined : contexts
-    if (trusted !== undefined && origin !== null) origin.isNested = hasNestedMark(trusted)
+    if (trusted !== undefined && origin !== null) origin.heldLimits = heldLimitsIn(trusted)
     if (trusted !== undefined && hasCaller(name, trusted)) {
       let caller: Caller
       ;[caller, name, payload] = readWithCaller(payload)

@@ -15,7 +15,7 @@ import { toError } from '../../errors.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import type { Remoting } from '../remoting.ts'
 import type { To } from '../wire/envelopes.ts'
-import { withNestedMark } from '../wire/nested-mark.ts'
+import { withHeldLimits } from '../wire/held-limits.ts'
 import type { Association } from './association.ts'
 
 /** A ref to an actor on another node. A message is encoded at once, and sent at the end of the turn. */
@@ -174,10 +174,10 @@ export class RemoteRef<P> extends ActorRef<P> {
       return
     }
     try {
-      const { caller, message } = pending
+      const { caller, message, heldLimits } = pending
       const isClient = association.peer.role === 'client'
       const traces = this.#contexts(message, 'ask')
-      const contexts = pending.isNested && !isClient ? withNestedMark(traces) : traces
+      const contexts = heldLimits?.length && !isClient ? withHeldLimits(traces, heldLimits) : traces
       if (caller === null || isClient) association.sender.ask(this.#to, this, message, payload, pending, contexts)
       else association.sender.sendWithCaller(this.#to, this, [caller, message, payload], pending, contexts)
     } catch (thrown) {
@@ -211,8 +211,8 @@ class RelayedAsk extends PendingAsk {
     this.#origin = origin
   }
 
-  override get isNested(): boolean {
-    return askIn(this.#origin).isNested === true
+  override get heldLimits(): readonly number[] | null {
+    return askIn(this.#origin).heldLimits ?? null
   }
 
   protected override succeedWith(value: unknown): void {

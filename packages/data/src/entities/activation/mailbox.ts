@@ -1,4 +1,4 @@
-import { askIn, type Origin, type Admission as QueueAdmission } from '@troupe/core/internal'
+import type { Admission as QueueAdmission } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { answerWhenSaved } from './commit.ts'
@@ -66,8 +66,6 @@ export class Mailbox {
   queued = 0
   /** The number of turns so far. */
   turns = 0
-  /** The latest nested ask, until the queue is empty. It may need the slot of the handler that waits for it. */
-  nested: Origin | null = null
   /** Null until an ask has waited in a backlog. */
   admission: QueueAdmission | null = null
 
@@ -114,15 +112,12 @@ export class Mailbox {
     message.isQueued = true
     message.turnsBefore = this.turns
     this.queued++
-    const { origin } = message
-    if (origin !== null && askIn(origin).isNested === true) this.nested = origin
   }
 
   /** Called when a message leaves the queue, or needs no turn any more. */
   discount(message: Inbound): void {
     if (message.isQueued) this.queued--
     message.isQueued = false
-    if (this.queued === 0) this.nested = null
   }
 
   pushFront(message: Inbound): void {

@@ -467,8 +467,8 @@ class Transmission implements Origin {
     return Math.min(MAX_ASK_MS, this.pending.message.ask?.timeoutMs ?? REPEATED_MS)
   }
 
-  get isNested(): boolean {
-    return this.pending.message.ask?.isNested === true
+  get heldLimits(): readonly number[] | null {
+    return this.pending.message.ask?.heldLimits ?? null
   }
 
   remainingMs(): number {

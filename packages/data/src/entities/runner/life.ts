@@ -3,9 +3,9 @@ import {
   type ActorRef,
   Channel,
   causeOfInterruption,
+  inScopeOf,
   interruptionOf,
   type Origin,
-  passingNested,
   promiseOf,
   spawnedActor,
   toError,
@@ -166,9 +166,9 @@ export class Life {
     }
     if (role === 'job') return this.#startJob(message, handler)
     const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
-    if (message.trace === undefined) return passingNested(message.origin, run)
+    if (message.trace === undefined) return inScopeOf(message.origin, run)
     return activation.type.carrier.callTraced(message.name, activation.path, message.trace, () =>
-      passingNested(message.origin, run),
+      inScopeOf(message.origin, run),
     )
   }
 

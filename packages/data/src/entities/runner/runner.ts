@@ -1,5 +1,5 @@
 import { type AnyRef, type Caller, inspect, NewerFormatError } from '@troupe/core'
-import { type ActorRef, backoffMs, type Origin, spawnedActor } from '@troupe/core/internal'
+import { type ActorRef, askIn, backoffMs, type Origin, spawnedActor } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
 import { reject } from '../activation/commit.ts'
@@ -80,19 +80,22 @@ export class Runner implements MessageRunner {
     const { mailbox } = this.activation
     if (isUrgent) mailbox.pushFront(message)
     else mailbox.push(message)
+    this.#announce(message)
     if (this.#phase instanceof BackingOff) failWithSetUp(message, this.#phase)
     this.wake()
     if (this.life?.phase === 'running' && message.receipt?.kind === 'request') this.#host.deadlocks.suspect(this)
   }
 
-  /** Sends a ticket to the actor if there is work. Control continues in `begin`, when the actor reaches that ticket. */
-  wake(): void {
-    const { hasWork, nested } = this.activation.mailbox
-    if (this.#ticket === null && (hasWork || this.life?.needsSmallTurn === true)) this.#sendTicket()
-    if (nested !== null && this.actor !== null) spawnedActor.expect(this.actor, nested)
+  /** With `maxInFlight`, the ask of another actor may need a slot out of order. */
+  #announce({ arrival, origin }: Inbound): void {
+    if (arrival === undefined || origin === null || this.actor === null) return
+    const { heldLimits } = askIn(origin)
+    if (heldLimits != null) spawnedActor.expect(this.actor, heldLimits, arrival)
   }
 
-  #sendTicket(): void {
+  /** Sends a ticket to the actor if there is work. Control continues in `begin`, when the actor reaches that ticket. */
+  wake(): void {
+    if (this.#ticket !== null || !(this.activation.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
     const actor = this.start()
     if (actor === null) return
     this.#ticket = new Ticket(this)
@@ -170,6 +173,7 @@ export class Runner implements MessageRunner {
     if (this.#phase === 'dormant') {
       assert(this.#ticket === null, 'a ticket is queued only for the current actor')
       this.#phase = this.#host.spawn(this)
+      for (let next = this.activation.mailbox.first; next?.arrival !== undefined; next = next.next) this.#announce(next)
     }
     return this.actor
   }

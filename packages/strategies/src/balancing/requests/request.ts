@@ -1,4 +1,5 @@
 import type { Caller, Cancellable, Deferred } from '@troupe/core'
+import { currentScope, type Scope } from '@troupe/core/internal'
 import type { Member } from '../targets/member.ts'
 import type { Queued } from './priority-queue.ts'
 import type { Arrival, QueuedRequest } from './queue-admission.ts'
@@ -31,6 +32,7 @@ export class Request implements Queued, QueuedRequest {
   readonly dueMs: number
   /** Whether it may be handled twice. */
   readonly idempotent: boolean
+  readonly scope: Scope | undefined = currentScope()
   sizeBytes = 0
   /** While it is queued: since when, in monotonic ms, and the timer that ends its wait. */
   waitsSinceMs = 0

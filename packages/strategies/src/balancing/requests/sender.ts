@@ -1,5 +1,5 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
+import { askingFor, currentScope, onAbort, runInScope, warnLimited } from '@troupe/core/internal'
 import { passOn, waitingFor } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'
@@ -134,6 +134,8 @@ export class Sender {
   }
 
   #ask(target: Member, request: Request, nowMs: number): void {
+    if (request.scope !== currentScope())
+      return void runInScope(request.scope, this.#ask.bind(this, target, request, nowMs))
     const abort = request.idempotent && this.#parts.hedging !== null ? new AbortController() : null
     const timeoutMs = Math.max(1, request.dueMs - nowMs)
     const isTrial = this.#health.begin(target, nowMs)
