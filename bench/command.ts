@@ -14,6 +14,7 @@ import { hello } from './hello.ts'
 import { membership } from './membership/membership.ts'
 import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
+import { overload } from './overload/overload.ts'
 import { hops, path } from './path/path.ts'
 import { postgresBench } from './postgres/postgres.ts'
 import { remote } from './remote/remote.ts'
@@ -54,6 +55,7 @@ const benches: readonly Bench[] = [
   membership,
   nodes,
   scale,
+  overload,
   threads,
   types,
   values,
