@@ -8,10 +8,12 @@ import { FileSystemError } from '../../../packages/files/src/file-system-error.t
 import { type Files, filesOf } from '../../../packages/files/src/library.ts'
 import { joinStoredNames } from '../../../packages/files/src/names/rows.ts'
 import { Drive } from '../../files/drive.ts'
-import { countMissing, DATA, joinCluster, range, untilFailover } from '../program.ts'
+import { countMissing, DATA, joinCluster, limited, range, untilFailover } from '../program.ts'
 
 /** Too large to be stored with its name. */
 const UPLOAD_BYTES = 50_000
+/** A link carries these in under two seconds. */
+const UPLOADS_IN_FLIGHT = 4
 
 /** The file system on three hosts. Half of the requests upload a file, and half download one. The batch downloads the archive. */
 export function files(event: DrillEvent): DrillOptions<Files> {
@@ -31,7 +33,11 @@ export function files(event: DrillEvent): DrillOptions<Files> {
       drives.set(node.name, blocks)
       const names = joinStoredNames(system, true)
       startStorage(system, { names, blocks })
-      return filesOf(new FileSystem({ system, names }))
+      const files = filesOf(new FileSystem({ system, names }))
+      if (event !== 'overload') return files
+      // As docs/files.md teaches for more uploads than the links carry.
+      const write = limited(system, UPLOADS_IN_FLIGHT, (args: Parameters<Files['write']>) => files.write(...args))
+      return { ...files, write: (...args) => write(args) }
     },
     async prepare(files) {
       for (const path of [...archive, ...thumbnails]) await upload(files, path)
