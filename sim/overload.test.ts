@@ -168,6 +168,15 @@ for (const [target, latencyMs, ms] of [
     },
   )
 
+test.serial('a balancer keeps using all of its overloaded nodes over a long link (law 20)', async (t) => {
+  const scene = await start()
+  scene.world.network.setModel({ minLatencyMs: 60 })
+  const front = (await balanced(scene, hostOf(serviceOf(scene.handlerOf('awaits')), { maxInFlight: 16 }), 3))()
+  const request = (index) => front.ask('work', { index })
+  const report = await scene.world.offer({ perSecond: 375, warmUpMs: 5_000, forMs: 5_000, request })
+  t.true(report.perSecond >= 0.9 * 75, JSON.stringify(report))
+})
+
 test.serial('a balancer sends a refused ask to a target that can still answer it (law 20)', async (t) => {
   const scene = await start()
   let started = 0

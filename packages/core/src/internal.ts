@@ -8,7 +8,7 @@ export { causeOfInterruption, failFor, handOn, interruptionOf, refuse } from './
 export { Attempt } from './actor/ask/attempt.ts'
 export { askingFor, callerIn, tellBy } from './actor/ask/caller.ts'
 export { type AbandonReason, askIn, type Origin } from './actor/ask/origin.ts'
-export { dueAskOf, inScopeOf, type Overload } from './actor/ask/overload.ts'
+export { afterWait, dueAskOf, inScopeOf, type Overload } from './actor/ask/overload.ts'
 export type { Refusals } from './actor/ask/overload-log.ts'
 export type { PendingAsk } from './actor/ask/pending-ask.ts'
 export { asDeclined, asReplied, isDeclined, isReplied, markReplied } from './actor/ask/replied.ts'

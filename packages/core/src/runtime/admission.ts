@@ -1,7 +1,7 @@
 import type { Clock } from './runtime.ts'
 
 /** The last share of an ask's timeout, which is left for the way back. An answer within it is late. */
-const MARGIN = 0.05
+export const MARGIN = 0.05
 /** After two late answers, a queue may refuse asks for the time of this many handlers. */
 const REFUSING_HANDLERS = 50
 /** The weight of one handler in the mean time. */

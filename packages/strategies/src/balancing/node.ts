@@ -14,6 +14,7 @@ import {
   type Supervision,
 } from '@troupe/core'
 import {
+  afterWait,
   askingFor,
   currentScope,
   defined,
@@ -233,11 +234,12 @@ class Node {
     return refuse(this.#ctx, name, error)
   }
 
-  #serve({ name, payload, caller, reply, dueMs, reports, isTold, onEnd }: Waiting): void {
+  #serve({ name, payload, caller, reply, dueMs, reports, isTold, arrival, onEnd }: Waiting): void {
     const nowMs = this.#ctx.clock.now()
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
-    this.#service.ask(name, payload, askingFor(caller, waitingFor(reply, timeoutMs), isTold)).then(
+    const options = askingFor(caller, waitingFor(reply, timeoutMs), isTold)
+    this.#service.ask(name, payload, arrival === null ? options : afterWait(options, arrival)).then(
       (value) => {
         onEnd?.()
         this.#answered++

@@ -22,6 +22,9 @@ export interface AskOptions {
  */
 export const FOR_TELL: unique symbol = Symbol.for('troupe.forTell')
 
+/** Marks options of an ask that continues a queued one. Its value is the ask's `Origin.roundTripMs`. @internal */
+export const WAY_BACK: unique symbol = Symbol.for('troupe.wayBack')
+
 /** The known effect of a failed ask. */
 export type AskOutcome =
   /** The handler never saw the message: asking again is safe. */

@@ -36,8 +36,6 @@ export class NestedAsk extends PendingAsk {
   at: Asker | null = null
   /** The handler of that actor was called. */
   begun = false
-  /** The round trip of the ask whose deadline it may inherit. */
-  roundTripMs = 0
   /** When the time of whoever waits for the asker is over; 0 where that does not matter, or is not known yet. */
   #limitMs = 0
 
@@ -106,7 +104,8 @@ export class NestedAsk extends PendingAsk {
 
   private endWithAsker(head: Origin): void {
     const asked = head.inner ?? head
-    this.roundTripMs = asked.roundTripMs ?? 0
+    const { roundTripMs = 0 } = asked
+    if (roundTripMs > 0) this.roundTripMs = roundTripMs
     if (asked instanceof PendingAsk) this.endWith(asked, () => abortAsksOf(this.asker, this.turn))
   }
 

@@ -1,10 +1,10 @@
 import { ReplyError } from '../../errors.ts'
-import { Admission, type DueAsk, hasWaited, spareMs } from '../../runtime/admission.ts'
+import { Admission, type DueAsk, hasWaited, MARGIN, spareMs } from '../../runtime/admission.ts'
 import type { Lanes } from '../../runtime/lanes.ts'
 import type { Cancellable, Runtime } from '../../runtime/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
-import { OVERLOADED } from './ask.ts'
+import { type AskOptions, OVERLOADED, WAY_BACK } from './ask.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
 import { askIn, isAwaited, type Origin } from './origin.ts'
 import { type Miss, OverloadLog, type Refusals } from './overload-log.ts'
@@ -129,6 +129,12 @@ export function dueAskOf(
   if (remainingMs === null) return null
   const { timeoutMs = remainingMs, roundTripMs = 0 } = askIn(origin)
   return { name, timeoutMs, remainingMs, roundTripMs }
+}
+
+/** Options for passing on an ask that has waited in a queue. The next queue keeps the margin of the original timeout. */
+export function afterWait(options: AskOptions, original: Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>): AskOptions {
+  const waitedMs = original.timeoutMs - options.timeoutMs! || 0
+  return { ...options, [WAY_BACK]: Math.round(original.roundTripMs + MARGIN * waitedMs) } as AskOptions
 }
 
 /** Calls the handler of an ask, whose own asks then inherit its `heldLimits`. */

@@ -57,6 +57,7 @@ class More {
   caller: Caller | null = null
   /** The handler that has made it, if `maxInFlight` follows that. */
   scope: Scope | null = null
+  roundTripMs = 0
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -103,6 +104,15 @@ export class PendingAsk implements Origin, LazyTimeout {
     if (scope?.isOpen !== true) return
     this.rare.scope = scope
     scope.askStarted?.()
+  }
+
+  /** It is inherited from the ask for which this one is made. */
+  get roundTripMs(): number {
+    return this.#more === null ? 0 : this.#more.roundTripMs
+  }
+
+  set roundTripMs(ms: number) {
+    this.rare.roundTripMs = ms
   }
 
   get heldLimits(): readonly number[] | null {

@@ -1,5 +1,5 @@
 import type { UnawaitedAsks } from '../ask/answer.ts'
-import { type AskOptions, FOR_TELL, wrongWaitOptions } from '../ask/ask.ts'
+import { type AskOptions, FOR_TELL, WAY_BACK, wrongWaitOptions } from '../ask/ask.ts'
 import { callerIn } from '../ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, QUEUED, refusedOffer } from '../ask/offer.ts'
@@ -160,6 +160,7 @@ export class LocalRef<P> extends ActorRef<P> {
 /** Applies the options that only Troupe's own actors set. */
 function applyMarks(pending: PendingAsk, options: AskOptions): void {
   if (FOR_TELL in options) pending.markForTell()
+  if (WAY_BACK in options) pending.roundTripMs = options[WAY_BACK] as number
   pending.actFor(callerIn(options))
 }
 

@@ -69,7 +69,11 @@ const EVIDENCE_MS = 1_000
 
 /** Whether the end of a request says something about the service of its target. */
 function isEvidence(target: Member, verdict: Verdict, hadMs: number, nowMs: number): boolean {
-  if (verdict === 'silent' || verdict === 'unread') return Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS
+  if (verdict === 'silent' || verdict === 'unread') {
+    // An overloaded target answers just in time, or just too late. Its ejection would add to the load of the others.
+    const isOverloaded = nowMs - target.overloadedAtMs < hadMs
+    return !isOverloaded && Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS
+  }
   // All requests that one restart or one broken connection takes with it count as one failure.
   if (verdict === 'lost') return !target.capacity.isAway(nowMs)
   return isAnswer(verdict) || verdict === 'failed'
@@ -110,6 +114,7 @@ export class Health {
   ended(target: Member, verdict: Verdict, isTrial: boolean, hadMs: number, nowMs: number, key?: string): void {
     if (isEvidence(target, verdict, hadMs, nowMs)) this.#judge(target, verdict, nowMs, key)
     if (verdict === 'full') target.capacity.refused(target.openAsks, nowMs)
+    if (verdict === 'overloaded') target.overloadedAtMs = nowMs
     if (verdict === 'draining') target.draining = true
     if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
     if (isAnswer(verdict) || verdict === 'failed') {

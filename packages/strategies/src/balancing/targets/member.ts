@@ -36,6 +36,8 @@ export class Member implements Askable {
   openAsks = 0
   /** The duration of the latest ask, with any outcome. */
   lastTookMs = 0
+  /** The time of its latest refusal because of an overload. */
+  overloadedAtMs: number = Number.NEGATIVE_INFINITY
   readonly recent: RecentErrors = new RecentErrors()
   reports: boolean | null = null
   /** Whether it was found by the receptionist, which also removes it. */
