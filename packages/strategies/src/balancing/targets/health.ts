@@ -114,7 +114,8 @@ export class Health {
   ended(target: Member, verdict: Verdict, isTrial: boolean, hadMs: number, nowMs: number, key?: string): void {
     if (isEvidence(target, verdict, hadMs, nowMs)) this.#judge(target, verdict, nowMs, key)
     if (verdict === 'full') target.capacity.refused(target.openAsks, nowMs)
-    if (verdict === 'overloaded') target.overloadedAtMs = nowMs
+    if (verdict === 'overloaded' || (verdict === 'answered' && target.lastTookMs > hadMs / 2))
+      target.overloadedAtMs = nowMs
     if (verdict === 'draining') target.draining = true
     if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
     if (isAnswer(verdict) || verdict === 'failed') {

@@ -36,7 +36,7 @@ export class Member implements Askable {
   openAsks = 0
   /** The duration of the latest ask, with any outcome. */
   lastTookMs = 0
-  /** The time of its latest refusal because of an overload. */
+  /** The time of its latest refusal because of an overload, or answer in the second half of a timeout. */
   overloadedAtMs: number = Number.NEGATIVE_INFINITY
   readonly recent: RecentErrors = new RecentErrors()
   reports: boolean | null = null
