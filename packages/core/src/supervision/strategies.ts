@@ -1,3 +1,5 @@
+import { isOverloaded } from '../actor/ask/ask.ts'
+import { read } from '../errors.ts'
 import { checkOptions, defined, is } from '../options.ts'
 import { backoffMs } from '../runtime/backoff.ts'
 import type { Random } from '../runtime/random.ts'
@@ -160,7 +162,9 @@ class Restarts implements Supervisor {
     const upSinceMs = this.#endOfWait(failure)
     if (nowMs - upSinceMs > (minMs + maxMs) / 2) this.#nextDelayMs = minMs
     const waitedMs = this.#waitedMs + (upSinceMs > this.#lastFailureMs ? upSinceMs - this.#lastFailureMs : 0)
-    if (this.#isLimitReached({ atMs: nowMs, ranMs: nowMs - waitedMs }))
+    // The overload of another actor passes, and must not stop this one permanently.
+    const isCounted = !isOverloaded(read(failure.error, 'cause'))
+    if (isCounted && this.#isLimitReached({ atMs: nowMs, ranMs: nowMs - waitedMs }))
       return { directive: 'stop', delayMs: 0, limitReached: true }
     this.#waitedMs = waitedMs
     this.#lastFailureMs = nowMs
