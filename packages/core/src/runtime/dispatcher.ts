@@ -457,7 +457,7 @@ export class Dispatcher {
     this.sinceLook++
     const isOver = this.#over || this.sliceOver()
     if (cell !== null) lane.handled(cell, this.lastLookMs - lastLookMs, this.handled - handled)
-    return !isOver
+    return !isOver && !lane.isInterrupted
   }
 
   /** The entries of the lane are older than those of the ring, and return to its front. */

@@ -44,6 +44,8 @@ export class Lane {
   readonly throttle: Throttle = new Throttle()
   /** After a turn, other work may have the thread for as long. One slice for each long handler would starve it. */
   yieldsUntilMs: number = Number.NEGATIVE_INFINITY
+  /** The turn ends early, so that an actor with a backlog can continue before the next costly entry. */
+  isInterrupted = false
   #lightTurns = 0
   /** The time that actors have left in this round. */
   readonly #budgets = new WeakMap<object, number>()
@@ -68,23 +70,29 @@ export class Lane {
 
   /** Whether an actor gets another visit without passing through the lane again. */
   mayRevisit(actor: object, queued: number): boolean {
-    if (this.#budgets.has(actor) && !this.throttle.isSpacing) return true
+    if (this.#budgets.has(actor)) return true
     // Otherwise the second of two asks would wait for two rounds, and miss a deadline that the whole backlog fits in.
     return (
       actor === this.#latest && this.size >= LONG_LANE && this.#inARow + queued <= MAX_IN_A_ROW && this.admission.isCalm
     )
   }
 
+  /** A revisit may be posted before its actor's time is used up. It then goes to the end of the lane. */
+  #hasRevisit(): boolean {
+    for (let entry = this.revisits.peek(); entry !== undefined; entry = this.revisits.peek()) {
+      if (this.mayRevisit(entry.actor, entry.payload as number)) return true
+      this.entries.push(this.revisits.shift()!)
+    }
+    return false
+  }
+
   /** The lane must have an entry. */
   take(): Entry {
-    for (let entry = this.revisits.shift(); entry !== undefined; entry = this.revisits.shift()) {
-      if (this.mayRevisit(entry.actor, entry.payload as number)) return entry
-      this.entries.push(entry)
-    }
+    if (this.#hasRevisit()) return this.revisits.shift()!
     const entry = this.entries.shift()!
     this.#latest = entry.actor
     this.#inARow = 0
-    this.#budgets.set(entry.actor, BUDGET * this.#meanMs)
+    this.#budgets.set(entry.actor, BUDGET * Math.max(this.#meanMs, this.throttle.costMs))
     return entry
   }
 
@@ -92,11 +100,18 @@ export class Lane {
   handled(actor: object, tookMs: number, messages: number): void {
     if (actor === this.#latest) {
       const messageMs = tookMs / Math.max(1, messages)
-      if (this.#inARow === 0 && messageMs >= COSTLY_MS) this.#meanMs += (messageMs - this.#meanMs) / 4
+      // Cheap messages lower the mean slowly, so it ends after a batch, and not during one.
+      if (this.#inARow === 0 && messages > 0)
+        this.#meanMs += (messageMs - this.#meanMs) / (messageMs < COSTLY_MS ? 64 : 4)
       this.#inARow += messages
     }
     // A clock may be too coarse for a cheap entry.
     this.#spend(actor, Math.max(tookMs, CROWD_MESSAGE_MS))
+  }
+
+  /** An actor has emptied its mailbox, so its next message waits for the next round. */
+  idle(actor: object): void {
+    this.#budgets.delete(actor)
   }
 
   #spend(actor: object, tookMs: number): void {
@@ -109,19 +124,22 @@ export class Lane {
 
   /** An empty lane gets its turns only to be closed. */
   isDue(nowMs: number): boolean {
+    if (this.#hasRevisit()) return true
     return this.throttle.isDue(nowMs) && (this.size + this.tasks.size > 0 || !this.throttle.isSpacing)
   }
 
   /** A handler has returned a promise. */
-  awaited(actor: object): void {
+  awaited(actor: { readonly queued: number }, name: string): void {
     this.#awaiting.push(actor)
-    this.throttle.started()
+    this.#spend(actor, this.throttle.started(name))
+    this.isInterrupted = actor.queued > 0 && this.#meanMs >= LIGHT_TURN_MS
   }
 
   /** Records a turn. @returns whether the kind still needs its lane */
   served(nowMs: number, tookMs: number, messages: number): boolean {
     this.yieldsUntilMs = nowMs + tookMs
-    const isLight = tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
+    const isLight = !this.isInterrupted && tookMs < Math.max(LIGHT_TURN_MS, COSTLY_MS * messages)
+    this.isInterrupted = false
     this.#lightTurns = isLight ? this.#lightTurns + 1 : 0
     if (this.#lightTurns < LIGHT_TURNS || this.throttle.isSpacing || this.tasks.size > 0) return true
     if (this.size >= CROWD / 4 && tookMs > CROWD_MESSAGE_MS * messages) return true

@@ -14,7 +14,7 @@ test('a lane that spaces its starts continues under fake timers', async (t) => {
       lookSoon() {},
     },
   )
-  for (let i = 0; i < 4; i++) lanes.continued('jobs')
+  for (let i = 0; i < 4; i++) lanes.continued('jobs', '', 0)
   const starts = []
   for (let i = 0; i < 3; i++) lanes.runInTurn('jobs', async () => starts.push(clock.now()))
   lanes.timesContinuations = false

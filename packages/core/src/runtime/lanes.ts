@@ -111,8 +111,9 @@ export class Lanes {
     try {
       const running = task()
       if (running === undefined) return
-      this.#serving?.throttle.started()
-      void running.then(() => this.continued(kind))
+      this.#serving?.throttle.started('')
+      const sinceMs = this.#clock.now()
+      void running.then(() => this.continued(kind, '', sinceMs))
     } finally {
       this.#isInTask = false
     }
@@ -126,7 +127,7 @@ export class Lanes {
     this.#slice++
     this.timesContinuations = true
     const stall = this.#continuations.beginIteration()
-    if (stall !== null) this.#opened(stall.kind).throttle.stalled(this.#clock.now(), stall.costMs)
+    if (stall !== null) this.#opened(stall.kind).throttle.stalled(this.#clock.now(), stall)
   }
 
   /** Records the time of one handler or task. */
@@ -148,8 +149,8 @@ export class Lanes {
   }
 
   /** A handler has returned a promise. */
-  awaited(actor: { readonly kind: string | null }): void {
-    if (this.#serving !== null) this.#serving.awaited(actor)
+  awaited(actor: { readonly kind: string | null; readonly queued: number }, name: string): void {
+    if (this.#serving !== null) this.#serving.awaited(actor, name)
     else if (++this.#awaited === FIRST_QUOTA && actor.kind !== null) void this.#probe(actor.kind)
   }
 
@@ -160,13 +161,14 @@ export class Lanes {
   }
 
   /** The promise of a handler or a task has resolved. */
-  continued(kind: string | null): void {
+  continued(kind: string | null, name: string, sinceMs: number): void {
     if (kind === null || !this.timesContinuations) return
-    const tookMs = this.#continuations.ended(kind)
+    const nowMs = this.#clock.now()
+    const tookMs = this.#continuations.ended(kind, name, nowMs - sinceMs)
     this.timesContinuations = this.#continuations.areTimed
-    const costMs = this.#continuations.stallOf(kind)
-    this.#open.get(kind)?.throttle.continued(tookMs)
-    if (costMs !== null) this.#opened(kind).throttle.stalled(this.#clock.now(), costMs)
+    const stall = this.#continuations.stallOf(kind, name)
+    this.#open.get(kind)?.throttle.continued(nowMs, tookMs)
+    if (stall !== null) this.#opened(kind).throttle.stalled(nowMs, stall)
     // Only a slice marks the next iteration.
     if (this.#continuations.hasCostly) this.#host.lookSoon()
   }

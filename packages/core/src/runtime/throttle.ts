@@ -19,8 +19,27 @@ const BATCH_MS = 200
 const LONG_ITERATION_MS = 25
 /** Starts are a little closer than their cost, so that the thread stays busy. */
 const SPACING = 0.9
-/** The cost of spaced work is measured again after this time, so an idle node delays no start for longer. */
+/** The cost of spaced work is measured again over this time, once its first continuations are due. */
 const WINDOW_MS = 250
+
+/** Continuations of one message that have held up the event loop. */
+export interface Stall {
+  readonly kind: string
+  readonly costMs: number
+  /** The message; empty for tasks. */
+  readonly name: string
+  /** The time for which their handlers wait before they compute. */
+  readonly waitMs: number
+}
+
+/** The costly continuations of one message in an iteration of the event loop. */
+interface Costs {
+  count: number
+  sumMs: number
+  maxMs: number
+  /** The shortest wait, which the stall has delayed least. */
+  waitMs: number
+}
 
 /** Limits the asynchronous handlers or tasks that one lane starts. */
 export class Throttle {
@@ -28,13 +47,15 @@ export class Throttle {
   #quota = FIRST_QUOTA
   #started = 0
   /** The time for which work holds the thread after a timer or I/O, and so the time between starts; 0 if that is little. */
-  #costMs = 0
+  costMs = 0
+  /** Only the starts of these messages are spaced. */
+  readonly #names = new Set<string>()
   #nextStartMs = 0
   /** The starts since the cost was set, and the time of the continuations. */
   #window = { sinceMs: 0, starts: 0, busyMs: 0 }
 
   get isSpacing(): boolean {
-    return this.#costMs > 0
+    return this.costMs > 0
   }
 
   get hasStarted(): boolean {
@@ -45,24 +66,27 @@ export class Throttle {
     const { sinceMs, starts, busyMs } = this.#window
     // The time of continuations may include other work, so it can only lower the cost.
     if (this.isSpacing && nowMs - sinceMs >= WINDOW_MS)
-      this.#setCost(nowMs, Math.min(this.#costMs, busyMs / Math.max(1, starts)))
+      this.#setCost(nowMs, Math.min(this.costMs, busyMs / Math.max(1, starts)))
     return !this.isSpacing || nowMs >= this.#nextStartMs
   }
 
   /** Only a short delay is made up for, because the work of many starts would stall the loop again. */
   beginTurn(nowMs: number): void {
     this.#started = 0
-    this.#nextStartMs = Math.max(this.#nextStartMs, nowMs - Math.max(REACTIONS_MS, this.#costMs))
+    this.#nextStartMs = Math.max(this.#nextStartMs, nowMs - Math.max(REACTIONS_MS, this.costMs))
   }
 
   mayStart(nowMs: number): boolean {
     return this.#started < this.#quota && this.isDue(nowMs)
   }
 
-  started(): void {
+  /** @returns the time that the work is expected to take later */
+  started(name: string): number {
     this.#started++
-    this.#nextStartMs += SPACING * this.#costMs
-    this.#window.starts++
+    if (!this.#names.has(name)) return 0
+    if (this.#nextStartMs >= this.#window.sinceMs) this.#window.starts++
+    this.#nextStartMs += SPACING * this.costMs
+    return this.costMs
   }
 
   /** Records the time of the promise reactions after a turn. @returns whether they were too long */
@@ -72,33 +96,34 @@ export class Throttle {
     return tookMs > REACTIONS_MS
   }
 
-  /** Continuations of this cost have stalled the event loop. */
-  stalled(nowMs: number, costMs: number): void {
+  stalled(nowMs: number, { costMs, name, waitMs }: Stall): void {
     this.#nextStartMs = nowMs
-    this.#setCost(nowMs, costMs)
+    this.#names.add(name)
+    this.#setCost(nowMs + waitMs, costMs)
   }
 
-  continued(tookMs: number): void {
-    this.#window.busyMs += tookMs
+  continued(nowMs: number, tookMs: number): void {
+    if (nowMs > this.#window.sinceMs) this.#window.busyMs += tookMs
   }
 
-  #setCost(nowMs: number, costMs: number): void {
-    this.#costMs = costMs < COSTLY_MS / 2 ? 0 : costMs
-    this.#window = { sinceMs: nowMs, starts: 0, busyMs: 0 }
+  #setCost(sinceMs: number, costMs: number): void {
+    this.costMs = costMs < COSTLY_MS / 2 ? 0 : costMs
+    if (!this.isSpacing) this.#names.clear()
+    this.#window = { sinceMs, starts: 0, busyMs: 0 }
   }
 }
 
 /** Estimates the cost of continuations from the busy time between the ends of asynchronous work. */
 export class Continuations {
   readonly #clock: Clock
-  /** The costly ones of this iteration of the event loop, by kind. */
-  readonly #costly = new Map<string, { count: number; sumMs: number; maxMs: number }>()
+  /** The costly ones of this iteration of the event loop, by kind and message. */
+  readonly #costly = new Map<string, Map<string, Costs>>()
   #cheap = 0
   #busyMs = 0
   /** The iterations since that was read. */
   #iterations = 0
   /** The work that has ended in this iteration after a long gap, and the mean cost in the batch directly before it. */
-  #batch: { readonly kind: string; tookMs: number; count: number } | null = null
+  #batch: { readonly first: Omit<Stall, 'costMs'>; tookMs: number; count: number } | null = null
   #lastBatchCostMs = 0
 
   constructor(clock: Clock) {
@@ -114,7 +139,7 @@ export class Continuations {
   }
 
   /** @returns a kind whose batches stall the loop. One long gap may have any cause, so two in a row must agree on the cost */
-  beginIteration(): { readonly kind: string; readonly costMs: number } | null {
+  beginIteration(): Stall | null {
     this.#cheap = 0
     this.#iterations++
     if (this.hasCostly) this.#costly.clear()
@@ -125,7 +150,7 @@ export class Continuations {
     this.#batch = null
     this.#lastBatchCostMs = costMs
     const isSteady = batch.count >= STALL_COUNT && Math.max(costMs, lastMs) < 2 * Math.min(costMs, lastMs)
-    return isSteady && costMs >= COSTLY_MS ? { kind: batch.kind, costMs: Math.min(costMs, lastMs) } : null
+    return isSteady && costMs >= COSTLY_MS ? { ...batch.first, costMs: Math.min(costMs, lastMs) } : null
   }
 
   /** Runs the turn of a lane, whose time must not count for the work that ends next. */
@@ -136,34 +161,40 @@ export class Continuations {
   }
 
   /** Call it when asynchronous work has ended. @returns the busy time since the last call */
-  ended(kind: string): number {
+  ended(kind: string, name: string, ageMs: number): number {
     const busyMs = this.#clock.busyMs?.() ?? 0
     const tookMs = busyMs - this.#busyMs
     this.#busyMs = busyMs
-    this.#countInBatch(kind, tookMs)
+    const waitMs = Math.max(0, ageMs - tookMs)
+    this.#countInBatch(kind, name, waitMs, tookMs)
     if (tookMs < COSTLY_MS) this.#cheap++
     else {
-      const { count, sumMs, maxMs } = this.#costly.get(kind) ?? { count: 0, sumMs: 0, maxMs: 0 }
-      this.#costly.set(kind, { count: count + 1, sumMs: sumMs + tookMs, maxMs: Math.max(maxMs, tookMs) })
+      const byName = this.#costly.get(kind) ?? new Map<string, Costs>()
+      const costs = byName.get(name) ?? { count: 0, sumMs: 0, maxMs: 0, waitMs }
+      this.#costly.set(kind, byName.set(name, costs))
+      costs.count++
+      costs.sumMs += tookMs
+      costs.maxMs = Math.max(costs.maxMs, tookMs)
+      costs.waitMs = Math.min(costs.waitMs, waitMs)
     }
     return tookMs
   }
 
-  #countInBatch(kind: string, tookMs: number): void {
+  #countInBatch(kind: string, name: string, waitMs: number, tookMs: number): void {
     if (this.#batch !== null) {
       this.#batch.count++
       this.#batch.tookMs += tookMs
     } else if (tookMs >= Math.max(BATCH_MS, LONG_ITERATION_MS * this.#iterations))
-      this.#batch = { kind, tookMs, count: 1 }
+      this.#batch = { first: { kind, name, waitMs }, tookMs, count: 1 }
     else if (tookMs < this.#lastBatchCostMs / 2 && this.#iterations > 0) this.#lastBatchCostMs = 0
     this.#iterations = 0
   }
 
-  /** The mean cost of a kind that stalls this iteration; otherwise null. The slowest one may include any other work, and is left out. */
-  stallOf(kind: string): number | null {
-    const costly = this.#costly.get(kind)
-    if (costly === undefined || costly.count < STALL_COUNT) return null
-    const sumMs = costly.sumMs - costly.maxMs
-    return sumMs < STALL_MS ? null : sumMs / (costly.count - 1)
+  /** Null unless a message stalls this iteration. Its slowest continuation may include any other work, and is left out. */
+  stallOf(kind: string, name: string): Stall | null {
+    const costs = this.#costly.get(kind)?.get(name)
+    if (costs === undefined || costs.count < STALL_COUNT) return null
+    const sumMs = costs.sumMs - costs.maxMs
+    return sumMs < STALL_MS ? null : { kind, name, costMs: sumMs / (costs.count - 1), waitMs: costs.waitMs }
   }
 }

@@ -76,7 +76,7 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
   dispatcher.promise = promise
-  dispatcher.lanes.awaited(cell)
+  dispatcher.lanes.awaited(cell, nameOf(turn.head ?? ''))
   promise.then(turn.onValue, turn.onReason)
 }
 
@@ -136,7 +136,8 @@ export class PendingTurn implements PendingHandler {
   #resolved(value: unknown): void {
     const cell = this.#cell
     const { head } = this
-    if (cell.dispatcher.lanes.timesContinuations === true) cell.dispatcher.lanes.continued(cell.kind)
+    if (cell.dispatcher.lanes.timesContinuations === true)
+      cell.dispatcher.lanes.continued(cell.kind, nameOf(head ?? ''), this.sinceMs)
     if (this.#end()) {
       if (cell.origin?.remainingMs() === 0) countExpiredInHandler(cell, cell.origin)
       cell.answer(value)

@@ -105,6 +105,7 @@ export function scheduleVisit(cell: Cell): void {
     if (cell.actor.isUrgent === true) cell.dispatcher.urgent.add(cell)
     return
   }
+  if (cell.dispatcher.hasLanes) cell.dispatcher.lanes.of(cell.kind)?.idle(cell)
   if (waiting.admission?.isCalm === true) waiting.admission = null
   waiting.unstashed = null
   waiting.interleaved = null
