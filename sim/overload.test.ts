@@ -1,5 +1,5 @@
 // [slow] Overload and fairness with default options, on virtual cores.
-import { actor, protocol } from '@troupe/core'
+import { actor, oneForOne, protocol } from '@troupe/core'
 import { internalsOf, neverRefused } from '@troupe/core/internal'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job, memoryEngine, store } from '@troupe/data'
@@ -35,6 +35,7 @@ async function start({ hasEngine = false, ...options } = {}) {
     awaits: sleep,
     blocks: (ms) => a.compute(ms),
     'sleeps, then blocks': (ms) => sleep(50).then(() => a.compute(ms)),
+    'sleeps for long, then blocks': (ms) => sleep(300).then(() => a.compute(ms)),
     'awaits, then blocks': (ms) => Promise.resolve().then(() => a.compute(ms)),
   }
   const handlerOf =
@@ -121,6 +122,7 @@ for (const [target, how, factor, hasEngine] of [
   ['thousands of entities', 'blocks', 2, true],
   ['thousands of entities', 'awaits, then blocks', 2],
   ['thousands of entities', 'sleeps, then blocks', 2],
+  ['thousands of entities', 'sleeps for long, then blocks', 2],
   ['entities with Zipf keys', 'blocks', 2],
 ])
   test.serial(
@@ -167,6 +169,52 @@ for (const [target, latencyMs, ms] of [
       t.true(report.answered + report.failures['mailbox-full'] >= 0.9 * report.offered, JSON.stringify(report))
     },
   )
+
+test.serial('an overloaded actor leaves its callers time for work after the answer (law 20)', async (t) => {
+  const scene = await start()
+  const target = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
+  const front = actor('front', (ctx) => ({ work: () => ctx.ask(target, 'work', {}).then(() => ctx.sleep(200)) }))
+  const request = () => scene.a.system.spawn(front).ask('work')
+  const report = await scene.world.offer({ perSecond: 50, warmUpMs: 6_000, forMs: 12_000, request })
+  t.true(report.perSecond >= 0.85 * 25, JSON.stringify(report))
+})
+
+test.serial('refusals do not use up the restarts of an actor that asks from a tell (law 20)', async (t) => {
+  const scene = await start({ askTimeoutMs: 500 })
+  const target = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
+  const setup = (ctx) => ({ order: () => ctx.ask(target, 'work', { ms: 10 }), ping() {} })
+  const bystander = scene.a.system.spawn(actor('bystander', setup), { supervise: oneForOne({ maxRestarts: 2 }) })
+  const request = async (index) => (index % 230 === 0 ? bystander.tell('order') : target.ask('work', { ms: 10 }))
+  await scene.world.offer({ perSecond: 500, forMs: 10_000, request })
+  await scene.world.advance(20_000)
+  t.true(scene.a.system.stats().failures > 2)
+  await t.notThrowsAsync(scene.world.during(bystander.ask('ping')))
+})
+
+test.serial('a long poll that keeps expiring is no overload', async (t) => {
+  const scene = await start()
+  const ref = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
+  await scene.world.offer({ perSecond: 0.25, forMs: 30_000, request: () => ref.ask('work', { ms: 3_000 }) })
+  t.like(internalsOf(scene.a.system).overload.refusals, [{ lasting: null }])
+})
+
+for (const how of ['blocks', 'sleeps, then blocks'])
+  test.serial(`an entity answers many async reads beside an import that ${how} (law 21)`, async (t) => {
+    const { world, a, handlerOf } = await start({ hasEngine: true })
+    const all = entities(
+      a.system,
+      entity(Work, () => ({ work: handlerOf(how), read: async () => 1 })),
+    )
+    await world.during(all.get('popular').ask('read', undefined, { timeoutMs: 30_000 }))
+    let index = 0
+    const importer = async () => {
+      while (index < 150) await all.get(`${index++}`).ask('work', {})
+    }
+    const imported = Promise.all(Array.from({ length: 10 }, importer))
+    const report = await world.offer({ perSecond: 100, forMs: 5_000, request: () => all.get('popular').ask('read') })
+    await world.during(imported)
+    t.deepEqual(report.failures, {})
+  })
 
 test.serial('a balancer keeps using all of its overloaded nodes over a long link (law 20)', async (t) => {
   const scene = await start()

@@ -5,8 +5,9 @@ import { type SimulatedNode, World } from '@troupe/testkit'
 import { type Call, type Program, type Stream, TYPES } from './programs.ts'
 
 const MARGIN = 0.05
-/** The plain queue has no storage. */
-const STORAGE_MS = 30
+/** The plain queue has no storage. An ask to an entity has this many hops for its load and its commit. */
+const STORAGE_HOPS = 4
+const HOP_MS = 5
 const LONG_MS = 600_000
 
 type Work = Record<Call['name'], (call: Call) => void>
@@ -22,7 +23,7 @@ export async function compare(program: Program): Promise<readonly string[]> {
   const { streams, costMs, delayMs = 0, hasEntities } = program
   const plain = await run(program, startPlainQueue, () => LONG_MS)
   // A request and its answer may each meet one handler that they have just missed in the other run.
-  const noiseMs = 2 * costMs + delayMs + (hasEntities ? STORAGE_MS : 0)
+  const noiseMs = 2 * costMs + delayMs + (hasEntities ? storageMs(streams) : 0)
   const timeoutOf = (i: number): number =>
     Math.ceil(streams[i]!.isImpatient ? 0.7 * plain[i]!.longestMs : (plain[i]!.longestMs + noiseMs) / (1 - MARGIN))
   const results = await run(program, startTroupe, timeoutOf)
@@ -32,6 +33,14 @@ export async function compare(program: Program): Promise<readonly string[]> {
     const times = `a plain queue needs ${Math.ceil(plain[i]!.longestMs)} of ${timeoutOf(i)} ms`
     return `${name}: ${failures.length} of ${calls.length} asks failed (${[...new Set(failures)]}); ${times}`
   })
+}
+
+/** Each hop may wait for one handler that computes. */
+function storageMs(streams: readonly Stream[]): number {
+  const pathOf = (call: Call): readonly Call[] => [call, ...(call.asks ?? []).flatMap(([first]) => pathOf(first!))]
+  const paths = streams.flatMap(({ calls }) => calls.map(pathOf))
+  const longestMs = Math.max(...paths.flat().map(({ computeMs = 0 }) => computeMs))
+  return STORAGE_HOPS * Math.max(...paths.map(({ length }) => length)) * (HOP_MS + longestMs)
 }
 
 async function run(

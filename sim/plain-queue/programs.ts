@@ -82,15 +82,13 @@ const SHAPES: Readonly<Record<string, (sizes: Sizes) => Load>> = {
     streams: [batch((i) => ({ ...WRITE, ...(i === 3 * inFlight ? { waitMs: inFlight * costMs } : work()) }))],
   }),
 
-  chain: ({ batch, work, costMs }) => ({
+  chain: ({ batch, work }) => ({
     streams: [
       batch((key) => {
         const back: Call = { ...WRITE, type: 'back', ...work(0.5) }
         return { ...WRITE, key, asks: [[{ ...WRITE, type: 'middle', key, asks: [[back], [back]] }]] }
       }),
     ],
-    // A request may wait for one handler of another type at each of its hops.
-    delayMs: 3 * costMs,
   }),
 
   'fan-out': ({ batch, costMs, random }) => ({
@@ -111,8 +109,6 @@ const SHAPES: Readonly<Record<string, (sizes: Sizes) => Load>> = {
         batch((i) => ({ ...WRITE, key: 1 + i, computeMs: costMs })),
         { name: 'reads', calls: listOf(ROUNDS * inFlight, () => read), gapMs: costMs },
       ],
-      // An entity waits for one handler at each step of its load and its commit.
-      delayMs: 4 * costMs,
     }
   },
 
@@ -128,7 +124,7 @@ const SHAPES: Readonly<Record<string, (sizes: Sizes) => Load>> = {
         { name: 'parses', calls: listOf(8, (key) => ({ ...WRITE, key, waitMs: 20, computeMs: costMs })) },
         { name: 'waits', calls: listOf(100, (key) => ({ ...WRITE, key, waitMs })), startMs: 8 * costMs + 50 },
       ],
-      delayMs: 250,
+      delayMs: 20 + 250,
     }
   },
 }

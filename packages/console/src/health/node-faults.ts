@@ -103,7 +103,7 @@ function overloads({ nodes }: Survey): readonly Fault[] {
       cause: `${subject} is overloaded on ${names.join(', ')}, with ${counted(count, 'ask')} refused or expired in ${seconds} s`,
       remedy: own.some(({ isInHandlers }) => isInHandlers)
         ? `most expire inside handlers; if those share a database or an actor, set or lower the option "maxInFlight" of ${subject}`
-        : 'if one key or actor gets most asks, spread them; otherwise add nodes, or shorten the handlers',
+        : 'if one key or actor gets most asks, spread them; otherwise shorten the handlers, or add capacity: nodes if they compute, or that of the service that they wait for',
     }
   })
 }

@@ -4,6 +4,8 @@ import type { Clock } from '../../runtime/runtime.ts'
 const GAP_MS = 5_000
 /** A shorter overload is a burst. */
 const LASTING_MS = 10_000
+/** Fewer asks a second that expire inside handlers are slow calls or long polls. */
+const MIN_IN_HANDLERS_PER_S = 2
 /** Programs may generate the ids of their protocols. Further ones are counted together. */
 const MAX_KINDS = 1_000
 /** A key is hot if it leads all others together by this many asks. A lead counts up to twice as many, so an old one soon ends. */
@@ -36,6 +38,8 @@ interface Series {
   inHandlers: number
   sinceMs: number
   lastMs: number
+  /** The values of `isInHandlers` that have had their warning. */
+  readonly warned: Set<boolean>
   /** The candidate of a Boyer-Moore majority vote, and its lead. */
   key: string | null
   lead: number
@@ -57,7 +61,16 @@ export class OverloadLog {
     const nowMs = this.#clock.now()
     let series = this.#series.get(kind)
     if (series === undefined || nowMs - series.lastMs > GAP_MS) {
-      series = { total: series?.total ?? 0, count: 0, inHandlers: 0, sinceMs: nowMs, lastMs: nowMs, key, lead: 0 }
+      series = {
+        total: series?.total ?? 0,
+        count: 0,
+        inHandlers: 0,
+        sinceMs: nowMs,
+        lastMs: nowMs,
+        warned: new Set(),
+        key,
+        lead: 0,
+      }
       this.#series.set(kind, series)
     }
     if (series.lead === 0) series.key = key
@@ -65,20 +78,25 @@ export class OverloadLog {
     series.count++
     if (miss === 'refused') series.total++
     if (miss === 'expired-in-handler') series.inHandlers++
-    const lastingAtMs = series.sinceMs + LASTING_MS
-    if (series.lastMs < lastingAtMs && nowMs >= lastingAtMs) this.#warn(warningOf(kind, series))
     series.lastMs = nowMs
+    if (!isLasting(series) || series.warned.has(isInHandlers(series))) return
+    series.warned.add(isInHandlers(series))
+    this.#warn(warningOf(kind, series))
   }
 
   get refusals(): readonly Refusals[] {
     return [...this.#series].map(([kind, series]) => {
       const { total, count, sinceMs, lastMs, key, lead } = series
-      const isLasting = lastMs - sinceMs >= LASTING_MS && this.#clock.now() - lastMs <= GAP_MS
-      if (!isLasting) return { kind, total, lasting: null, hotKey: null }
+      if (!isLasting(series) || this.#clock.now() - lastMs > GAP_MS) return { kind, total, lasting: null, hotKey: null }
       const lasting = { forMs: lastMs - sinceMs, count, isInHandlers: isInHandlers(series) }
       return { kind, total, lasting, hotKey: lead >= HOT_LEAD ? key : null }
     })
   }
+}
+
+function isLasting(series: Series): boolean {
+  const forMs = series.lastMs - series.sinceMs
+  return forMs >= LASTING_MS && (!isInHandlers(series) || series.count >= (MIN_IN_HANDLERS_PER_S * forMs) / 1_000)
 }
 
 function isInHandlers({ count, inHandlers }: Series): boolean {
