@@ -127,7 +127,7 @@ function wrongWith(steps: readonly Step[], published: number): string | null {
     if (items.some((n, i) => i > 0 && n <= items[i - 1]!)) return `the items ${items} are out of order`
   const missing = published - observed.length
   const perRoundTrip = Math.floor(Math.max(0, ...all('returned')) / WORK_MS) + 1
-  const maxAhead = CAPACITY + Math.max(2 * CAPACITY, 4 * perRoundTrip)
+  const maxAhead = CAPACITY + Math.max(2 * CAPACITY, 6 * perRoundTrip)
   let ahead = 0
   for (const { what, n } of steps) {
     // Items that a broken link has lost wait nowhere.
@@ -142,7 +142,7 @@ function wrongWith(steps: readonly Step[], published: number): string | null {
 
 /**
  * Backpressure: nodes offer items to small mailboxes of each other, and observe them again as streams. A producer stays within three
- * times the capacity, or four round trips of work beyond it. No stream completes with values missing, and
+ * times the capacity, or six round trips of work beyond it. No stream completes with values missing, and
  * all offers and streams end (law 19).
  */
 export const backpressure = scenario({

@@ -54,7 +54,7 @@ export interface Ref<P> extends AnyRef {
    * were made, and no tell gets the room they wait for.
    *
    * By default it does not time out while the receiver takes messages. The offers of one node to an actor on another are then
-   * at most three times the mailbox's capacity ahead, or about four round trips of its work. If it stalls, they run
+   * at most three times the mailbox's capacity ahead, or three to six round trips of its work. If it stalls, they run
    * up to 4,096 messages or 4 MiB ahead.
    *
    * An actor whose handler awaits an offer to itself waits in vain: it must go on for room to come about.

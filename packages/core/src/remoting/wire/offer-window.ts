@@ -4,14 +4,17 @@ export const GONE = 0
 export const UNBOUNDED = 4_096
 /** An actor that a peer waits for is checked for progress this often, in ms. */
 export const POLL_MS = 100
-/** A window holds the work of this many round trips. While it limits the actor, it grows by this factor in each. */
-const ROUND_TRIPS = 4
+/**
+ * A window holds the work of this many round trips. While it limits the actor, it grows by this factor in each. Jitter bunches the
+ * reports, so one period may count the work of two round trips, and the manual promises six.
+ */
+const ROUND_TRIPS = 3
 /** Maximum of that work, in messages. The rest of the credit is for tells, and for offers whose `timeoutMs` ends. */
 const MAX_PACED = 3_072
 
 /**
  * The sender's count of its offers to one actor that are not in the mailbox yet. The window is twice the capacity, or the
- * actor's work of four round trips if that is more. So the mailbox stays filled while a report travels.
+ * actor's work of three round trips if that is more. So the mailbox stays filled while a report travels.
  *
  * The window doubles whenever the actor stalls, because the actor may be waiting for this sender.
  */
