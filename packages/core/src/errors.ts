@@ -382,3 +382,11 @@ export function codeOf(error: unknown): string | null {
   const code = read(error, 'code')
   return typeof code === 'string' ? code : typeof code === 'number' ? String(code) : null
 }
+
+/** The `causeCode` in the cause of an ask that admission control has refused. */
+export const OVERLOADED = 'OVERLOADED'
+
+/** Whether the cause of a failed ask is a refusal by admission control. */
+export function isOverloaded(cause: unknown): boolean {
+  return read(cause, 'causeCode') === OVERLOADED
+}

@@ -1,5 +1,4 @@
-import { isOverloaded } from '../actor/ask/ask.ts'
-import { read } from '../errors.ts'
+import { isOverloaded, read } from '../errors.ts'
 import { checkOptions, defined, is } from '../options.ts'
 import { backoffMs } from '../runtime/backoff.ts'
 import type { Random } from '../runtime/random.ts'

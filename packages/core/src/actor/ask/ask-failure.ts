@@ -1,6 +1,6 @@
-import { isInstance, read, toError } from '../../errors.ts'
+import { isInstance, isOverloaded, read, toError } from '../../errors.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
-import { AskError, isOverloaded } from './ask.ts'
+import { AskError } from './ask.ts'
 import type { AbandonReason, Origin } from './origin.ts'
 
 /** Marks failures that are passed on. Holds what askers get as the cause if nobody has answered. The same in all copies. */

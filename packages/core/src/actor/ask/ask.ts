@@ -1,4 +1,4 @@
-import { isRetryable, read, TroupeError, toError } from '../../errors.ts'
+import { isRetryable, TroupeError, toError } from '../../errors.ts'
 import { checkOptions, is } from '../../options.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import type { AbandonReason } from './origin.ts'
@@ -88,14 +88,6 @@ export const MAY_PASS: ReadonlySet<AskFailureReason> = new Set([
   'outbound-full',
   'unreachable',
 ])
-
-/** The `causeCode` in the cause of an ask that admission control has refused. */
-export const OVERLOADED = 'OVERLOADED'
-
-/** Whether the cause of a failed ask is a refusal by admission control. */
-export function isOverloaded(cause: unknown): boolean {
-  return read(cause, 'causeCode') === OVERLOADED
-}
 
 const CODES = { 'not-sent': 'ASK_NOT_SENT', unknown: 'ASK_UNKNOWN', failed: 'ASK_FAILED' } as const
 

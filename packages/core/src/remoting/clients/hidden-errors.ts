@@ -1,7 +1,6 @@
-import { isOverloaded } from '../../actor/ask/ask.ts'
 import { isReplied } from '../../actor/ask/replied.ts'
 import type { Logger } from '../../actor/logger.ts'
-import { isInstance, isRetryable, ReplyError, TroupeError, textsOf } from '../../errors.ts'
+import { isInstance, isOverloaded, isRetryable, ReplyError, TroupeError, textsOf } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { AccessError } from './access.ts'
 

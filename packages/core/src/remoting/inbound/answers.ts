@@ -1,4 +1,4 @@
-import { ABANDONED, isOverloaded, UNDELIVERED } from '../../actor/ask/ask.ts'
+import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../actor/ask/origin.ts'
 import type { PendingAsk } from '../../actor/ask/pending-ask.ts'
@@ -6,7 +6,16 @@ import { isDeclined, isReplied, markDeclined, markReplied } from '../../actor/as
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
-import { ActorFailedError, describe, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
+import {
+  ActorFailedError,
+  describe,
+  isInstance,
+  isOverloaded,
+  isRetryable,
+  ReplyError,
+  textsOf,
+  unsentAnswer,
+} from '../../errors.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import type { RemotingContext } from '../context.ts'
