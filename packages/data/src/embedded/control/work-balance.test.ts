@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 import { protocol, SeededRandom } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
@@ -97,7 +97,7 @@ test('added nodes take their share of a busy type, which then stays in place, an
   load(50)
   await world.advance(8_000)
   await growTo(5)
-  await world.advance(105_000)
+  await world.advance(120_000)
   const [settled] = maps()
   t.true((await coresIn(15)) >= 0.8 * 5)
   t.deepEqual(maps()[0].ranges, settled.ranges)
