@@ -38,6 +38,8 @@ const scope = {
   folder: process.env.TROUPE_TEST_FOLDER ?? '',
   isQuick: !isSlow && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one)),
   isGate,
+  // Set by `.ci/run`, whose stage `quick` has the same rounds.
+  isAfterQuick: isGate && process.env.TROUPE_TEST_AFTER_QUICK === '1',
 }
 const outOfScope = ['packages', 'examples', 'bench', 'sim', 'scripts']
   .flatMap(testFilesIn)

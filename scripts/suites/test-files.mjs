@@ -28,7 +28,13 @@ export function hasMark(file, mark) {
 }
 
 /** @param scope `folder` ends with a slash, or is empty for the whole repository */
-export function isInScope(file, { folder, isQuick, isGate }) {
+export function isInScope(file, { folder, isQuick, isGate, isAfterQuick }) {
+  if (isAfterQuick && isQuickOnly(file)) return false
   if (isGate && hasMark(file, 'release')) return false
   return file.startsWith(folder) && !(isQuick && hasMark(file, 'slow'))
+}
+
+/** Whether `npm test` runs all tests of a file. */
+function isQuickOnly(file) {
+  return !hasMark(file, 'slow') && !/slow-suite|scenario-test/.test(readFileSync(new URL(file, ROOT), 'utf8'))
 }

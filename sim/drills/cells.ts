@@ -29,10 +29,11 @@ export const CELLS: readonly Cell[] = [
   // Its load needs all owners to be warm, so it cannot lose a node.
   ...cellsOf('expiring', expiring, ['slow-database']),
   ...cellsOf('replicas', replicas, WITHOUT_DISK),
+  ...cellsOf('files', files, EVENTS),
+  // These run first: they are the costliest, and `maxInFlight` in the others slows the promises of its process.
   ...cellsOf('entities', entitiesOnDisks, EVENTS),
   ...cellsOf('engine', entitiesOnEngine, WITHOUT_DISK),
   ...cellsOf('work', work, EVENTS),
-  ...cellsOf('files', files, EVENTS),
 ]
 
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */

@@ -338,7 +338,7 @@ slowTest('a node is replaced while files are read: status, scrub, replace and dr
   t.is(simple.status, 400, 'which pages of other sites could send')
 })
 
-slowTest('blocks that no file needs are deleted, and all others stay', async (t) => {
+slowTest('blocks that no file needs are deleted, and all others stay [release]', async (t) => {
   const { cluster, client, view } = await testCluster(t, undefined, { periodMs: 200, unusedMs: 100 })
   const bytes = (value: number): Buffer => Buffer.alloc(100_000, value)
   for (const value of [1, 2, 3, 4]) await client.put(`f/${value}`, [bytes(value)], null)
