@@ -73,17 +73,20 @@ async function alone(t: ExecutionContext, options?: EntitiesOptions): Promise<En
 
 const ASK = { timeoutMs: 60_000 } as const
 
-test('the first message starts the entity of a key, and each key has a state of its own [real time]', async (t) => {
-  const carts = await alone(t)
-  const ada = carts.get('ada')
-  t.is(await ada.ask('add', 'oolong', ASK), 1)
-  t.is(await ada.ask('addLater', 'sencha', ASK), 2)
-  t.deepEqual(await ada.ask('list'), ['oolong', 'sencha'])
-  t.deepEqual(await carts.get('bob').ask('list'), [])
-  t.is(await carts.get('bob').ask('key'), 'bob')
-})
+test.serial(
+  'the first message starts the entity of a key, and each key has a state of its own [real time]',
+  async (t) => {
+    const carts = await alone(t)
+    const ada = carts.get('ada')
+    t.is(await ada.ask('add', 'oolong', ASK), 1)
+    t.is(await ada.ask('addLater', 'sencha', ASK), 2)
+    t.deepEqual(await ada.ask('list'), ['oolong', 'sencha'])
+    t.deepEqual(await carts.get('bob').ask('list'), [])
+    t.is(await carts.get('bob').ask('key'), 'bob')
+  },
+)
 
-test('a handler that throws changes nothing, and its error reaches the asker [real time]', async (t) => {
+test.serial('a handler that throws changes nothing, and its error reaches the asker [real time]', async (t) => {
   const ada = (await alone(t)).get('ada')
   await ada.ask('add', 'oolong', ASK)
   const failed = await t.throwsAsync(ada.ask('fail', 'coffee'))
@@ -94,7 +97,7 @@ test('a handler that throws changes nothing, and its error reaches the asker [re
   t.like(await t.throwsAsync(ada.ask('toString' as 'list')), { outcome: 'not-sent', reason: 'unhandled' })
 })
 
-test('after forget the next message finds a new entity [real time]', async (t) => {
+test.serial('after forget the next message finds a new entity [real time]', async (t) => {
   const ada = (await alone(t)).get('ada')
   await ada.ask('add', 'oolong', ASK)
   const [, list] = await Promise.all([ada.ask('empty'), ada.ask('list')])
@@ -102,17 +105,20 @@ test('after forget the next message finds a new entity [real time]', async (t) =
   t.is(await ada.ask('add', 'sencha'), 1)
 })
 
-test('messages of one sender are handled in order, also those that wait for the first start [real time]', async (t) => {
-  const ada = (await alone(t)).get('ada')
-  const teas = Array.from({ length: 100 }, (_, i) => `${i}`)
-  const sizes = await Promise.all(teas.map((tea) => ada.ask(tea === '50' ? 'addLater' : 'add', tea, ASK)))
-  t.deepEqual(
-    sizes,
-    teas.map((_, i) => i + 1),
-  )
-  ada.tell('add', 'last')
-  t.deepEqual(await ada.ask('list'), [...teas, 'last'])
-})
+test.serial(
+  'messages of one sender are handled in order, also those that wait for the first start [real time]',
+  async (t) => {
+    const ada = (await alone(t)).get('ada')
+    const teas = Array.from({ length: 100 }, (_, i) => `${i}`)
+    const sizes = await Promise.all(teas.map((tea) => ada.ask(tea === '50' ? 'addLater' : 'add', tea, ASK)))
+    t.deepEqual(
+      sizes,
+      teas.map((_, i) => i + 1),
+    )
+    ada.tell('add', 'last')
+    t.deepEqual(await ada.ask('list'), [...teas, 'last'])
+  },
+)
 
 slowTest('with a disk states outlive a restart of all nodes [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-entities-'))
@@ -125,7 +131,7 @@ slowTest('with a disk states outlive a restart of all nodes [real time]', async 
   }
 })
 
-test('an entity asks, tells and forwards to actors, and answers later [real time]', async (t) => {
+test.serial('an entity asks, tells and forwards to actors, and answers later [real time]', async (t) => {
   interface Stock {
     take: (tea: string) => string
     note: (tea: string) => void
@@ -590,7 +596,7 @@ class Diary<T> {
   }
 }
 
-test('a follower gets the present answer, and each later one that differs [real time]', async (t) => {
+test.serial('a follower gets the present answer, and each later one that differs [real time]', async (t) => {
   const [, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   await ada.ask('write', 'one', ASK)
@@ -605,7 +611,7 @@ test('a follower gets the present answer, and each later one that differs [real 
   t.deepEqual(diary.values, [['one'], ['one', 'two']])
 })
 
-test('rxjs and for await take what a follower gets [real time]', async (t) => {
+test.serial('rxjs and for await take what a follower gets [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const lengths = new Promise<readonly number[]>((resolve) => {
@@ -625,7 +631,7 @@ test('rxjs and for await take what a follower gets [real time]', async (t) => {
   t.deepEqual(seen, [1, 2])
 })
 
-test('a message that changes the state cannot be followed [real time]', async (t) => {
+test.serial('a message that changes the state cannot be followed [real time]', async (t) => {
   const [, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const error = await new Promise<unknown>((resolve) => {
@@ -642,7 +648,7 @@ interface Guard {
 }
 const Guard: Protocol<Guard> = protocol<Guard>('guard')
 
-test('ctx.watch tells when an entity is forgotten, and at once if it has no state [real time]', async (t) => {
+test.serial('ctx.watch tells when an entity is forgotten, and at once if it has no state [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const told: ((reason: string) => void)[] = []
   const guard = system.spawn(
@@ -680,7 +686,7 @@ slowTest('a state may hold refs to entities, which outlive a restart [real time]
   await after.stop()
 })
 
-test('a ref to an entity can be sent to a client while the node stops [real time]', async (t) => {
+test.serial('a ref to an entity can be sent to a client while the node stops [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const [, , , there] = ada.toClient()
@@ -691,7 +697,7 @@ test('a ref to an entity can be sent to a client while the node stops [real time
   await stopped
 })
 
-test('a client copies the payload of a message before it looks for a server (E1) [real time]', async (t) => {
+test.serial('a client copies the payload of a message before it looks for a server (E1) [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   entities(system, board)
