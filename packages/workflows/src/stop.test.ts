@@ -153,7 +153,7 @@ test('within does not count the time for which a stop waits for a step', async (
   ])
 })
 
-test('a stop on a manual runtime that nobody advances aborts a waiting step [real time]', async (t) => {
+test.serial('a stop on a manual runtime that nobody advances aborts a waiting step [real time]', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false })
   const signals = []

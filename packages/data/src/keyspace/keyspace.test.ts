@@ -39,7 +39,7 @@ async function alone<V>(t: ExecutionContext, options?: KeyspaceOptions): Promise
   return keyspace<V>(system, 'seats', options)
 }
 
-test('one process without options stores, changes and deletes rows [real time]', async (t) => {
+test.serial('one process without options stores, changes and deletes rows [real time]', async (t) => {
   const seats = await alone<{ guest: string }>(t)
   const revision = await seats.put('a', { guest: 'ada' }, { revision: 0 })
   t.deepEqual(await seats.get('a'), { value: { guest: 'ada' }, revision })
@@ -53,40 +53,46 @@ test('one process without options stores, changes and deletes rows [real time]',
   t.false(await seats.delete('a'))
 })
 
-test('list and watch take a prefix together with other options, but not with start or end [real time]', async (t) => {
-  const seats = await alone<number>(t)
-  for (const key of ['a', 'row/1', 'row/2', 'row0']) await seats.put(key, 1)
+test.serial(
+  'list and watch take a prefix together with other options, but not with start or end [real time]',
+  async (t) => {
+    const seats = await alone<number>(t)
+    for (const key of ['a', 'row/1', 'row/2', 'row0']) await seats.put(key, 1)
 
-  const listed: string[] = []
-  for await (const { key } of seats.list({ prefix: 'row/', reverse: true })) listed.push(key)
-  const watched: string[] = []
-  await new Promise<void>((resolve) =>
-    t.teardown(seats.watch({ prefix: 'row/', initial: true }, ({ key }) => watched.push(key) === 2 && resolve())),
-  )
+    const listed: string[] = []
+    for await (const { key } of seats.list({ prefix: 'row/', reverse: true })) listed.push(key)
+    const watched: string[] = []
+    await new Promise<void>((resolve) =>
+      t.teardown(seats.watch({ prefix: 'row/', initial: true }, ({ key }) => watched.push(key) === 2 && resolve())),
+    )
 
-  t.deepEqual(listed, ['row/2', 'row/1'])
-  t.deepEqual(watched.sort(), ['row/1', 'row/2'])
-  t.throws(() => seats.watch({ prefix: 'row/', start: 'row/2' }, () => {}), { code: 'INVALID_OPTION' })
-})
+    t.deepEqual(listed, ['row/2', 'row/1'])
+    t.deepEqual(watched.sort(), ['row/1', 'row/2'])
+    t.throws(() => seats.watch({ prefix: 'row/', start: 'row/2' }, () => {}), { code: 'INVALID_OPTION' })
+  },
+)
 
 for (const partition of [undefined, byRange()]) {
-  test(`list returns each key once and in order, with a partition by ${partition?.name ?? 'hash'} [real time]`, async (t) => {
-    const seats = await alone(t, { shards: 4, ...(partition && { partition }) })
-    const keys = Array.from({ length: 1_200 }, (_, i) => `row/${String(i).padStart(4, '0')}`)
-    await Promise.all(['before', 'row', 'row0', ...keys].map((key, i) => seats.put(key, i)))
-    const listed = async (range: string | ListOptions): Promise<string[]> => {
-      const found: string[] = []
-      for await (const { key } of seats.list(range)) found.push(key)
-      return found
-    }
-    t.deepEqual(await listed('row/'), keys)
-    t.deepEqual(await listed({ start: 'row/0005', end: 'row/0008' }), keys.slice(5, 8))
-    t.deepEqual(await listed({ reverse: true, limit: 1_100, end: 'row0' }), keys.toReversed().slice(0, 1_100))
-    t.deepEqual((await listed({})).length, keys.length + 3)
-  })
+  test.serial(
+    `list returns each key once and in order, with a partition by ${partition?.name ?? 'hash'} [real time]`,
+    async (t) => {
+      const seats = await alone(t, { shards: 4, ...(partition && { partition }) })
+      const keys = Array.from({ length: 1_200 }, (_, i) => `row/${String(i).padStart(4, '0')}`)
+      await Promise.all(['before', 'row', 'row0', ...keys].map((key, i) => seats.put(key, i)))
+      const listed = async (range: string | ListOptions): Promise<string[]> => {
+        const found: string[] = []
+        for await (const { key } of seats.list(range)) found.push(key)
+        return found
+      }
+      t.deepEqual(await listed('row/'), keys)
+      t.deepEqual(await listed({ start: 'row/0005', end: 'row/0008' }), keys.slice(5, 8))
+      t.deepEqual(await listed({ reverse: true, limit: 1_100, end: 'row0' }), keys.toReversed().slice(0, 1_100))
+      t.deepEqual((await listed({})).length, keys.length + 3)
+    },
+  )
 }
 
-test('a key or a value above its limit is refused, and nothing is stored [real time]', async (t) => {
+test.serial('a key or a value above its limit is refused, and nothing is stored [real time]', async (t) => {
   const seats = await alone(t, { shards: 1 })
   for (const [key, value, reason] of [
     ['k'.repeat(1_025), 1, 'key'],
@@ -114,24 +120,27 @@ slowTest('200,000 writes and as many reads of one shard are answered when they c
   await within(runtime, system.stop())
 })
 
-test('updates of one key on one node call their functions once each, in order, also after one has thrown [real time]', async (t) => {
-  const counts = await alone<number>(t)
-  const calls: number[] = []
-  const numbers = Array.from({ length: 100 }, (_, i) => i)
-  const add =
-    (i: number) =>
-    (count = 0) => {
-      calls.push(i)
-      if (i === 50) throw new RangeError('no')
-      return count + 1
-    }
-  await counts.put('total', 0)
+test.serial(
+  'updates of one key on one node call their functions once each, in order, also after one has thrown [real time]',
+  async (t) => {
+    const counts = await alone<number>(t)
+    const calls: number[] = []
+    const numbers = Array.from({ length: 100 }, (_, i) => i)
+    const add =
+      (i: number) =>
+      (count = 0) => {
+        calls.push(i)
+        if (i === 50) throw new RangeError('no')
+        return count + 1
+      }
+    await counts.put('total', 0)
 
-  await Promise.allSettled(numbers.map((i) => counts.update('total', add(i))))
+    await Promise.allSettled(numbers.map((i) => counts.update('total', add(i))))
 
-  t.deepEqual(calls, numbers)
-  t.is((await counts.get('total'))?.value, 99)
-})
+    t.deepEqual(calls, numbers)
+    t.is((await counts.get('total'))?.value, 99)
+  },
+)
 
 slowTest('an update keeps its time limit and its signal behind one that gets no answer', async (t) => {
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
@@ -301,7 +310,7 @@ function watched(rows: Keyspace<number>, initial: boolean): Promise<KeyChange<nu
   })
 }
 
-test('watch gives the present rows, then each change once [real time]', async (t) => {
+test.serial('watch gives the present rows, then each change once [real time]', async (t) => {
   const rows = await alone<number>(t, { shards: 1 })
   await rows.put('a', 1)
   await rows.put('b', 1)
@@ -317,7 +326,7 @@ test('watch gives the present rows, then each change once [real time]', async (t
   t.deepEqual(values, [1, 2, undefined].slice(3 - values.length))
 })
 
-test('a batch needs keys of one shard [real time]', async (t) => {
+test.serial('a batch needs keys of one shard [real time]', async (t) => {
   const rows = await alone<number>(t)
   const changes = Array.from({ length: 20 }, (_, i) => ({ key: `k${i}`, value: i }))
   t.is((await t.throwsAsync(rows.batch(changes), { instanceOf: KeyspaceLimitError }))?.reason, 'shards')

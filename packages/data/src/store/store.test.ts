@@ -27,16 +27,19 @@ test('keyspaces and entities use the disk of the store', async (t) => {
   t.deepEqual(counts, [1, 1, ['rows', 'counter'], 2, 2, ['rows', 'counter']])
 })
 
-test('store rejects options after the first keyspace, and a name clash names its owner [real time]', async (t) => {
-  const system = await createSystem({ name: 'a' })
-  t.teardown(() => system.stop())
-  entities(system, counter)
-  t.throws(() => store(system, { copies: 1 }), {
-    instanceOf: InvalidOptionError,
-    message: /"counter" is already joined/,
-  })
-  t.throws(() => keyspace(system, 'counter'), { instanceOf: NameTakenError, message: /^entity type "counter"/ })
-})
+test.serial(
+  'store rejects options after the first keyspace, and a name clash names its owner [real time]',
+  async (t) => {
+    const system = await createSystem({ name: 'a' })
+    t.teardown(() => system.stop())
+    entities(system, counter)
+    t.throws(() => store(system, { copies: 1 }), {
+      instanceOf: InvalidOptionError,
+      message: /"counter" is already joined/,
+    })
+    t.throws(() => keyspace(system, 'counter'), { instanceOf: NameTakenError, message: /^entity type "counter"/ })
+  },
+)
 
 slowTest('one drain empties a node in all keyspaces, also in one that it has joined in a later run', async (t) => {
   const cluster = await StoreCluster.start('abcd', { keyspaces: { first: { shards: 4 } } })

@@ -306,7 +306,7 @@ function byOthers(count: number, latest: Accepted): Accepted {
   return accepted
 }
 
-test('an acceptor refuses a message without a ballot, and keeps its promises [real time]', async (t) => {
+test.serial('an acceptor refuses a message without a ballot, and keeps its promises [real time]', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
   const acceptor = system.spawn(paxosAcceptor({ id: 'a' }))
@@ -526,7 +526,7 @@ async function lone(t: ExecutionContext, options: Partial<RaftOptions> = {}): Pr
   return ref
 }
 
-test('a member survives malformed messages [real time]', async (t) => {
+test.serial('a member survives malformed messages [real time]', async (t) => {
   const ref = await lone(t)
   const letter = { from: 'x', to: 'a', term: 1 }
   const snapshot = { term: 9, index: 99, configuration: { voters: ['x'] } }
@@ -564,7 +564,7 @@ test('a member begins an election although each of its timers is late', async (t
   t.like(await within(runtime, ref.ask('status')), { role: 'leader' })
 })
 
-test('an operation is refused when it would delay heartbeats for too long [real time]', async (t) => {
+test.serial('an operation is refused when it would delay heartbeats for too long [real time]', async (t) => {
   const ref = await lone(t)
 
   const error = await t.throwsAsync(ref.ask('write', new Uint8Array(4 * 1024 * 1024)), { message: /4 MiB/ })
@@ -573,7 +573,7 @@ test('an operation is refused when it would delay heartbeats for too long [real 
   t.is(await ref.ask('write', new Uint8Array(1024 * 1024)), 2)
 })
 
-test('a group goes on when its state cannot be encoded for a snapshot [real time]', async (t) => {
+test.serial('a group goes on when its state cannot be encoded for a snapshot [real time]', async (t) => {
   const ref = await lone(t, { snapshotEvery: 2 })
 
   await ref.ask('write', 'a function')
@@ -617,7 +617,7 @@ slowTest(
   },
 )
 
-test('a member that has lost its storage stops, and its error names the way out [real time]', async (t) => {
+test.serial('a member that has lost its storage stops, and its error names the way out [real time]', async (t) => {
   const systems = await nodes(t, MEMBERS)
   const refs = systems.map((system) => start(system))
   await refs[0]!.ask('write', 'first')
@@ -632,7 +632,7 @@ test('a member that has lost its storage stops, and its error names the way out 
   t.is(await failed, 'RAFT_HISTORY_LOST')
 })
 
-test('a member is found again when another one with the same id has ended [real time]', async (t) => {
+test.serial('a member is found again when another one with the same id has ended [real time]', async (t) => {
   const systems = await nodes(t, ['a', 'b', 'x'])
   const members = ['a', 'b']
   const refs = [start(systems[0]!, { members }), start(systems[1]!, { members })]
@@ -654,70 +654,79 @@ test('a member is found again when another one with the same id has ended [real 
   t.is(await refs[0]!.ask('write', 'second'), 2)
 })
 
-test('a member is trusted after a second one was started under its id with an empty storage [real time]', async (t) => {
-  const systems = await nodes(t, ['a', 'b', 'c', 'x'])
-  const storage = memoryRaftStorage()
-  const refs = [start(systems[0]!), start(systems[1]!), start(systems[2]!, { storage })]
-  await refs[2]!.ask('write', 'first')
+test.serial(
+  'a member is trusted after a second one was started under its id with an empty storage [real time]',
+  async (t) => {
+    const systems = await nodes(t, ['a', 'b', 'c', 'x'])
+    const storage = memoryRaftStorage()
+    const refs = [start(systems[0]!), start(systems[1]!), start(systems[2]!, { storage })]
+    await refs[2]!.ask('write', 'first')
 
-  let rejections = 0
-  const isRejected = new Promise<void>((resolve) => {
-    const double = actor(Things, (ctx) => {
-      ctx.register(Things)
-      return {
-        $id: () => ({ id: 'c', founders: MEMBERS, isNew: true, storage: 'another' }),
-        $forgotten: () => void (++rejections === 2 && resolve()),
-      } as unknown as Handlers<Things>
+    let rejections = 0
+    const isRejected = new Promise<void>((resolve) => {
+      const double = actor(Things, (ctx) => {
+        ctx.register(Things)
+        return {
+          $id: () => ({ id: 'c', founders: MEMBERS, isNew: true, storage: 'another' }),
+          $forgotten: () => void (++rejections === 2 && resolve()),
+        } as unknown as Handlers<Things>
+      })
+      systems[3]!.spawn(double)
     })
-    systems[3]!.spawn(double)
-  })
-  await isRejected
-  await systems[3]!.stop()
-  await systems[2]!.stop(refs[2]!)
+    await isRejected
+    await systems[3]!.stop()
+    await systems[2]!.stop(refs[2]!)
 
-  const again = start(systems[2]!, { storage })
+    const again = start(systems[2]!, { storage })
 
-  t.is(await again.ask('write', 'second', { timeoutMs: 10_000 }), 2)
-})
+    t.is(await again.ask('write', 'second', { timeoutMs: 10_000 }), 2)
+  },
+)
 
-test('a member that has lost its storage cannot elect a leader that lacks acknowledged entries [real time]', async (t) => {
-  const network = memoryNetwork()
-  const systems = await nodes(t, MEMBERS, network)
-  const refs = systems.map((system) => start(system))
-  await refs[0]!.ask('write', 'first')
-  // The leader that hands over rejects the reads that it still has.
-  const read = (ref: (typeof refs)[number]): Promise<unknown> => ref.ask('read', null).catch(() => {})
-  while ((await refs[0]!.ask('status')).leader !== 'a') {
-    await refs[0]!.ask('transfer', 'a')
-    await read(refs[0]!)
-  }
-  while ((await refs[2]!.ask('status')).applied < 3) await read(refs[2]!)
-  // The third one hears nothing of the second operation.
-  for (const at of [0, 1]) network.cut(systems[at]!.address, systems[2]!.address)
-  await refs[0]!.ask('write', 'second')
-  await Promise.all([systems[0]!.stop(refs[0]!), systems[1]!.stop(refs[1]!)])
-  network.restore(systems[1]!.address, systems[2]!.address)
+test.serial(
+  'a member that has lost its storage cannot elect a leader that lacks acknowledged entries [real time]',
+  async (t) => {
+    const network = memoryNetwork()
+    const systems = await nodes(t, MEMBERS, network)
+    const refs = systems.map((system) => start(system))
+    await refs[0]!.ask('write', 'first')
+    // The leader that hands over rejects the reads that it still has.
+    const read = (ref: (typeof refs)[number]): Promise<unknown> => ref.ask('read', null).catch(() => {})
+    while ((await refs[0]!.ask('status')).leader !== 'a') {
+      await refs[0]!.ask('transfer', 'a')
+      await read(refs[0]!)
+    }
+    while ((await refs[2]!.ask('status')).applied < 3) await read(refs[2]!)
+    // The third one hears nothing of the second operation.
+    for (const at of [0, 1]) network.cut(systems[at]!.address, systems[2]!.address)
+    await refs[0]!.ask('write', 'second')
+    await Promise.all([systems[0]!.stop(refs[0]!), systems[1]!.stop(refs[1]!)])
+    network.restore(systems[1]!.address, systems[2]!.address)
 
-  const failed = failureOf(systems[1]!)
+    const failed = failureOf(systems[1]!)
 
-  start(systems[1]!)
+    start(systems[1]!)
 
-  t.is(await failed, 'RAFT_HISTORY_LOST')
-  t.not((await refs[2]!.ask('status')).role, 'leader')
-})
+    t.is(await failed, 'RAFT_HISTORY_LOST')
+    t.not((await refs[2]!.ask('status')).role, 'leader')
+  },
+)
 
-test('a member with other founders than the rest stops before it forms a group of its own [real time]', async (t) => {
-  const systems = await nodes(t, ['a', 'b', 'c'])
-  const ended = new Promise((resolve) =>
-    systems[2]!.events.subscribe((event) => event.type === 'actor-failed' && resolve(event.error)),
-  )
-  const members = ['a', 'b', 'c']
-  const refs = [start(systems[0]!, { members }), start(systems[1]!, { members })]
-  start(systems[2]!, { members: ['c'] })
+test.serial(
+  'a member with other founders than the rest stops before it forms a group of its own [real time]',
+  async (t) => {
+    const systems = await nodes(t, ['a', 'b', 'c'])
+    const ended = new Promise((resolve) =>
+      systems[2]!.events.subscribe((event) => event.type === 'actor-failed' && resolve(event.error)),
+    )
+    const members = ['a', 'b', 'c']
+    const refs = [start(systems[0]!, { members }), start(systems[1]!, { members })]
+    start(systems[2]!, { members: ['c'] })
 
-  t.like(await ended, { code: 'RAFT_FOUNDERS_DIFFER' })
-  t.is(await refs[0]!.ask('write', 'first'), 1)
-})
+    t.like(await ended, { code: 'RAFT_FOUNDERS_DIFFER' })
+    t.is(await refs[0]!.ask('write', 'first'), 1)
+  },
+)
 
 test('raft rejects options that would make a group unsafe or useless', (t) => {
   const wrong: Partial<RaftOptions>[] = [

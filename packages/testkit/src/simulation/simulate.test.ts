@@ -501,7 +501,7 @@ slowTest(
   },
 )
 
-test('a turn that a stall of the machine has delayed is no livelock [real time]', async (t) => {
+test.serial('a turn that a stall of the machine has delayed is no livelock [real time]', async (t) => {
   let runs = 0
   const stalled = alone({
     start() {
@@ -517,7 +517,7 @@ test('a turn that a stall of the machine has delayed is no livelock [real time]'
   t.deepEqual({ violations, runs }, { violations: [], runs: 2 })
 })
 
-test('state that a cut-off turn has left behind causes no violation of its own [real time]', async (t) => {
+test.serial('state that a cut-off turn has left behind causes no violation of its own [real time]', async (t) => {
   let isBusy = false
   const start = () => {
     if (isBusy) throw new Error('left behind')
@@ -528,7 +528,7 @@ test('state that a cut-off turn has left behind causes no violation of its own [
   t.like(violations, [{ name: 'livelock' }])
 })
 
-test('a turn that blocks its thread in every run is a livelock [real time]', async (t) => {
+test.serial('a turn that blocks its thread in every run is a livelock [real time]', async (t) => {
   const blocked = alone({ start: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0) })
   t.like((await simulate({ scenario: blocked, seed: 1, turnLimitMs: 1_000, trap: false })).violations, [
     { name: 'livelock' },
@@ -567,7 +567,7 @@ slowTest(
   },
 )
 
-test('a run is aborted after its limit of real time, however short its turns are [real time]', async (t) => {
+test.serial('a run is aborted after its limit of real time, however short its turns are [real time]', async (t) => {
   const busy = alone({
     durationMs: 1_000_000_000,
     start({ runtime: { scheduler } }) {

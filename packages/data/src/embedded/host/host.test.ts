@@ -562,29 +562,32 @@ const ALL: readonly Replication[] = [
   voting({ validate: () => true }),
 ]
 
-test('a group with a primary is settled although its first member has left it, and does not answer [real time]', async (t) => {
-  const system = await createSystem({ name: 'a', log: false })
-  t.teardown(() => system.stop())
-  const group = raftGroup('shard')
-  const Member = protocol<{ settle: (members: readonly string[]) => boolean }>(group.id)
-  system.register(
-    Member,
-    system.spawn(
-      actor(Member, (ctx) => ({ settle: () => ctx.stash() })),
-      { name: 'a' },
-    ),
-  )
-  system.register(
-    Member,
-    system.spawn(
-      actor(Member, () => ({ settle: () => true })),
-      { name: 'b' },
-    ),
-  )
-  while (system.findAll(group).length < 2) await new Promise((resolve) => setImmediate(resolve))
+test.serial(
+  'a group with a primary is settled although its first member has left it, and does not answer [real time]',
+  async (t) => {
+    const system = await createSystem({ name: 'a', log: false })
+    t.teardown(() => system.stop())
+    const group = raftGroup('shard')
+    const Member = protocol<{ settle: (members: readonly string[]) => boolean }>(group.id)
+    system.register(
+      Member,
+      system.spawn(
+        actor(Member, (ctx) => ({ settle: () => ctx.stash() })),
+        { name: 'a' },
+      ),
+    )
+    system.register(
+      Member,
+      system.spawn(
+        actor(Member, () => ({ settle: () => true })),
+        { name: 'b' },
+      ),
+    )
+    while (system.findAll(group).length < 2) await new Promise((resolve) => setImmediate(resolve))
 
-  t.true(await synchronous().settle(system, 'shard', ['b']))
-})
+    t.true(await synchronous().settle(system, 'shard', ['b']))
+  },
+)
 
 const options = (replicate: Replication) => (): KeyspaceOptions => ({ replicate })
 

@@ -542,7 +542,7 @@ test('overdueHandlerMs restarts an entity, and the log and the events name its t
   t.like(cluster.system.inspect({ below: path }).actors, [{ path, kind: 'cell', restarts: 1 }])
 })
 
-test('asks end when the system stops, and later ones are not sent (E12) [real time]', async (t) => {
+test.serial('asks end when the system stops, and later ones are not sent (E12) [real time]', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   const ref = entities(
     system,

@@ -34,7 +34,7 @@ async function keys(rows: Keyspace<Guest>, options: ListOptions): Promise<string
   return found
 }
 
-test('rows are found by key, and listed by the value of their column [real time]', async (t) => {
+test.serial('rows are found by key, and listed by the value of their column [real time]', async (t) => {
   const rows = await guests(t)
   const revision = await rows.put('ada', { city: 'London', name: 'Ada' }, { revision: 0 })
   t.deepEqual(await rows.get('ada'), { value: { city: 'London', name: 'Ada' }, revision })
@@ -76,7 +76,7 @@ slowTest('long listings go on from page to page, in both directions [real time]'
   t.deepEqual(await keys(rows, { reverse: true, end: 'guest/0003' }), all.slice(0, 3).toReversed())
 })
 
-test('values of different types are different places, and a missing column is null [real time]', async (t) => {
+test.serial('values of different types are different places, and a missing column is null [real time]', async (t) => {
   const rows = await guests(t)
   await rows.put('text', { city: '1', name: '' })
   await rows.put('number', { city: 1, name: '' })
@@ -95,7 +95,7 @@ slowTest('large rows are listed in pages that fit into a message [real time]', a
   t.is((await keys(rows, { column: 'Rome' })).length, 20)
 })
 
-test('a batch changes rows that keep their column, and refuses others [real time]', async (t) => {
+test.serial('a batch changes rows that keep their column, and refuses others [real time]', async (t) => {
   const rows = await guests(t)
   for (const key of ['a', 'b', 'c']) await rows.put(key, { city: 'Rome', name: '' })
   const revision = await rows.batch([
@@ -144,7 +144,7 @@ async function users(t: ExecutionContext): Promise<Keyspace<User>> {
   return keyspace<User>(system, 'users', { partition: groups, shards: 6 })
 }
 
-test('groups of columns are written and read apart [real time]', async (t) => {
+test.serial('groups of columns are written and read apart [real time]', async (t) => {
   const rows = await users(t)
   await rows.put('ada', { name: 'Ada', bio: 'Countess', visits: 1, note: 'first' })
   const revision = await rows.put('ada', { visits: 2 })
@@ -158,7 +158,7 @@ test('groups of columns are written and read apart [real time]', async (t) => {
   t.is(await rows.get('ada'), undefined)
 })
 
-test('updates of one group count exactly, and need no other [real time]', async (t) => {
+test.serial('updates of one group count exactly, and need no other [real time]', async (t) => {
   const rows = await users(t)
   const options = { columns: ['visits'], timeoutMs: 30_000 }
   await rows.put('ada', { name: 'Ada' })
@@ -167,7 +167,7 @@ test('updates of one group count exactly, and need no other [real time]', async 
   t.deepEqual((await rows.get('ada'))?.value, { name: 'Ada', visits: 20 })
 })
 
-test('a change of several groups takes no revision, because each has its own [real time]', async (t) => {
+test.serial('a change of several groups takes no revision, because each has its own [real time]', async (t) => {
   const rows = await users(t)
   const revision = await rows.put('ada', { name: 'Ada' }, { revision: 0 })
   const error = await t.throwsAsync(rows.put('ada', { name: 'Eve' }, { revision: revision + 1 }), {

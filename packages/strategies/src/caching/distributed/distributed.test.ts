@@ -294,7 +294,7 @@ test('an owner that comes back with its store does not return what others have c
   t.deepEqual(await afterRestart({ failover: false }), new Set(['v1', 'v2']))
 })
 
-test('a distributed cache works over WebSockets [real time]', async (t) => {
+test.serial('a distributed cache works over WebSockets [real time]', async (t) => {
   const there = await createSystem({ ...patient, name: 'there', transport: webSocketTransport({ port: 0 }) })
   const here = await createSystem({ ...patient, name: 'here', transport: webSocketTransport(), seeds: [there.address] })
   t.teardown(async () => {

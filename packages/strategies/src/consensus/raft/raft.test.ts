@@ -237,7 +237,7 @@ slowTest('a follower answers followerRead with every operation acknowledged befo
   }
 })
 
-test('a question that the state machine rejects fails only its ask, whoever answers [real time]', async (t) => {
+test.serial('a question that the state machine rejects fails only its ask, whoever answers [real time]', async (t) => {
   const { client, member, system } = await lone(t, 'a', memoryRaftStorage(), ['a'], () => ({
     ...listMachine(),
     query: () => {
@@ -307,25 +307,28 @@ function* inPieces(bytes: Uint8Array, size: number): Generator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
 }
 
-test('a backup of a running member has all acknowledged operations, and founds a group that goes on [real time]', async (t) => {
-  const storage = memoryRaftStorage()
-  const old = await lone(t, 'a', storage, ['a'])
-  for (let i = 0; i < 35; i++) await old.client.ask('write', i)
-  const bytes = await bytesOf(raftBackup(storage, old.member))
-  await old.client.ask('write', 35)
-  await old.system.stop()
+test.serial(
+  'a backup of a running member has all acknowledged operations, and founds a group that goes on [real time]',
+  async (t) => {
+    const storage = memoryRaftStorage()
+    const old = await lone(t, 'a', storage, ['a'])
+    for (let i = 0; i < 35; i++) await old.client.ask('write', i)
+    const bytes = await bytesOf(raftBackup(storage, old.member))
+    await old.client.ask('write', 35)
+    await old.system.stop()
 
-  for (const size of [7, 1_000, bytes.length]) {
-    const restored = memoryRaftStorage()
-    await restoreRaft(restored, inPieces(bytes, size), 'b')
-    const { client } = await lone(t, 'b', restored)
+    for (const size of [7, 1_000, bytes.length]) {
+      const restored = memoryRaftStorage()
+      await restoreRaft(restored, inPieces(bytes, size), 'b')
+      const { client } = await lone(t, 'b', restored)
 
-    t.is(await client.ask('write', 100), 36)
-    t.deepEqual(await client.ask('read', null), [...Array.from({ length: 35 }, (_, i) => i), 100])
-  }
-})
+      t.is(await client.ask('write', 100), 36)
+      t.deepEqual(await client.ask('read', null), [...Array.from({ length: 35 }, (_, i) => i), 100])
+    }
+  },
+)
 
-test('a backup has all operations although the member compacts its log meanwhile [real time]', async (t) => {
+test.serial('a backup has all operations although the member compacts its log meanwhile [real time]', async (t) => {
   const storage = memoryRaftStorage()
   const { client, member } = await lone(t, 'a', storage, ['a'])
   const write = async (count: number): Promise<void> => {
@@ -356,7 +359,7 @@ test('a backup has all operations although the member compacts its log meanwhile
   )
 })
 
-test('a backup that is given up keeps no old snapshot on the disk [real time]', async (t) => {
+test.serial('a backup that is given up keeps no old snapshot on the disk [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-backup-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const storage = diskRaftStorage(nodeDisk(folder), 'list')
@@ -372,22 +375,25 @@ test('a backup that is given up keeps no old snapshot on the disk [real time]', 
   t.is(snapshots().length, 1)
 })
 
-test('restoreRaft refuses a damaged backup, a used storage and a former id, and restores nothing [real time]', async (t) => {
-  const storage = memoryRaftStorage()
-  const { client, member } = await lone(t, 'a', storage, ['a'])
-  await client.ask('write', 1)
-  const bytes = await bytesOf(raftBackup(storage, member))
-  const restored = memoryRaftStorage()
-  const damaged = Uint8Array.from(bytes, (byte, i) => (i === bytes.length >> 1 ? byte ^ 1 : byte))
+test.serial(
+  'restoreRaft refuses a damaged backup, a used storage and a former id, and restores nothing [real time]',
+  async (t) => {
+    const storage = memoryRaftStorage()
+    const { client, member } = await lone(t, 'a', storage, ['a'])
+    await client.ask('write', 1)
+    const bytes = await bytesOf(raftBackup(storage, member))
+    const restored = memoryRaftStorage()
+    const damaged = Uint8Array.from(bytes, (byte, i) => (i === bytes.length >> 1 ? byte ^ 1 : byte))
 
-  for (const wrong of [bytes.subarray(0, 10), bytes.subarray(0, -1), damaged, new Uint8Array(0)])
-    await t.throwsAsync(restoreRaft(restored, [wrong], 'b'), { message: /corrupt or truncated at byte \d+/ })
-  await t.throwsAsync(restoreRaft(restored, [bytes], 'a'), { message: /the old group \(a/ })
-  t.is(await restored.load(), null)
+    for (const wrong of [bytes.subarray(0, 10), bytes.subarray(0, -1), damaged, new Uint8Array(0)])
+      await t.throwsAsync(restoreRaft(restored, [wrong], 'b'), { message: /corrupt or truncated at byte \d+/ })
+    await t.throwsAsync(restoreRaft(restored, [bytes], 'a'), { message: /the old group \(a/ })
+    t.is(await restored.load(), null)
 
-  await restoreRaft(restored, [bytes], 'b')
-  await t.throwsAsync(restoreRaft(restored, [bytes], 'c'), { message: /must be empty/ })
-})
+    await restoreRaft(restored, [bytes], 'b')
+    await t.throwsAsync(restoreRaft(restored, [bytes], 'c'), { message: /must be empty/ })
+  },
+)
 
 /** The storage of a stopped member whose log has this many operations behind the snapshot: 0, 1, 2 and so on. */
 async function stopped(t: ExecutionContext, count: number): Promise<RaftStorage> {

@@ -161,7 +161,7 @@ slowTest('other work goes on after each 10,000 rows of a large state', async (t)
   t.true(most > 0 && most <= 10_000, `${most} rows without a pause`)
 })
 
-test('a member goes on when a row cannot be encoded [real time]', async (t) => {
+test.serial('a member goes on when a row cannot be encoded [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const logged: string[] = []
   const log: LogSink = (_level, _path, message) => void logged.push(message)
@@ -179,28 +179,31 @@ test('a member goes on when a row cannot be encoded [real time]', async (t) => {
   t.regex(logged.join(), /cannot encode a snapshot/)
 })
 
-test('a member whose machine finds no room on its disk starts again, and applies the operation [real time]', async (t) => {
-  const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
-  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
-  t.teardown(() => system.stop())
-  let failures = 0
-  const full = (): Table => {
-    const made = table()
-    const apply = (rows: readonly Row[]): number => {
-      if (rows[0]![0] === 'b' && failures++ < 2) throw new DiskFullError('rows', 'change')
-      return made.apply(rows)
+test.serial(
+  'a member whose machine finds no room on its disk starts again, and applies the operation [real time]',
+  async (t) => {
+    const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
+    const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+    t.teardown(() => system.stop())
+    let failures = 0
+    const full = (): Table => {
+      const made = table()
+      const apply = (rows: readonly Row[]): number => {
+        if (rows[0]![0] === 'b' && failures++ < 2) throw new DiskFullError('rows', 'change')
+        return made.apply(rows)
+      }
+      return { ...made, apply }
     }
-    return { ...made, apply }
-  }
-  system.spawn(raft(Rows, full, { id: 'a', members: ['a'] }))
-  const client = system.spawn(raftClient(Rows))
+    system.spawn(raft(Rows, full, { id: 'a', members: ['a'] }))
+    const client = system.spawn(raftClient(Rows))
 
-  t.is(await client.ask('write', [['a', 1]]), 1)
-  t.is(await client.ask('write', [['b', 2]]), 2)
-  t.is(failures, 3)
-})
+    t.is(await client.ask('write', [['a', 1]]), 1)
+    t.is(await client.ask('write', [['b', 2]]), 2)
+    t.is(failures, 3)
+  },
+)
 
-test('a member stores the pieces of a snapshot as they arrive [real time]', async (t) => {
+test.serial('a member stores the pieces of a snapshot as they arrive [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
