@@ -421,7 +421,7 @@ class Client {
         if (isFinal(error)) {
           this.#end(number, request)
           if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
-          request.reply.reject(error.cause)
+          request.reply.reject(error.cause ?? error)
           return
         }
         request.overdue = request.overdue.filter((one) => one !== attempt)
@@ -488,9 +488,10 @@ function needsLeader(kind: Request['kind']): boolean {
   return kind !== 'followerRead' && kind !== 'staleRead'
 }
 
-/** Whether the state machine or the group has rejected the request for good. */
+/** Whether the request was rejected permanently, or cannot be sent to any member. */
 function isFinal(error: unknown): error is AskError {
-  return error instanceof AskError && error.reason === 'refused' && !error.retryable
+  if (!(error instanceof AskError)) return false
+  return error.reason === 'not-serializable' || (error.reason === 'refused' && !error.retryable)
 }
 
 /** Whether the session has expired. */

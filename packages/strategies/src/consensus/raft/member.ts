@@ -8,6 +8,7 @@ import {
   type Ref,
   StashFullError,
 } from '@troupe/core'
+import { type AcknowledgementRule, Acknowledgements } from './acknowledgements.ts'
 import { CatchUp } from './archived-entries.ts'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
 import { isInFavour } from './core/election.ts'
@@ -28,7 +29,7 @@ import type {
   SnapshotPiece,
 } from './group.ts'
 import { ConnectionWatch, checkFounders, type Peers } from './peers.ts'
-import { OPENING, Proposals, settle } from './proposals.ts'
+import { OPENING, Proposals } from './proposals.ts'
 import { Queries } from './queries.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
 import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
@@ -55,6 +56,8 @@ export interface MemberParts {
   readonly reporter: EventReporter | null
   /** Null unless an external arbiter chooses the leader. */
   readonly arbiter: ArbiterOptions | null
+  /** Null if a commit is enough to acknowledge a write. */
+  readonly rule: AcknowledgementRule | null
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
   readonly firstLeader?: string
@@ -101,11 +104,14 @@ export class Member {
   readonly #views: Views | null
   readonly #writes: Writes
   readonly #proposals: Proposals
+  readonly #acknowledgements: Acknowledgements
   readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
   #isTurnQueued = false
   /** Whether writes are stashed until the node has memory for them. */
   #isThrottled = false
+  /** Whether writes are stashed until they can be acknowledged. */
+  #isHoldingWrites = false
   /** A new commit index. It is written with the next entries, or at a later tick. */
   #unsaved: Persist | null = null
   /** Whether entries were written since the last tick. */
@@ -139,7 +145,8 @@ export class Member {
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
     this.#mustBootstrap = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
     this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
-    this.#proposals = new Proposals(core.id)
+    this.#acknowledgements = new Acknowledgements(core, parts.rule)
+    this.#proposals = new Proposals(core.id, this.#acknowledgements)
     this.#results = new ResultChecks(ctx, core, peers, parts.reporter)
     machine.onFailure((error) => {
       if (!ctx.signal.aborted) ctx.task(() => Promise.reject(error))
@@ -168,7 +175,8 @@ export class Member {
       waiting.push(this.#ctx.reply())
       return waiting.at(-1)!
     }
-    if (this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
+    this.#isHoldingWrites ||= !this.#acknowledgements.isPossible
+    if (this.#isHoldingWrites || this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
     let data: Uint8Array
     try {
       data = this.#codec.encode(command)
@@ -196,7 +204,7 @@ export class Member {
   open(name: string | undefined): Deferred<unknown> | Forwarded {
     if (typeof name !== 'string') return this.write([OPEN])
     const opened = this.#proposals.openedBy(OPENING + name)
-    return opened === undefined ? this.write([OPEN], OPENING + name) : settle(this.#ctx.reply(), opened)
+    return opened === undefined ? this.write([OPEN], OPENING + name) : this.#answerAgain(opened, true)
   }
 
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
@@ -213,7 +221,15 @@ export class Member {
 
   #writeUnlessApplied({ session, sequence }: SessionWrite<unknown>, command: Command): Deferred<unknown> | Forwarded {
     const outcome = this.#machine.outcomeOf(session, sequence)
-    return outcome === undefined ? this.write(command, `${session} ${sequence}`) : settle(this.#ctx.reply(), outcome)
+    return outcome === undefined ? this.write(command, `${session} ${sequence}`) : this.#answerAgain(outcome, false)
+  }
+
+  /** Answers the repetition of a request that was applied. */
+  #answerAgain(outcome: Outcome, opensSession: boolean): Deferred<unknown> | Forwarded {
+    if (this.#acknowledgements.needsLeader && this.#core.role !== 'leader') return this.forwardToLeader()
+    const reply = this.#ctx.reply<unknown>()
+    this.#acknowledgements.give({ reply, outcome, index: this.#core.log.applied, opensSession })
+    return reply
   }
 
   /** Drops idle uploads. Each member tracks them, because it may become the leader. A follower's proposal has no effect. */
@@ -441,9 +457,9 @@ export class Member {
     this.#acknowledgeWrites()
     if (this.#mustBootstrap) this.#bootstrap(nowMs)
     for (let ready = this.#core.ready(nowMs); ready !== null; ready = this.#core.ready(nowMs)) {
-      this.#handleReady(ready)
+      this.#handleReady(ready, nowMs + TURN_MS)
       // A starting member may have to apply a million entries. It yields to the node's other work.
-      if (this.#clock.now() - nowMs < TURN_MS) continue
+      if (this.#clock.now() < nowMs + TURN_MS) continue
       this.wake()
       break
     }
@@ -453,6 +469,7 @@ export class Member {
       this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
     }
     this.queries.answerApplied()
+    this.#releaseWrites()
     if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
@@ -462,6 +479,13 @@ export class Member {
     if (deadline >= this.#tickAtMs) return
     this.#tickAtMs = deadline
     this.#ctx.timer('tick').after(deadline - nowMs, '$tick')
+  }
+
+  #releaseWrites(): void {
+    this.#acknowledgements.release()
+    if (!this.#isHoldingWrites || !this.#acknowledgements.isPossible) return
+    this.#isHoldingWrites = false
+    this.#ctx.unstash()
   }
 
   /** After a restart, the only voter of a group campaigns immediately. */
@@ -565,7 +589,7 @@ export class Member {
     if (this.#writes.isBottleneck(replicated, nowMs)) this.#core.transfer(heir, nowMs)
   }
 
-  #handleReady({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
+  #handleReady({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready, untilMs: number): void {
     for (const message of now) {
       if (message.kind === 'install') this.#snapshots.send(message)
       else if (!this.#send(this.#withTermStarts(message))) this.#core.unreachable(message.to)
@@ -576,8 +600,8 @@ export class Member {
       if (afterPersist.length > 0) this.#writes.add(null, afterPersist, this.#clock.now())
       this.#acknowledgeWrites()
     }
-    if (committed.length > 0) this.#apply(committed)
-    for (const { tag } of reads) this.queries.confirmed(tag)
+    if (committed.length > 0) this.#apply(committed, untilMs)
+    for (const read of reads) this.queries.confirmed(read)
     for (const tag of lostReads) this.queries.lost(tag)
     if (role === null) return
     this.#writes.roleChanged(this.#clock.now())
@@ -634,12 +658,18 @@ export class Member {
     }
   }
 
-  #apply(entries: readonly Entry[]): void {
-    for (const entry of entries) {
+  /** Applies entries until the turn is over, so that a slow state machine delays no heartbeat. */
+  #apply(committed: readonly Entry[], untilMs: number): void {
+    let count = 0
+    for (const entry of committed) {
+      if (count > 0 && this.#clock.now() >= untilMs) break
+      count++
       this.#proposals.applied(entry, this.#outcomeOf(entry))
       if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, this.#machine.checksumAt(entry.index))
     }
+    const entries = count === committed.length ? committed : committed.slice(0, count)
     this.#core.applied(entries)
+    if (entries !== committed) this.#core.log.returnUnapplied()
     this.#snapshots.applied(entries)
   }
 

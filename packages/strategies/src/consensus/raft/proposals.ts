@@ -1,4 +1,5 @@
 import type { Deferred } from '@troupe/core'
+import { type Acknowledgements, settle } from './acknowledgements.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import { LeaderLostError } from './errors.ts'
 import type { Outcome } from './sessions.ts'
@@ -22,12 +23,14 @@ const MAX_OPENED = 64
  */
 export class Proposals {
   readonly #id: string
+  readonly #acknowledgements: Acknowledgements
   readonly #byIndex = new Map<number, Proposed>()
   readonly #byRequest = new Map<string, Proposed>()
   readonly #opened = new Map<string, Outcome>()
 
   /** @param id of the member */
-  constructor(id: string) {
+  constructor(id: string, acknowledgements: Acknowledgements) {
+    this.#acknowledgements = acknowledgements
     this.#id = id
   }
 
@@ -57,8 +60,11 @@ export class Proposals {
     // The entry of another leader has taken its place, so this one will never be applied.
     const valid =
       term === entry.term ? outcome : { error: new LeaderLostError(this.#id, 'the operation was committed') }
-    for (const reply of replies) settle(reply, valid)
-    if (valid !== outcome || request?.startsWith(OPENING) !== true) return
+    if (request === null) return void settle(replies[0]!, valid)
+    const opensSession = request.startsWith(OPENING)
+    for (const reply of replies)
+      this.#acknowledgements.give({ reply, outcome: valid, index: entry.index, opensSession })
+    if (valid !== outcome || !opensSession) return
     if (this.#opened.set(request, outcome).size > MAX_OPENED) this.#opened.delete(this.#opened.keys().next().value!)
   }
 
@@ -75,11 +81,4 @@ export class Proposals {
     if (request !== null && this.#byRequest.get(request) === proposed) this.#byRequest.delete(request)
     return proposed
   }
-}
-
-/** @returns the reply */
-export function settle(reply: Deferred<unknown>, outcome: Outcome): Deferred<unknown> {
-  if ('result' in outcome) reply.resolve(outcome.result)
-  else reply.reject(outcome.error)
-  return reply
 }

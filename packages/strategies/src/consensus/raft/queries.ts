@@ -1,6 +1,7 @@
 import { type Context, type Deferred, DiskFailedError, type Forwarded, relayed } from '@troupe/core'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry } from './core/raft-log.ts'
+import type { ReadyRead } from './core/ready.ts'
 import { LeaderLostError, RaftRefusedError } from './errors.ts'
 import type { EntryRange, Inner } from './group.ts'
 import type { Member } from './member.ts'
@@ -128,9 +129,11 @@ export class Queries {
 
   // Effects of the core
 
-  /** A majority has confirmed the read with this tag, and its entries are applied. */
-  confirmed(tag: number): void {
-    answer(this.#unconfirmed.get(tag)!)
+  /** A majority has confirmed a read. */
+  confirmed({ tag, index }: ReadyRead): void {
+    const query = this.#unconfirmed.get(tag)!
+    if (index <= this.#core.log.applied) answer(query)
+    else this.#early.push({ ...query, index })
     this.#unconfirmed.delete(tag)
   }
 

@@ -14,6 +14,7 @@ import {
 import { defined, urgent } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
+import type { AcknowledgementRule } from './acknowledgements.ts'
 import { replayArchive } from './archived-entries.ts'
 import { reopen } from './checkpoints.ts'
 import { type Links, RaftCore } from './core/raft-core.ts'
@@ -181,6 +182,28 @@ export function raft(
   machine: () => RaftMachine<unknown, unknown, unknown, unknown>,
   options: RaftOptions,
 ): Actor<AnyGroup> {
+  return raftMember(group, machine, options, null)
+}
+
+/** A part of this package that runs a member on its own node. */
+export interface MemberHost {
+  readonly rule: AcknowledgementRule
+  /** Called at each start of the member. */
+  loaded(member: RunningMember): void
+}
+
+/** The state of a member, which its host may read but not change. It is valid until `signal` is aborted. */
+export interface RunningMember extends Pick<MemberParts, 'core' | 'machine'> {
+  readonly signal: AbortSignal
+}
+
+/** {@link raft}, with a host. */
+export function raftMember(
+  group: Protocol<AnyGroup>,
+  machine: () => RaftMachine<unknown, unknown, unknown, unknown>,
+  options: RaftOptions,
+  host: MemberHost | null,
+): Actor<AnyGroup> {
   requireOptions(
     'raft',
     options,
@@ -204,6 +227,8 @@ export function raft(
   if (settings.heartbeatMs >= settings.electionMs[0])
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
+  const rule = host?.rule ?? null
+  const commitsAlone = rule?.commitsAlone ?? false
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(
@@ -214,10 +239,15 @@ export function raft(
         // A leader with an arbiter needs no majority, and checks the members by their heartbeats.
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
-        const core = new RaftCore({ ...LIMITS, ...settings, random, links, ...rules }, stored, ctx.clock.now())
+        const core = new RaftCore(
+          { ...LIMITS, ...settings, random, links, commitsAlone, ...rules },
+          stored,
+          ctx.clock.now(),
+        )
+        host?.loaded({ core, machine, signal: ctx.signal })
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
-        return { ...settings, arbiter, reporter, core, storage, machine, stateBytes, clients }
+        return { ...settings, arbiter, rule, reporter, core, storage, machine, stateBytes, clients }
       }
       ctx.pipe(
         load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0)),

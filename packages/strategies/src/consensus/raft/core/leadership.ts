@@ -357,11 +357,17 @@ export class Leadership {
    */
   #commit(): boolean {
     const { log, configuration, term } = this.#core
-    const index = committedBy(configuration, (id) => this.progress.get(id)?.match ?? 0)
+    const matchOf = (id: string): number => this.progress.get(id)?.match ?? 0
+    const index = Math.max(committedBy(configuration, matchOf), this.#commitsAlone ? matchOf(this.#core.id) : 0)
     if (index === Infinity || index <= log.committed || log.termAt(index) !== term) return false
     log.commitTo(index)
     for (const tag of this.#reads.takeEarly()) this.read(tag, Infinity)
     return true
+  }
+
+  get #commitsAlone(): boolean {
+    const { committed } = this.#core.log
+    return this.#options.commitsAlone === true && committed > this.inherited.index && committed >= this.#changeIndex
   }
 
   unreachable(id: string): void {
@@ -410,6 +416,10 @@ export class Leadership {
     if (progress.match === log.lastIndex) this.#startSuccessor(to)
     else this.#send(to, progress, true)
     return true
+  }
+
+  get isTransferring(): boolean {
+    return this.#transferee !== null
   }
 
   #startSuccessor(to: string): void {

@@ -60,6 +60,11 @@ export interface RaftCoreOptions {
    * again, as in etcd. Default false.
    */
   readonly probesOnce?: boolean
+  /**
+   * Whether a leader commits an entry as soon as it has stored it. Its first entry and changes of the members still need a majority, so
+   * elections stay safe. The next leader may lack the other entries, and a member that has them then fails. Default false.
+   */
+  readonly commitsAlone?: boolean
   /** The links to the other members. Default: all are fast. */
   readonly links?: Links
 }

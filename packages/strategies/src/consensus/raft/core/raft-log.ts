@@ -269,6 +269,12 @@ export class RaftLog {
     this.#applyingBytes -= bytesOf(entries)
   }
 
+  /** The host has not applied all entries that it has taken. It gets the others again. */
+  returnUnapplied(): void {
+    this.#applying = this.#applied
+    this.#applyingBytes = 0
+  }
+
   /** Removes applied entries up to `index`. */
   compact(index: number): void {
     const to = Math.min(index, this.#applied, this.#persisted)
