@@ -35,7 +35,7 @@ export interface Appointment<O, R, P = Replica<O, R>> {
  *
  * @param epoch an integer greater than all earlier ones, for example the epoch of a lease
  * @throws {NotAppointedError} when too few replicas with the data answer. A replica that has already adopted this epoch
- *   or a greater one does not answer
+ *   or a greater one does not answer. The old primary keeps serving, unless a replica is lost during the call
  */
 export function appoint<O, R, Q, A>(
   replicas: readonly Ref<QueryableReplica<O, R, Q, A>>[],
@@ -56,16 +56,18 @@ export async function appoint(
   // No later epoch could follow it.
   if (!Number.isFinite(Number(epoch))) throw new InvalidOptionError('appoint', 'epoch', 'a finite number', epoch)
   const inTime = (ref: AnyRef) => ({ timeoutMs: options.timeoutMs ?? withLag(ref, 1_000) })
-  const answers = await Promise.all(
-    replicas.map((ref) =>
-      ref.ask('$fence', epoch, inTime(ref)).then(
-        (status): Vote => ({ ...status, ref }),
-        (error): Absence => ({ ref, error }),
-      ),
-    ),
-  )
-  const votes = answers.filter((answer) => 'position' in answer).sort(mostAdvancedFirst)
-  const absences = answers.filter((answer) => 'error' in answer)
+  const fence = (ref: Vote['ref']): Promise<ReplicaStatus> => ref.ask('$fence', epoch, inTime(ref))
+  // A fence deposes the primary, so a trial without one comes first. A replica that has reached the epoch only refuses it.
+  const trial = await poll(replicas, async (ref) => {
+    const status = await ref.ask('$status', undefined, inTime(ref))
+    return status.epoch < epoch ? status : fence(ref)
+  })
+  if (!isFirst(epoch, trial.votes, trial.absences)) elect(epoch, trial.votes, trial.absences, options)
+  // A slow primary must step down too, but is not awaited twice.
+  void Promise.allSettled(trial.absences.map(({ ref }) => fence(ref)))
+  const answering = replicas.filter((ref) => trial.votes.some((vote) => vote.ref === ref))
+  const { votes, absences } = await poll(answering, fence)
+  absences.push(...trial.absences)
   if (votes.length < (options.minimum ?? 1) && isFirst(epoch, votes, absences)) {
     // Only this call knows that its epoch stays without a primary. Slow replicas are told too, but not awaited.
     const report = ({ ref }: Vote | Absence) => (ref as Ref<ReplicaInner>).ask('$vacant', epoch, inTime(ref))
@@ -88,8 +90,24 @@ interface Vote extends ReplicaStatus {
 }
 
 interface Absence {
-  readonly ref: AnyRef
+  readonly ref: Vote['ref']
   readonly error: AskError
+}
+
+async function poll(
+  replicas: readonly Vote['ref'][],
+  ask: (ref: Vote['ref']) => Promise<ReplicaStatus>,
+): Promise<{ readonly votes: Vote[]; readonly absences: Absence[] }> {
+  const answers = await Promise.all(
+    replicas.map((ref) =>
+      ask(ref).then(
+        (status): Vote => ({ ...status, ref }),
+        (error): Absence => ({ ref, error }),
+      ),
+    ),
+  )
+  const votes = answers.filter((answer) => 'position' in answer).sort(mostAdvancedFirst)
+  return { votes, absences: answers.filter((answer) => 'error' in answer) }
 }
 
 /** Checks that the first vote may win. @throws {NotAppointedError} */

@@ -33,6 +33,16 @@ test('query is rejected if the state machine has no such method', async (t) => {
   await t.throwsAsync(group.ask('a', 'query', 0), { message: /a method of the state machine/ })
 })
 
+test('a refused appointment leaves the old primary serving', async (t) => {
+  const group = await started()
+
+  await t.throwsAsync(group.appoint('abc', { size: 2 }), REFUSED)
+  await t.throwsAsync(group.appoint('ab', { minimum: 3 }), REFUSED)
+
+  await group.write('a', 'x')
+  t.is(await group.ask('a', 'query', 0), 'x')
+})
+
 // A replica without the data never outvotes one with it
 
 for (const strategy of [new PrimaryBackup(), new Synchronous(), new Asynchronous()]) {
