@@ -1,6 +1,7 @@
 // For the other packages of Troupe: these may change with any version.
 
 export { counted } from './health/fault.ts'
+export { replicaGroupsOf } from './health/replica-groups.ts'
 export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode } from './health/survey.ts'
 export { isHealthy, verdictOf } from './health/verdict.ts'
 export { isOfWork, troubleOf } from './health/work-faults.ts'

@@ -1,6 +1,13 @@
 import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts, within } from '@troupe/core/internal'
-import type { BackupsView, DroppedView, EntitiesView, KeyspaceView, OutboxView } from '@troupe/data/internal'
+import type {
+  BackupsView,
+  DroppedView,
+  EntitiesView,
+  KeyspaceView,
+  OutboxView,
+  ReplicaGroupStatus,
+} from '@troupe/data/internal'
 import type { QueueOverview, QueueView, RunTrouble, WorkflowsView } from '@troupe/workflows/internal'
 import type { Fault } from './health/fault.ts'
 import { troubleOf } from './health/work-faults.ts'
@@ -21,6 +28,7 @@ interface Views {
   readonly backups: BackupsView
   readonly dropped: DroppedView
   readonly outbox: OutboxView
+  readonly replicas: ReplicaGroupStatus
   readonly certificate: CertificateView
   readonly faults: { readonly faults: readonly Fault[]; readonly removalRefusal: string | null }
 }

@@ -7,6 +7,7 @@ import {
   isRehearsing,
   keyspacesOf,
   nodesOf,
+  replicaGroupsOf,
   type SurveyedNode,
   troubleOf,
   verdictOf,
@@ -111,11 +112,19 @@ function linesOf(view: ClusterView): readonly string[] {
   const rehearsal = `rehearsal on ${rehearsing.join(', ')}: no alarms, jobs, steps or backups run there`
   return [
     ...keyspaceLinesOf(view),
+    ...replicaGroupLinesOf(view),
     ...releaseLinesOf(view),
     ...backupLinesOf(view),
     ...outboxLinesOf(view),
     ...(rehearsing.length === 0 ? [] : [rehearsal]),
   ]
+}
+
+function replicaGroupLinesOf(view: ClusterView): readonly string[] {
+  return [...replicaGroupsOf(view)].map(([name, { strategy, primary, replicas }]) => {
+    const states = replicas.map(({ node, state }) => `${node} ${node === primary ? 'primary' : state}`)
+    return plain(`replica group ${name} (${strategy}): ${states.join(', ') || 'not started'}`)
+  })
 }
 
 function releaseLinesOf({ release }: ClusterView): readonly string[] {

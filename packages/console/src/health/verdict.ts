@@ -2,6 +2,7 @@ import { withDroppedTypes } from './dropped-faults.ts'
 import { type Fault, SEVERITIES } from './fault.ts'
 import { nodeFaults } from './node-faults.ts'
 import { withRefusedCertificates } from './refused-certificates.ts'
+import { replicaGroupFaults } from './replica-groups.ts'
 import { storeFaults } from './store-faults.ts'
 import type { Survey } from './survey.ts'
 import { type QueueOverviews, type TroubledRuns, workFaults } from './work-faults.ts'
@@ -11,6 +12,7 @@ export function verdictOf(survey: Survey, blocked: TroubledRuns, queues: QueueOv
   const faults = [
     ...nodeFaults(survey),
     ...withDroppedTypes(survey, storeFaults(survey)),
+    ...replicaGroupFaults(survey),
     ...workFaults(survey, blocked, queues),
     ...survey.nodes
       .flatMap(({ parts }) => parts)

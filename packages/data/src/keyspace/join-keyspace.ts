@@ -1,5 +1,6 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
 import { internalsOf, neverRefused, privateData, statusParts } from '@troupe/core/internal'
+import { counterpartOf } from '@troupe/strategies/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
@@ -88,7 +89,7 @@ export function joinKeyspace<V>(
     throw new InvalidOptionError(kind, 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   checkOptions('keyspace', options, {
     partition: is.object,
-    replicate: is.object,
+    replicate: isReplication,
     disk: is.object,
     inMemory: is.boolean,
     rows: isRowsOption,
@@ -304,4 +305,10 @@ function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly Shard
     loads,
     problem: 'requests are waiting for a restore to finish; if it was interrupted, run `troupe restore` again',
   }
+}
+
+function isReplication(value: unknown): string | null {
+  const { ofKeyspaces, ofReplicas } = counterpartOf(value)
+  const expected = `a strategy of keyspaces, such as ${ofKeyspaces} of troupe/data (${ofReplicas} is for replicaGroup)`
+  return is.objectWith(expected, 'client')(value)
 }

@@ -9,6 +9,10 @@ export {
   type RegisterWrite,
   type View,
 } from '../released.ts'
+export { GroupConflictError } from '../replica-group/errors.ts'
+export type { ReplicaGroupOptions } from '../replica-group/options.ts'
+export { type ReplicaGroup, replicaGroup } from '../replica-group/replica-group.ts'
+export type { ReplicaGroupStatus } from '../replica-group/status.ts'
 export { type Appointment, type AppointOptions, appoint } from './appoint.ts'
 export { diskEntries } from './disk-entries.ts'
 export { EntriesDamagedError, NotAppointedError, NotPrimaryError, NotReplicatedError } from './errors.ts'
@@ -32,4 +36,4 @@ export { type BackupStatus, type QueryableReplica, Replica, type ReplicaStatus }
 export { NoMajorityError } from './replica-set.ts'
 export type { Position } from './replication-log.ts'
 export type { StateMachine } from './state-machine.ts'
-export { Asynchronous, PrimaryBackup, type ReplicationStrategy, Synchronous } from './strategy.ts'
+export { Asynchronous, Majority, PrimaryBackup, type ReplicationStrategy, Synchronous } from './strategy.ts'

@@ -22,7 +22,7 @@ import {
 } from './replica-protocol.ts'
 import { ReplicationLog } from './replication-log.ts'
 import type { StateMachine } from './state-machine.ts'
-import type { ReplicationStrategy } from './strategy.ts'
+import { checkStrategy, type ReplicationStrategy } from './strategy.ts'
 
 export interface ReplicaOptions {
   /** How long a write may wait for its backups, in ms. Then it fails with NOT_REPLICATED. Default 2,000. */
@@ -44,7 +44,7 @@ const DEFAULTS = { timeoutMs: 2_000, retryMs: 200, logLimit: 1_000 } as const
  * of an epoch. The primary orders the writes, sends them to its backups, and applies those that enough of them have,
  * according to its strategy. Everything is in memory: a replica that stops loses its copy.
  *
- * The application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
+ * Use `replicaGroup` for replicas that fail over by themselves. Here the application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
  * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome.
  *
  * @param stateMachine makes a new, empty one; the same operations in the same order must lead to the same state. Its
@@ -66,6 +66,7 @@ export function replica(
   stateMachine: () => StateMachine<unknown, unknown> & { query?(query: unknown): unknown },
   options: ReplicaOptions = {},
 ): Actor<Replica<unknown, unknown>> {
+  checkStrategy('replica', strategy)
   const optional = { timeoutMs: is.number(1), retryMs: is.number(1), logLimit: is.integer(1) }
   requireOptions('replica', options, {}, optional)
   const settings = { ...DEFAULTS, ...defined(options) }

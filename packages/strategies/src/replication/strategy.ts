@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
+import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { Guarantee } from './guarantee.ts'
 
 /** Decides how many backups must have a write before it is acknowledged, and states the resulting guarantee. */
@@ -15,7 +15,7 @@ const READS =
 /**
  * The primary waits for `acks` backups. The write fails if too few acknowledge it.
  *
- * A building block for `replica`. For a keyspace, use `primaryBackup()` from `@troupe/data`.
+ * For `replicaGroup` and `replica`. For a keyspace, use `primaryBackup()` from `@troupe/data`.
  */
 export class PrimaryBackup implements ReplicationStrategy {
   readonly name = 'primary-backup'
@@ -47,7 +47,7 @@ export class PrimaryBackup implements ReplicationStrategy {
 /**
  * The primary waits for all backups. An unreachable backup blocks writes until it returns or is removed.
  *
- * A building block for `replica`. For a keyspace, use `synchronous()` from `@troupe/data`.
+ * For `replicaGroup` and `replica`. For a keyspace, use `synchronous()` from `@troupe/data`.
  */
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
@@ -65,7 +65,7 @@ export class Synchronous implements ReplicationStrategy {
 /**
  * The primary acknowledges a write immediately, and replicates it afterwards.
  *
- * A building block for `replica`. For a keyspace, use `asynchronous()` from `@troupe/data`.
+ * For `replicaGroup` and `replica`. For a keyspace, use `asynchronous()` from `@troupe/data`.
  */
 export class Asynchronous implements ReplicationStrategy {
   readonly name = 'asynchronous'
@@ -78,4 +78,44 @@ export class Asynchronous implements ReplicationStrategy {
   acknowledgements(): number {
     return 0
   }
+}
+
+/**
+ * A majority of the replicas must have a write.
+ *
+ * For `replicaGroup` and `replica`. For a keyspace, use `consensus()` from `@troupe/data`.
+ */
+export class Majority implements ReplicationStrategy {
+  readonly name = 'majority'
+  readonly guarantee: Guarantee = {
+    acknowledged: 'A majority of the replicas has it.',
+    reads: READS,
+    losesWhen: 'A majority of the replicas is lost.',
+  }
+
+  acknowledgements(backups: number): number {
+    return Math.ceil(backups / 2)
+  }
+}
+
+/** The strategies of replicas and of keyspaces that users confuse, with the `name`s of both. */
+const COUNTERPARTS = [
+  { names: ['primary-backup'], ofReplicas: 'new PrimaryBackup()', ofKeyspaces: 'primaryBackup()' },
+  { names: ['synchronous'], ofReplicas: 'new Synchronous()', ofKeyspaces: 'synchronous()' },
+  { names: ['asynchronous'], ofReplicas: 'new Asynchronous()', ofKeyspaces: 'asynchronous()' },
+  { names: ['majority', 'consensus', 'voting'], ofReplicas: 'new Majority()', ofKeyspaces: 'consensus()' },
+]
+
+/** Names the right strategy for one that was passed in the wrong place. */
+export function counterpartOf(given: unknown): { readonly ofReplicas: string; readonly ofKeyspaces: string } {
+  const { name } = Object(given)
+  return COUNTERPARTS.find(({ names }) => names.includes(name)) ?? COUNTERPARTS[0]!
+}
+
+/** @throws {InvalidOptionError} */
+export function checkStrategy(where: string, given: ReplicationStrategy): void {
+  if (typeof given?.acknowledgements === 'function') return
+  const { ofReplicas, ofKeyspaces } = counterpartOf(given)
+  const expected = `a ReplicationStrategy, such as ${ofReplicas} of troupe/strategies/replication (${ofKeyspaces} is for keyspaces)`
+  throw new InvalidOptionError(where, 'strategy', expected, given)
 }

@@ -1,0 +1,91 @@
+/*
+ * Decides when a node starts a history: the first one, or the successor of one that can elect no primary.
+ *
+ * A recovery loses no write that any replica still has:
+ * 1. Each voter answers, or has certainly ended. A node then marks the view as `recovering`.
+ * 2. Each surviving replica stops, and reports the end of its log. The old history can commit nothing after that.
+ * 3. The replica with the latest log starts a history with all its entries. The other nodes copy the state from it.
+ */
+import type { EntryId } from '../consensus/raft/core/raft-log.ts'
+import type { Settings } from './options.ts'
+import { areCompatible, hasEnded, isSameView, primaryOf, type ReplicaId, type Report, type View } from './view.ts'
+
+/** An action that is due once its cause has lasted for `afterMs`. */
+export interface BootstrapStep {
+  readonly action: 'start-empty' | 'freeze' | 'continue'
+  readonly afterMs: number
+}
+
+/** Other nodes, which may have the state, connect within this time. */
+const CONNECT_MS = 300
+/** The same, while there are fewer nodes than replicas. */
+const MISSING_NODES_MS = 2_000
+/** Longer than an election. */
+const ELECTION_MS = 1_000
+/** A majority of the view fails to elect a primary if the last one was lost during a change of the members. */
+const STUCK_MS = 10_000
+
+/**
+ * @param reports those of all known nodes, beginning with its own
+ * @param isAlone whether this node expects no others
+ */
+export function bootstrapStep(reports: readonly Report[], settings: Settings, isAlone: boolean): BootstrapStep | null {
+  const own = reports[0]!
+  const { view } = own
+  if (reports.some((report) => !isSameView(report.view, view))) return null
+  if (view === null || isAbandoned(view, reports)) return emptyStart(reports, settings, isAlone)
+  if (primaryOf(view, reports) !== undefined) return null
+  const survivors = reports.filter(({ id }) => view.members.some((member) => member.id === id))
+  const voters = view.members.filter(({ isVoter }) => isVoter)
+  const absent = voters.filter(({ id }) => !survivors.some((survivor) => survivor.id === id))
+  if (!absent.every((member) => hasEnded(member, view, reports))) return null
+  if (view.phase !== 'recovering') {
+    const lost =
+      absent.length + survivors.filter(({ replica }) => replica.phase === 'failed' && replica.hasDiverged).length
+    return lost === 0 ? null : { action: 'freeze', afterMs: 2 * lost >= voters.length ? ELECTION_MS : STUCK_MS }
+  }
+  const logs = survivors.flatMap(({ id, replica }) => (replica.phase === 'frozen' ? [{ id, ...replica.last }] : []))
+  if (logs.length < survivors.length) return null
+  const [latest] = logs.sort(latestFirst)
+  if (latest === undefined || latest.index === 0) return emptyStart(reports, settings, isAlone)
+  return latest.id === own.id ? { action: 'continue', afterMs: 0 } : null
+}
+
+function latestFirst(a: EntryId & { readonly id: string }, b: typeof a): number {
+  return b.term - a.term || b.index - a.index || (a.id < b.id ? -1 : 1)
+}
+
+/** Whether the first replica was lost before the history took requests. */
+function isAbandoned(view: View, reports: readonly Report[]): boolean {
+  return view.phase === 'forming' && !reports.some(({ id, hasWrites }) => hasWrites || id === view.history)
+}
+
+/** Of a majority of nodes, the one with the lowest id starts. */
+function emptyStart(reports: readonly Report[], { terms, majority }: Settings, isAlone: boolean): BootstrapStep | null {
+  if (reports.some(({ replica }) => replica.phase === 'loading')) return null
+  const ids = reports.filter((one) => one.isEligible && areCompatible(one.terms, terms)).map(({ id }) => id)
+  if (ids.sort()[0] !== reports[0]!.id) return null
+  if (isAlone) return { action: 'start-empty', afterMs: 0 }
+  if (ids.length < majority) return null
+  return { action: 'start-empty', afterMs: ids.length >= Math.max(terms.copies, 2) ? CONNECT_MS : MISSING_NODES_MS }
+}
+
+/** The first view of a history. @param isContinued whether its first replica has the state of `previous` */
+export function firstView(first: ReplicaId, { terms }: Settings, previous: View | null, isContinued: boolean): View {
+  const ancestors = previous === null ? [] : [...previous.ancestors, { ...previous, isContinued }]
+  return {
+    history: first.id,
+    term: 0,
+    version: 0,
+    phase: isContinued ? 'serving' : 'forming',
+    terms,
+    members: [{ ...first, isVoter: true, state: 'current' }],
+    hasWrites: isContinued && previous?.hasWrites === true,
+    ancestors: ancestors.map(({ history, term, version, isContinued: was }) => ({
+      history,
+      term,
+      version,
+      isContinued: isContinued && was,
+    })),
+  }
+}

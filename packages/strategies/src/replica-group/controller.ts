@@ -1,0 +1,117 @@
+import type { Context } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
+import { isVoter } from '../consensus/raft/core/configuration.ts'
+import type { Leadership } from '../consensus/raft/core/leadership.ts'
+import type { MemberRef } from '../consensus/raft/group.ts'
+import type { RunningMember } from '../consensus/raft/raft.ts'
+import type { Settings } from './options.ts'
+import { type Placed, type PlacementStep, placementStep } from './placement.ts'
+import type { HostMessages } from './roster.ts'
+import { areCompatible, hasEnded, idOf, type Report, type View, type ViewMember } from './view.ts'
+
+/** A new primary hears of each running replica within this time. */
+const SILENT_MS = 100
+/** A spare replaces a replica that is unreachable for this long. */
+const ABSENT_MS = 5_000
+/** A current replica has the entries that were committed this long ago. */
+const LAG_MS = 1_000
+
+/** Runs on the primary for one term. It publishes the view, and changes the members one step at a time. */
+export class Controller {
+  readonly leadership: Leadership
+  readonly #ctx: Context<HostMessages>
+  readonly #settings: Settings
+  readonly #member: RunningMember
+  readonly #ref: MemberRef
+  /** Since when a replica has not answered, by id. */
+  readonly #silentSinceMs = new Map<string, number>()
+  /** Two samples of the commit index, `LAG_MS` apart. */
+  #commits: { readonly earlier: number; readonly later: number; readonly atMs: number }
+  #isChanging = false
+
+  constructor(ctx: Context<HostMessages>, settings: Settings, member: RunningMember, ref: MemberRef) {
+    this.leadership = member.core.leadership!
+    this.#ctx = ctx
+    this.#settings = settings
+    this.#member = member
+    this.#ref = ref
+    this.#commits = { earlier: 0, later: member.core.log.committed, atMs: ctx.clock.now() }
+  }
+
+  /** @returns the next view, or the same one if nothing has changed */
+  tick(view: View, reports: readonly Report[], isAlone: boolean): View {
+    const { core, machine } = this.#member
+    const { terms, majority } = this.#settings
+    this.#sample()
+    const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
+    if (!this.#isChanging) this.#place(placed, view, reports)
+
+    let { phase } = view
+    if (core.configuration.voters.length >= majority) phase = 'serving'
+    else if (phase === 'forming' && isAlone) phase = 'alone'
+    const members = placed.map((one) => ({ ...idOf(one), isVoter: one.isVoter, state: one.state }))
+    const next = { ...view, term: core.term, phase, terms, members, hasWrites: machine.isUsed }
+    return JSON.stringify(next) === JSON.stringify(view) ? view : { ...next, version: view.version + 1 }
+  }
+
+  #sample(): void {
+    const { core } = this.#member
+    const { progress } = this.leadership
+    const nowMs = this.#ctx.clock.now()
+    if (nowMs - this.#commits.atMs >= LAG_MS + 2 * core.lagMs(null))
+      this.#commits = { earlier: this.#commits.later, later: core.log.committed, atMs: nowMs }
+    for (const id of this.#silentSinceMs.keys()) if (!progress.has(id)) this.#silentSinceMs.delete(id)
+    for (const [id, { isActive, wasActive, isAbsent }] of progress) {
+      if ((isActive || wasActive) && !isAbsent) this.#silentSinceMs.delete(id)
+      else if (!this.#silentSinceMs.has(id)) this.#silentSinceMs.set(id, nowMs)
+    }
+  }
+
+  #placed(id: string, view: View, reports: readonly Report[]): Placed {
+    const { core } = this.#member
+    const report = reports.find((one) => one.id === id)
+    const known = view.members.find((one) => one.id === id)
+    const votes = isVoter(core.configuration, id)
+    const silentMs = this.#ctx.clock.now() - (this.#silentSinceMs.get(id) ?? Number.POSITIVE_INFINITY)
+    // A learner must be closer than a voter, so that no replica alternates between the two.
+    const isBehind = this.leadership.progress.get(id)!.match < (votes ? this.#commits.earlier : this.#commits.later)
+
+    let state: ViewMember['state'] = isBehind ? 'catching-up' : 'current'
+    if (silentMs >= SILENT_MS + 2 * core.lagMs(id)) state = 'unreachable'
+    let loss: Placed['loss'] = silentMs >= ABSENT_MS ? 'absent' : 'none'
+    const isGone = state === 'unreachable' && known !== undefined && hasEnded(known, view, reports)
+    if (isGone || report?.replica.phase === 'failed') loss = 'ended'
+    const identity = idOf(report ?? known ?? { id, node: id, address: '', isDurable: true })
+    return { ...identity, isVoter: votes, state, loss, stop: report?.stop ?? 'none' }
+  }
+
+  #place(placed: readonly Placed[], view: View, reports: readonly Report[]): void {
+    const primary = placed.find(({ id }) => id === this.#member.core.id)!
+    const hasApplied = ({ id }: Placed): boolean =>
+      reports.some((one) => one.id === id && one.replica.phase === 'backup')
+    const others = placed.filter((one) => one !== primary).sort((a, b) => Number(hasApplied(b)) - Number(hasApplied(a)))
+    const spare = reports.find(
+      (one) =>
+        one.isEligible &&
+        one.replica.phase === 'spare' &&
+        one.view?.history === view.history &&
+        areCompatible(one.terms, this.#settings.terms) &&
+        !this.leadership.progress.has(one.id),
+    )
+    const step = placementStep(primary, others, spare?.id, this.#settings)
+    if (step !== null) this.#ctx.task(() => this.#take(step))
+  }
+
+  async #take(step: PlacementStep): Promise<void> {
+    this.#isChanging = true
+    try {
+      if (step.to === 'primary') return void (await this.#ref.ask('transfer', step.id))
+      await this.#ref.ask('change', { steps: [step], transition: 'auto' })
+      if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
+    } catch (error) {
+      logRetry(this.#ctx, error, { what: 'cannot change the replicas' })
+    } finally {
+      this.#isChanging = false
+    }
+  }
+}

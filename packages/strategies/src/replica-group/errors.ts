@@ -1,0 +1,8 @@
+import { TroupeError } from '@troupe/core'
+
+/** The nodes of a replica group disagree, and an operator must decide. The request has had no effect. */
+export class GroupConflictError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.GroupConflictError')
+  override readonly name = 'GroupConflictError'
+  readonly code = 'GROUP_CONFLICT'
+}

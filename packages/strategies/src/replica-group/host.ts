@@ -1,0 +1,235 @@
+import { type ActorSystem, type Context, type Deferred, type Handlers, type Protocol, protocol } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
+import { type BootstrapStep, bootstrapStep, firstView } from './bootstrap.ts'
+import { Controller } from './controller.ts'
+import { LocalReplica } from './local-replica.ts'
+import type { Settings } from './options.ts'
+import { type HostMessages, Roster } from './roster.ts'
+import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
+import { chooseView, idOf, primaryOf, type Report } from './view.ts'
+
+/** The state of a host that requests and probes depend on. */
+export interface Route {
+  /** The history that takes requests; null while they must wait. */
+  readonly history: string | null
+  /** Why requests are refused. */
+  readonly conflict: string | null
+  readonly status: ReplicaGroupStatus
+}
+
+const TICK_MS = 100
+const IDLE_TICK_MS = 500
+/** A start or a failover takes less time, and is not logged. */
+const PROBLEM_MS = 4_000
+/** A stop waits this long for a replacement. The manual gives a stop 75 s. */
+const REPLACEMENT_MS = 55_000
+/** A stop waits this long for an election, and for the removal of its replica. */
+const ELECTION_MS = 3_000
+/** The stop of the only current replica in memory waits this long for a copy. */
+const LAST_COPY_MS = 600_000
+
+export function hostProtocol(name: string): Protocol<HostMessages> {
+  return protocol<HostMessages>(`replica-group/${name}`)
+}
+
+/** One node's part of a replica group. All its decisions follow from the reports of the nodes: start at `#tick`. */
+export class Host {
+  readonly #ctx: Context<HostMessages>
+  readonly #system: ActorSystem
+  readonly #settings: Settings
+  readonly #onRoute: (route: Route) => void
+  readonly #replica: LocalReplica
+  readonly #roster: Roster
+  #controller: Controller | null = null
+  #pending: { readonly action: BootstrapStep['action']; readonly sinceMs: number } | null = null
+  #problem: { readonly text: string | null; readonly logAtMs: number } = { text: null, logAtMs: 0 }
+  #hasOtherStrategy = false
+  /** A node that was ready stays so: the loss of another one must not take it out of a load balancer. */
+  #wasReady = false
+  /** When the group last had a primary, or was about to recover. */
+  #aliveMs = Number.NEGATIVE_INFINITY
+  /** Set once the node stops. `reply` is null after the answer. */
+  #leaving: { reply: Deferred<void> | null } | null = null
+
+  constructor(ctx: Context<HostMessages>, system: ActorSystem, settings: Settings, onRoute: (route: Route) => void) {
+    this.#ctx = ctx
+    this.#system = system
+    this.#settings = settings
+    this.#onRoute = onRoute
+    this.#replica = new LocalReplica(ctx, settings, () => internalsOf(system).runtime.ids.next())
+    this.#roster = new Roster(ctx, this.#report)
+    ctx.register(hostProtocol(settings.name))
+    ctx.subscribe(hostProtocol(settings.name), '$hosts', { reachable: true })
+    ctx.onStop(() => this.#endHistory())
+  }
+
+  get handlers(): Handlers<HostMessages> {
+    return {
+      $exchange: ({ from, ...sent }) => {
+        // A node that is about to end may have the latest view, and be missing from the roster at the next tick.
+        if (sent.report.stop !== 'none') this.#replica.view = chooseView([...this.#reports, sent.report])
+        return this.#roster.answer(from, sent)
+      },
+      $hosts: (reachable) => {
+        this.#roster.update(reachable)
+        this.#tick()
+      },
+      $tick: () => this.#tick(),
+      childFailed: ({ error }) => this.#replica.failed(error),
+      $ended: () => {
+        this.#replica.ended()
+        this.#ctx.self.tell('$tick')
+      },
+      $leave: () => {
+        const reply = this.#ctx.reply<void>()
+        this.#leaving = { reply }
+        this.#ctx.self.tell('$tick')
+        return reply
+      },
+    }
+  }
+
+  #tick(): void {
+    const replica = this.#replica
+    replica.view = chooseView(this.#reports)
+    this.#hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
+    this.#bootstrap()
+    replica.tick(!this.#hasOtherStrategy)
+    this.#control()
+    const reports = this.#reports
+    this.#roster.publish(reports[0]!)
+    this.#route(reports)
+    if (primaryOf(replica.view, reports) !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
+    if (this.#leaving?.reply != null && this.#mayStop(reports)) {
+      this.#leaving.reply.resolve()
+      this.#leaving.reply = null
+    }
+    const isIdle = replica.isIdle && this.#problem.text === null && this.#leaving === null
+    this.#ctx.timer('tick').after(isIdle ? IDLE_TICK_MS : TICK_MS, '$tick')
+  }
+
+  get #reports(): readonly Report[] {
+    return [this.#report, ...this.#roster.others]
+  }
+
+  get #report(): Report {
+    const { id, view, state: replica, hasWrites, error } = this.#replica
+    const { terms, disk, holdsCopies } = this.#settings
+    const { name: node, address } = this.#system
+    const isEligible = holdsCopies && error === null && !this.#hasOtherStrategy && !internalsOf(this.#system).isStopping
+    // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
+    let stop: Report['stop'] = holdsCopies ? 'none' : 'waiting'
+    if (this.#leaving !== null) stop = this.#stoppingMs < REPLACEMENT_MS ? 'waiting' : 'overdue'
+    return { id, node, address, isDurable: disk !== null, view, terms, replica, hasWrites, isEligible, stop }
+  }
+
+  /** Whether this node expects no others: it has no transport, or is a cluster of its own without other seeds. */
+  get #isAlone(): boolean {
+    const { address, members } = this.#system
+    return address === '' || (members.length === 1 && !internalsOf(this.#system).missesSeeds)
+  }
+
+  /** Whether every node that may know of the group has reported. */
+  get #hasAllReports(): boolean {
+    const { members, uid } = this.#system
+    if (members.some((member) => member.uid === uid && member.state === 'joining')) return false
+    return this.#system.findAll(hostProtocol(this.#settings.name)).length === this.#roster.others.length + 1
+  }
+
+  #bootstrap(): void {
+    const step = bootstrapStep(this.#reports, this.#settings, this.#isAlone)
+    if (step === null || this.#hasOtherStrategy || !this.#hasAllReports) {
+      this.#pending = null
+      return
+    }
+    const { action, afterMs } = step
+    const nowMs = this.#ctx.clock.now()
+    if (this.#pending?.action !== action) this.#pending = { action, sinceMs: nowMs }
+    if (nowMs - this.#pending.sinceMs < afterMs + 4 * internalsOf(this.#system).lagMs) return
+    if (action === 'freeze') this.#replica.view = { ...this.#replica.view!, phase: 'recovering' }
+    else this.#startHistory(action === 'continue')
+  }
+
+  #startHistory(isContinued: boolean): void {
+    const previous = this.#replica.view
+    const title = `replica group "${this.#settings.name}"`
+    this.#replica.startHistory(isContinued, (id) => {
+      if (isContinued)
+        this.#ctx.log.warn(
+          `${title} has lost its quorum, and continues from this node; writes that only the lost replicas had are gone`,
+        )
+      else if (previous?.hasWrites === true) this.#ctx.log.error(`${title} has lost all its replicas, and starts empty`)
+      return firstView({ ...idOf(this.#report), id }, this.#settings, previous, isContinued)
+    })
+  }
+
+  #control(): void {
+    const { leading, view } = this.#replica
+    if (leading?.member.core.leadership !== this.#controller?.leadership)
+      this.#controller = leading && new Controller(this.#ctx, this.#settings, leading.member, leading.ref)
+    if (this.#controller !== null) this.#replica.view = this.#controller.tick(view!, this.#reports, this.#isAlone)
+  }
+
+  #route(reports: readonly Report[]): void {
+    const { view, error } = this.#replica
+    const status = statusOf(reports, this.#settings)
+    const conflict = conflictOf(reports, this.#settings)
+    const failure = error && failureOf(this.#settings.name, error)
+    const whyNotReady = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
+    this.#wasReady ||= whyNotReady === null
+    const history = view?.phase === 'serving' || view?.phase === 'alone' ? view.history : null
+    const problem = status.problem && (conflict ?? failure ?? status.problem)
+    this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
+    this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
+  }
+
+  #logOnce(text: string | null, afterMs: number): void {
+    const nowMs = this.#ctx.clock.now()
+    if (text !== this.#problem.text) this.#problem = { text, logAtMs: nowMs + afterMs }
+    if (text === null || nowMs < this.#problem.logAtMs) return
+    this.#problem = { text, logAtMs: Number.POSITIVE_INFINITY }
+    this.#ctx.log.warn(text)
+  }
+
+  // A graceful stop
+
+  get #stoppingMs(): number {
+    return this.#ctx.clock.now() - internalsOf(this.#system).stopPhases.startedMs
+  }
+
+  /** A node stops when the primary has removed its replica, or when waiting would make the state no safer. */
+  #mayStop(reports: readonly Report[]): boolean {
+    const { id, view, isDurable, replica } = reports[0]!
+    const member = view?.members.find((one) => one.id === id)
+    if (view === null || member === undefined || this.#hasOtherStrategy) return true
+    const staying = reports.filter((one) => one.isEligible && (one.view?.history ?? view.history) === view.history)
+    const voters = view.members.filter(({ isVoter }) => isVoter)
+    const isPrimary = replica.phase === 'primary'
+    if (staying.length === 0 && (isDurable || voters.length === 1 || primaryOf(view, reports) === undefined))
+      return true
+    if (this.#ctx.clock.now() - this.#aliveMs >= ELECTION_MS) return true
+    const isCurrent = (one: Report): boolean =>
+      one.replica.phase !== 'catching-up' && voters.some((voter) => voter.id === one.id)
+    if (isDurable && !isPrimary && (!member.isVoter || staying.every(isCurrent))) return true
+    if (this.#stoppingMs < (isPrimary && !isDurable ? LAST_COPY_MS : REPLACEMENT_MS + ELECTION_MS)) return false
+    this.#ctx.log.warn(`stopping before another node has copied the state of replica group "${this.#settings.name}"`)
+    return true
+  }
+
+  /** The last replica in memory ends. Nodes without a replica would otherwise wait for its return. */
+  #endHistory(): void {
+    const report = this.#report
+    const { id, view, isDurable } = report
+    if (isDurable || view?.members.length !== 1 || view.members[0]!.id !== id) return
+    this.#roster.farewell({ ...report, view: { ...view, version: view.version + 1, phase: 'recovering', members: [] } })
+  }
+}
+
+function failureOf(name: string, error: Error): string {
+  // The rest of the message is advice for other users of the storage.
+  const [cause] = error.message.split(/; |\. /)
+  return (
+    `replica group "${name}" cannot use this node's replica: ${cause}; ` +
+    `if that lasts, check the disk, or delete the files replicas-${name}* and restart the node, which copies the state from the others`
+  )
+}

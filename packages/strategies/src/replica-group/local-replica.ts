@@ -1,0 +1,260 @@
+import type { Context } from '@troupe/core'
+import { logRetry, toError } from '@troupe/core/internal'
+import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
+import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
+import { HistoryLostError } from '../consensus/raft/errors.ts'
+import type { MemberRef } from '../consensus/raft/group.ts'
+import { type MemberHost, type RunningMember, raftMember } from '../consensus/raft/raft.ts'
+import type { RaftStorage } from '../consensus/raft/storage.ts'
+import type { Settings } from './options.ts'
+import { ReplicaStorage } from './replica-storage.ts'
+import type { HostMessages } from './roster.ts'
+import { isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
+
+/** The data of a replica. */
+interface Held {
+  readonly history: string
+  readonly storage: RaftStorage
+  hasWrites: boolean
+  /** The error that has stopped its member permanently. */
+  failure: Error | null
+}
+
+/** A Raft member, from its spawn until it has ended. */
+interface Started {
+  readonly ref: MemberRef
+  member: RunningMember | null
+  phase: 'catching-up' | 'current' | 'stopping'
+}
+
+const RETRY_MS = 1_000
+const POLL_MS = 50
+/** A replica has caught up when it applies all of the primary's entries within this time. @see Ongaro 2014, 4.2.1 */
+const ROUND_MS = 1_000
+
+/** Makes this node's replica follow the view: creates, runs, freezes and deletes it. It stores a view before it acts on it. */
+export class LocalReplica {
+  /** The id of the replica; on a spare, that of the next one. */
+  id: string
+  view: View | null = null
+  readonly #ctx: Context<HostMessages>
+  readonly #settings: Settings
+  readonly #newId: () => string
+  readonly #files: ReplicaStorage
+  #held: Held | null = null
+  #started: Started | null = null
+  #frozen: { readonly view: View; readonly last: EntryId } | null = null
+  /** The stored view; undefined until the disk has been read. */
+  #saved: View | null | undefined
+  #isBusy = false
+  #diskError: Error | null = null
+
+  constructor(ctx: Context<HostMessages>, settings: Settings, newId: () => string) {
+    this.id = newId()
+    this.#ctx = ctx
+    this.#settings = settings
+    this.#newId = newId
+    this.#files = new ReplicaStorage(settings.disk, settings.name)
+    ctx.onStop(() => this.#files.close())
+  }
+
+  get state(): ReplicaState {
+    if (this.#saved === undefined) return { phase: 'loading' }
+    if (this.#frozen !== null && isSameView(this.#frozen.view, this.view))
+      return { phase: 'frozen', last: this.#frozen.last }
+    if (this.#held === null) return { phase: 'spare' }
+    const { failure } = this.#held
+    if (failure !== null) return { phase: 'failed', hasDiverged: failure instanceof HistoryLostError }
+    if (this.leading !== null) return { phase: 'primary' }
+    return { phase: this.#member !== null && this.#started?.phase === 'current' ? 'backup' : 'catching-up' }
+  }
+
+  get error(): Error | null {
+    return this.#diskError ?? this.#held?.failure ?? null
+  }
+
+  get hasWrites(): boolean {
+    const held = this.#held
+    if (held === null || held.history !== this.view?.history) return false
+    const member = this.#started?.member ?? null
+    if (held.hasWrites || member === null) return held.hasWrites
+    // A backup may not know yet that a write is acknowledged.
+    const { log } = member.core
+    return member.machine.isUsed || log.from(log.applied + 1, Infinity)?.some(({ data }) => data.length > 0) === true
+  }
+
+  get isIdle(): boolean {
+    return this.#started === null || this.#member?.core.isQuiescent === true
+  }
+
+  /** The member while it leads. It knows the committed members only once it has applied an entry of its term. */
+  get leading(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
+    const member = this.#member
+    if (member === null || this.#held?.history !== this.view?.history) return null
+    const { leadership, log, term } = member.core
+    const leads = leadership !== null && log.applied > leadership.inherited.index && term >= this.view!.term
+    return leads ? { member, ref: this.#started!.ref } : null
+  }
+
+  get #member(): RunningMember | null {
+    const member = this.#started?.phase === 'stopping' ? null : this.#started?.member
+    return member?.signal.aborted === false ? member : null
+  }
+
+  /** Takes the next step towards the view. @param mayRun false keeps the replica's data, but stops its member */
+  tick(mayRun: boolean): void {
+    const { view } = this
+    const held = this.#held
+    if (this.#saved === undefined) return void this.#onDisk(() => this.#load())
+    if (view === null) return
+    const isMember = view.members.some(({ id }) => id === this.id) && (held?.history ?? view.history) === view.history
+    if (!isMember || !mayRun || view.phase === 'recovering') this.#stop()
+    if (!isSameView(this.#saved, view)) return void this.#onDisk(() => this.#save(view, this.id, held))
+    if (this.#started !== null || this.#isBusy) return
+    if (!isMember) {
+      if (held !== null) this.#onDisk(() => this.#drop(view))
+    } else if (view.phase === 'recovering') {
+      if (this.state.phase !== 'frozen') this.#onDisk(() => this.#freeze(view))
+    } else if (held === null) this.#onDisk(() => this.#create(view))
+    else if (mayRun && held.failure === null) this.#start(held)
+  }
+
+  /** Starts a history with a new replica. @param isContinued whether that gets the state of the frozen one */
+  startHistory(isContinued: boolean, viewOf: (id: string) => View): void {
+    this.#onDisk(async () => {
+      const former = this.id
+      const id = this.#newId()
+      const view = viewOf(id)
+      const held = {
+        history: id,
+        storage: this.#files.open(id),
+        hasWrites: isContinued && this.hasWrites,
+        failure: null,
+      }
+      try {
+        if (isContinued) await restoreRaft(held.storage, raftBackup(this.#held!.storage), id)
+      } catch (error) {
+        await this.#files.remove(id)
+        throw error
+      }
+      await this.#save(view, id, held)
+      this.#stop()
+      this.id = id
+      this.view = view
+      this.#held = held
+      while (this.#started !== null) await this.#ctx.sleep(POLL_MS)
+      await this.#files.remove(former)
+    })
+  }
+
+  /** The member has failed, and is not restarted. */
+  failed(error: Error): void {
+    if (this.#held !== null) this.#held.failure = error
+  }
+
+  ended(): void {
+    if (this.#held !== null) this.#held.hasWrites ||= this.hasWrites
+    this.#started = null
+  }
+
+  /** Runs one task at a time. A later tick chooses the task again if it was skipped, or has failed. */
+  #onDisk(task: () => Promise<void>): void {
+    if (this.#isBusy) return
+    this.#isBusy = true
+    this.#ctx.task(async (signal) => {
+      try {
+        await task()
+        this.#diskError = null
+      } catch (error) {
+        this.#diskError = toError(error)
+        await this.#ctx.sleep(RETRY_MS)
+      }
+      this.#isBusy = false
+      if (!signal.aborted) this.#ctx.self.tell('$tick')
+    })
+  }
+
+  async #load(): Promise<void> {
+    const record = await this.#files.load()
+    this.#saved = record?.view ?? null
+    if (record === null) return
+    const { view, replica } = record
+    this.view = view
+    if (replica === null) return
+    this.id = replica.id
+    // The view may be older than the first write.
+    const hasWrites = view.phase !== 'forming'
+    this.#held = { history: replica.history, storage: this.#files.open(replica.id), hasWrites, failure: null }
+  }
+
+  async #save(view: View, id: string, held: Held | null): Promise<void> {
+    await this.#files.save({ view, replica: held && { id, history: held.history } })
+    this.#saved = view
+  }
+
+  async #create(view: View): Promise<void> {
+    const held = { history: view.history, storage: this.#files.open(this.id), hasWrites: false, failure: null }
+    await this.#save(view, this.id, held)
+    this.#held = held
+  }
+
+  /**
+   * Deleting is safe for each of the three views that lack this replica: a majority has committed its removal, or a recovery has
+   * continued a log that is at least as recent, or its history has no writes.
+   */
+  async #drop(view: View): Promise<void> {
+    await this.#files.remove(this.id)
+    await this.#save(view, this.id, null)
+    this.#held = null
+    this.id = this.#newId()
+  }
+
+  async #freeze(view: View): Promise<void> {
+    const stored = await this.#held?.storage.load()
+    await this.#held?.storage.close()
+    const { term, index } = stored?.entries.at(-1) ?? stored?.snapshot ?? ORIGIN
+    this.#frozen = { view, last: { term, index } }
+  }
+
+  #start({ history, storage }: Held): void {
+    const { id } = this
+    const { name, machine, terms, acknowledgements } = this.#settings
+    const host: MemberHost = {
+      rule: {
+        commitsAlone: terms.acks === 0 && terms.copies > 1,
+        needed: (backups) => (this.view?.phase === 'alone' ? 0 : acknowledgements(backups)),
+      },
+      loaded: (member) => {
+        started.member = member
+      },
+    }
+    const options = { id, storage, members: id === history ? [id] : [], isNewId: true }
+    const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), machine, options, host), { name: 'replica' })
+    const started: Started = { ref, member: null, phase: 'catching-up' }
+    this.#started = started
+    this.#ctx.watch(ref, '$ended')
+    this.#ctx.task(() => this.#awaitCatchUp(started))
+  }
+
+  #stop(): void {
+    if (this.#started === null || this.#started.phase === 'stopping') return
+    this.#started.phase = 'stopping'
+    this.#ctx.stop(this.#started.ref)
+  }
+
+  async #awaitCatchUp(started: Started): Promise<void> {
+    const ctx = this.#ctx
+    const isWaiting = (): boolean => this.#started === started && started.phase === 'catching-up'
+    for (await ctx.sleep(POLL_MS); isWaiting(); await ctx.sleep(POLL_MS)) {
+      if (this.#member?.core.leader == null) continue
+      try {
+        const index = await started.ref.ask('$readIndex', undefined, { timeoutMs: 5 * ROUND_MS })
+        const untilMs = ctx.clock.now() + ROUND_MS
+        while (isWaiting() && (this.#member?.core.log.applied ?? 0) < index) await ctx.sleep(POLL_MS)
+        if (isWaiting() && ctx.clock.now() <= untilMs) started.phase = 'current'
+      } catch (error) {
+        if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot reach the primary' })
+      }
+    }
+  }
+}

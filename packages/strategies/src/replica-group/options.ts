@@ -1,0 +1,94 @@
+import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import type { RaftMachine } from '../consensus/raft/raft.ts'
+import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
+import type { Terms } from './view.ts'
+
+/** Options of `replicaGroup`. */
+export interface ReplicaGroupOptions {
+  /** Decides how many backups must have a write. The same on all nodes that may hold a replica. Default `new Majority()`. */
+  readonly strategy?: ReplicationStrategy
+  /** The number of replicas, from 1 to 9. Further nodes are spares. Default 3. */
+  readonly copies?: number
+  /** Stores this node's replica, as `nodeDisk(folder)` does. Default: the replica is in memory. */
+  readonly disk?: Disk
+  /** With false, this node only sends requests. Default true. */
+  readonly holdsCopies?: boolean
+}
+
+/** The state machine of a group. Without `query`, the group takes only writes. */
+export type GroupMachine<O, R, Q, A> = Pick<RaftMachine<O, R, Q, A>, 'apply' | 'snapshot' | 'restore'> &
+  Partial<Pick<RaftMachine<O, R, Q, A>, 'query' | 'rows' | 'restoreRows' | 'sizeBytes' | 'checksum'>>
+
+export type AnyMachine = GroupMachine<unknown, unknown, unknown, unknown>
+
+export interface Settings {
+  readonly name: string
+  readonly terms: Terms
+  /** A majority of `terms.copies`. */
+  readonly majority: number
+  readonly disk: Disk | null
+  readonly holdsCopies: boolean
+  machine(): RaftMachine<unknown, unknown, unknown, unknown>
+  /** How many of that many backups must have a write. A group that has shrunk below a majority needs as many as a majority would. */
+  acknowledgements(backups: number): number
+}
+
+/** @throws {InvalidOptionError | UnknownOptionError} */
+export function settingsOf(name: string, machine: () => AnyMachine, options: ReplicaGroupOptions): Settings {
+  if (typeof name !== 'string' || !/^[\w-]{1,32}$/.test(name))
+    throw new InvalidOptionError('replicaGroup', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
+  if ('guarantee' in Object(options))
+    throw new InvalidOptionError(
+      'replicaGroup',
+      'options',
+      'an object such as { strategy: new PrimaryBackup() }',
+      options,
+    )
+  checkOptions('replicaGroup', options, {
+    strategy: is.anything,
+    copies: is.integer(1, 9),
+    disk: is.objectWith('a disk, such as nodeDisk(folder)', 'open', 'list'),
+    holdsCopies: is.boolean,
+  })
+  const { strategy = new Majority(), copies = 3, disk = null, holdsCopies = true } = options
+  checkStrategy('replicaGroup', strategy)
+  checkMachine(machine)
+  const majority = (copies >> 1) + 1
+  const acknowledgements = (backups: number): number =>
+    copies === 1 ? 0 : strategy.acknowledgements(Math.max(backups, majority - 1))
+  const acks = acknowledgements(copies - 1)
+  const expected = is.integer(0, copies - 1)(acks)
+  if (expected !== null)
+    throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
+  const terms = { strategy: String(strategy.name), copies, acks }
+  return { name, terms, majority, disk, holdsCopies, acknowledgements, machine: () => completed(machine()) }
+}
+
+function checkMachine(make: () => AnyMachine): void {
+  const machine = typeof make === 'function' ? make() : null
+  const shape = 'a function that returns a new { apply, query, snapshot, restore }'
+  const methods = ['apply', 'snapshot', 'restore'] as const
+  if (machine === null || is.objectWith(shape, ...methods)(machine) !== null)
+    throw new InvalidOptionError('replicaGroup', 'machine', shape, make)
+  const awaiting = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
+  if (awaiting !== undefined)
+    throw new InvalidOptionError('replicaGroup', awaiting, 'synchronous, without I/O', machine[awaiting])
+}
+
+function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
+  const { rows, restoreRows, sizeBytes } = machine
+  return {
+    apply: (operation) => machine.apply(operation),
+    query: (query) => {
+      if (machine.query !== undefined) return machine.query(query)
+      throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
+    },
+    snapshot: () => machine.snapshot(),
+    restore: (snapshot) => machine.restore(snapshot),
+    // An operation that throws has no checksum. So even a constant finds the replica on which `apply` alone throws.
+    checksum: (result) => machine.checksum?.(result) ?? 1,
+    ...(rows && { rows: rows.bind(machine) }),
+    ...(restoreRows && { restoreRows: restoreRows.bind(machine) }),
+    ...(sizeBytes && { sizeBytes: sizeBytes.bind(machine) }),
+  }
+}

@@ -1,0 +1,362 @@
+// [slow]
+import { readinessOf } from '@troupe/core/internal'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { Asynchronous, Majority, PrimaryBackup, replica, replicaGroup, Synchronous } from '../replication/index.ts'
+
+const STRATEGIES = [new Majority(), new PrimaryBackup(), new Synchronous(), new Asynchronous()]
+const bothBackups = { name: 'both', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }
+
+// Starting
+
+for (const [where, system] of [
+  ['without a transport', { transport: undefined, seeds: undefined, membership: undefined }],
+  ['that is a cluster of its own', { seeds: [] }],
+])
+  test(`a replica group works on one node ${where}, and keeps its state on a disk`, async (t) => {
+    const site = await started('a', { system, hasDisk: true, strategy: new PrimaryBackup() })
+    await site.write('a', 'x')
+    await site.restart('a')
+
+    t.deepEqual(await site.read('a'), ['x'])
+    await site.world.advance(200)
+    t.like(await site.status('a'), { primary: 'a', copies: 1, problem: null })
+  })
+
+test('a replica group starts with a majority, and says what it waits for until then', async (t) => {
+  const site = newSite('abc', { system: { membership: undefined } })
+  await site.boot('a')
+  await t.throwsAsync(site.write('a', 'early'), { message: /timeout|timed out|no reply/i })
+  t.regex(site.logs.join(), /needs 2 connected nodes/)
+  t.false(await site.isReady('a'))
+
+  await site.boot('b')
+  t.is(await site.write('a', 'x'), 1)
+})
+
+test('a node without a replica writes and queries, and is never given one', async (t) => {
+  const site = await started('abd', {
+    optionsOf: (name) => (name === 'd' ? { holdsCopies: false, strategy: undefined } : {}),
+    strategy: new Synchronous(),
+  })
+
+  t.is(await site.write('d', 'x'), 1)
+  t.deepEqual(await site.read('d'), ['x'])
+  t.deepEqual(await site.current('d'), ['a', 'b'])
+})
+
+// Failures
+
+for (const strategy of STRATEGIES) {
+  test(`${strategy.name}: requests wait through a failover, each write is applied once, and a spare takes over`, async (t) => {
+    const site = await started('abcd', { strategy })
+    const [primary, backup] = await site.roles()
+    const writing = site.writeSteadily(backup)
+    await site.world.advance(501)
+    site.world.crash(primary)
+    await site.world.advance(2_000)
+    const { sent, longestMs } = await writing.end()
+    await site.world.advance(6_000)
+
+    const items = await site.read(backup)
+    t.true(longestMs < 1_000, `${longestMs} ms`)
+    t.is(new Set(items).size, items.length)
+    t.true(items.length >= sent - (strategy.name === 'asynchronous' ? 1 : 0))
+    t.deepEqual(await site.current(backup), [...'abcd'.replace(primary, '')])
+  })
+
+  for (const hasDisk of [false, true])
+    test(`${strategy.name}: a rolling restart ${hasDisk ? 'on disks' : 'in memory'} that does not wait for a slow copy fails no write`, async (t) => {
+      const site = await started('abcd', { strategy, hasDisk, optionsOf: (name) => ({ holdsCopies: name !== 'd' }) })
+      for (let i = 0; i < 10; i++) await site.write('d', new Uint8Array(100_000))
+      for (const from of 'abc')
+        for (const to of 'abc') if (from !== to) site.world.shapeLink(from, to, { bytesPerSecond: 300_000 })
+      const writing = site.writeSteadily('d', 100)
+      for (const name of 'abc') {
+        await site.world.during(site.world.stop(name))
+        await site.boot(name)
+        await site.world.advance(1_000)
+      }
+      const { sent } = await writing.end()
+
+      t.is((await site.read('d')).length, 10 + sent)
+    })
+
+  test(`${strategy.name}: with disks, the state survives a crash of all nodes, also if the spares start first`, async (t) => {
+    const site = await started('abcde', { strategy, hasDisk: true, system: { membership: undefined } })
+    await site.write('a', 'x')
+    await site.world.advance(500)
+    const holders = await site.roles()
+    for (const name of 'abcde') site.world.crash(name)
+    const spares = [...'abcde'].filter((name) => !holders.includes(name))
+    await site.boot(...spares)
+    await t.throwsAsync(site.read(spares[0]))
+    await site.boot(...holders.slice(1))
+
+    t.deepEqual(await site.read(spares[0]), ['x'])
+  })
+}
+
+for (const [strategy, silent, isAcknowledged] of [
+  [new Asynchronous(), 2, true],
+  [new PrimaryBackup(), 2, false],
+  [new PrimaryBackup(), 1, true],
+  [new Synchronous(), 1, false],
+  [bothBackups, 1, false],
+])
+  test(`${strategy.name}: a write that ${silent} of 2 backups lack is ${isAcknowledged ? '' : 'not '}acknowledged`, async (t) => {
+    const site = await started('abc', { strategy })
+    const [primary, ...backups] = await site.roles()
+    await site.write(primary, 'first')
+    for (const name of backups.slice(0, silent)) site.world.network.hold(primary, name)
+    let isAnswered = false
+    const writing = site.groups[primary].ask('write', 'x').finally(() => (isAnswered = true))
+    await site.world.advance(strategy === bothBackups ? 1_500 : 150)
+
+    t.is(isAnswered, isAcknowledged)
+    site.world.network.heal()
+    t.is(await site.world.during(writing), 2)
+  })
+
+test('an asynchronous primary that was cut off gives up its last writes, and gets a new replica', async (t) => {
+  const site = await started('abc', { strategy: new Asynchronous(), system: { membership: undefined } })
+  const [primary, backup] = await site.roles()
+  await site.write(primary, 'x')
+  await site.world.advance(100)
+  site.isolate(primary)
+  await site.write(primary, 'lost')
+  await site.write(backup, 'y')
+  site.world.network.heal()
+  await site.world.advance(8_000)
+
+  t.deepEqual(await site.read(primary), ['x', 'y'])
+  t.deepEqual(await site.current(primary), [...'abc'])
+})
+
+test('a restarted node is ready only when it has copied the state', async (t) => {
+  const site = await started('abc')
+  const [primary, backup] = await site.roles()
+  for (let i = 0; i < 10; i++) await site.write('a', new Uint8Array(100_000))
+  site.world.shapeLink(primary, backup, { bytesPerSecond: 100_000 })
+  await site.restart(backup)
+  await site.world.advance(8_000)
+  t.deepEqual([await site.isReady(backup), await site.isReady(primary)], [false, true])
+
+  await site.world.advance(8_000)
+  t.true(await site.isReady(backup))
+})
+
+// An empty replica never erases one with data
+
+for (const hasDisk of [false, true])
+  test(`a group ${hasDisk ? 'on disks' : 'in memory'} continues from its last replica when the others return empty`, async (t) => {
+    const site = await started('abc', { strategy: new Synchronous(), hasDisk })
+    const [primary, backup, survivor] = await site.roles()
+    await site.write('a', 'x')
+    for (const name of [primary, backup]) site.world.wipe(name)
+    await site.boot(primary, backup)
+    await site.world.advance(20_000)
+
+    t.is(await site.write(primary, 'y'), 2)
+    t.deepEqual(await site.read(survivor), ['x', 'y'])
+    t.regex(site.logs.join(), /has lost its quorum/)
+  })
+
+test('a group waits for a silent replica that may have the latest write', async (t) => {
+  const site = await started('abc', { system: { membership: undefined, disconnectGraceMs: 60_000 } })
+  const [primary, backup, lagging] = await site.roles()
+  site.isolate(lagging)
+  await site.write(primary, 'x')
+  site.world.pause(primary)
+  site.world.crash(backup)
+  site.world.network.heal()
+  await site.boot(backup)
+  await site.world.advance(12_000)
+  await t.throwsAsync(site.read(lagging))
+
+  site.world.resume(primary)
+  await site.world.advance(5_000)
+  t.deepEqual(await site.read(lagging), ['x'])
+})
+
+async function startedTwice() {
+  const site = await started('abc', { strategy: new Synchronous(), system: { membership: undefined } })
+  await site.write('a', 'x')
+  site.isolate('a')
+  await site.restart('b', 'c')
+  await site.world.advance(5_000)
+  return site
+}
+
+test('an empty group gives way to a replica with writes that was cut off', async (t) => {
+  const site = await startedTwice()
+  site.world.network.heal()
+  await site.world.advance(15_000)
+
+  t.deepEqual(await site.read('b'), ['x'])
+})
+
+test('two groups with writes both refuse requests, until one is given up', async (t) => {
+  const site = await startedTwice()
+  await site.write('b', 'y')
+  site.world.network.heal()
+  await site.world.advance(15_000)
+  for (const name of 'abc') await t.throwsAsync(site.read(name), { message: /started twice.*give up one side/ })
+
+  await site.restart('b', 'c')
+  await site.world.advance(10_000)
+  t.deepEqual(await site.read('b'), ['x'])
+})
+
+test('after a stop of all replicas in memory, new nodes start an empty group, and log the loss', async (t) => {
+  const site = newSite('abdef', {
+    system: { membership: undefined },
+    optionsOf: (name) => ({ holdsCopies: name !== 'd' }),
+  })
+  await site.boot(...'abd')
+  await site.write('d', 'x')
+  await site.world.during(Promise.all([site.world.stop('a'), site.world.stop('b')]), 2_000)
+  await site.boot('e', 'f')
+
+  t.deepEqual(await site.read('d'), [])
+  t.regex(site.logs.join(), /has lost all its replicas/)
+})
+
+// Mistakes
+
+test('the caller gets the error of apply or of a value without a CBOR form, and the group continues', async (t) => {
+  const site = await started('abc', { system: { messages: 'by-reference' } })
+  for (const name of 'abc') {
+    await t.throwsAsync(site.write(name, 'bad'), { message: /this item is bad/ })
+    await t.throwsAsync(site.write(name, { f() {} }), { message: /function/ })
+  }
+
+  t.is(await site.write('a', 'x'), 1)
+  t.deepEqual(await site.current('a'), [...'abc'])
+})
+
+test('a replica on which apply alone throws is reported and rebuilt', async (t) => {
+  const site = await started('abc')
+  const [, backup] = await site.roles()
+  site.failsOnce.add(backup)
+  await site.write('a', 'x')
+  await site.write('a', 'y')
+  await site.world.advance(5_000)
+
+  t.regex(site.logs.join(), /other results than a majority/)
+  t.deepEqual(site.machines[backup].query(), ['x', 'y'])
+})
+
+test('a node with another strategy refuses requests with both names, and the others serve', async (t) => {
+  const site = await started('abc', { optionsOf: (name) => (name === 'c' ? { strategy: new Asynchronous() } : {}) })
+
+  await t.throwsAsync(site.write('c', 'x'), { message: /"asynchronous".* on c, but "majority"/ })
+  t.false(await site.isReady('c'))
+  t.is(await site.write('a', 'x'), 1)
+})
+
+test('a group on disks takes a new strategy at a restart of all nodes', async (t) => {
+  let strategy = new Majority()
+  const site = await started('abc', { hasDisk: true, optionsOf: () => ({ strategy }) })
+  await site.write('a', 'x')
+  strategy = new Synchronous()
+  await site.restart(...'abc')
+  await site.world.advance(3_000)
+
+  t.deepEqual(await site.read('a'), ['x'])
+  t.like(await site.status('a'), { strategy: 'synchronous' })
+})
+
+test('replicaGroup rejects wrong arguments with a way out', async (t) => {
+  const { system } = (await started('a')).world.nodes.get('a')
+  const ofKeyspaces = { name: 'synchronous', copies: 2 }
+  const rejects = (machine, options, message) =>
+    t.throws(() => replicaGroup(system, 'x', machine, options), { message })
+
+  rejects(list, { strategy: ofKeyspaces }, /new Synchronous\(\)/)
+  rejects(list, new PrimaryBackup(), /strategy: new PrimaryBackup/)
+  rejects(list, { strategy: new PrimaryBackup({ acks: 3 }) }, /less than copies/)
+  rejects(list(), {}, /a function that returns/)
+  rejects(() => ({ ...list(), apply: async () => {} }), {}, /synchronous/)
+  t.throws(() => replica(ofKeyspaces, list), { message: /new Synchronous\(\)/ })
+})
+
+function list(mustFail = () => false) {
+  let items = []
+  return {
+    apply(item) {
+      if (item === 'bad' || mustFail()) throw new Error('this item is bad')
+      return items.push(item)
+    },
+    query: () => [...items],
+    snapshot: () => [...items],
+    restore: (saved) => void (items = saved),
+  }
+}
+
+async function started(names, options) {
+  const site = newSite(names, options)
+  await site.boot(...names)
+  await site.world.advance(4_000)
+  return site
+}
+
+function newSite(names, { strategy, hasDisk, system, optionsOf } = {}) {
+  const world = new World({ seed: Number(process.env.SEED ?? 1) })
+  const site = {
+    world,
+    groups: {},
+    machines: {},
+    logs: [],
+    failsOnce: new Set(),
+    boot: (...some) => world.during(Promise.all(some.map((name) => world.boot(name)))),
+    restart(...some) {
+      for (const name of some) world.crash(name)
+      return site.boot(...some)
+    },
+    isolate(name) {
+      for (const other of names.replace(name, '')) {
+        world.network.cut(name, other)
+        world.network.cut(other, name)
+      }
+    },
+    write: (name, item) => world.during(site.groups[name].ask('write', item)),
+    read: (name) => world.during(site.groups[name].ask('query')),
+    status: (name) => world.during(site.groups[name].ask('status')),
+    current: async (name) =>
+      (await site.status(name)).replicas.filter(({ state }) => state === 'current').map(({ node }) => node),
+    isReady: async (name) =>
+      (await world.during(readinessOf(world.nodes.get(name).system, {}))).every(({ isReady }) => isReady),
+    /** The primary, and then the backups. */
+    async roles() {
+      return [...new Set([(await site.status('a')).primary, ...(await site.current('a'))])]
+    },
+    writeSteadily(name, gapMs = 20) {
+      const waits = []
+      let isOver = false
+      const send = () => {
+        if (isOver) return
+        const sinceMs = world.nowMs
+        waits.push(site.groups[name].ask('write', waits.length).then(() => world.nowMs - sinceMs))
+        waits.at(-1).catch(() => {})
+        world.at(sinceMs + gapMs, send)
+      }
+      send()
+      return {
+        async end() {
+          isOver = true
+          return { sent: waits.length, longestMs: Math.max(...(await world.during(Promise.all(waits)))) }
+        },
+      }
+    },
+  }
+  for (const name of names)
+    world.add(name, async (node) => {
+      const log = (level, _path, line) => (level === 'warn' || level === 'error') && site.logs.push(line)
+      await node.createSystem({ defaults: '0.4', seeds: node.others, membership: true, log, ...system })
+      const machine = () => (site.machines[name] = list(() => site.failsOnce.delete(name)))
+      const options = { strategy, disk: hasDisk ? node.disk : undefined, ...optionsOf?.(name) }
+      site.groups[name] = replicaGroup(node.system, 'list', machine, options)
+    })
+  return site
+}

@@ -1,0 +1,63 @@
+import { type Disk, NewerFormatError } from '@troupe/core'
+import { diskRaftStorage } from '../consensus/raft/storage/disk.ts'
+import { memoryRaftStorage } from '../consensus/raft/storage/memory.ts'
+import type { RaftStorage } from '../consensus/raft/storage.ts'
+import { diskEntries } from '../replication/disk-entries.ts'
+import type { EntryStorage } from '../replication/kept-entries.ts'
+import type { View } from './view.ts'
+
+/** A spare stores the view too. Otherwise spares that restart first would start an empty group. */
+export interface GroupRecord {
+  readonly view: View
+  readonly replica: { readonly id: string; readonly history: string } | null
+}
+
+const FORMAT = 1
+const KEY = 'group'
+
+/** The files of a group on one node: the record `replicas-NAME`, and the Raft files `replicas-NAME.ID.*`. Without a disk it stores nothing. */
+export class ReplicaStorage {
+  readonly #disk: Disk | null
+  readonly #name: string
+  readonly #record: EntryStorage<GroupRecord & { readonly format: number }> | null
+
+  constructor(disk: Disk | null, group: string) {
+    this.#disk = disk
+    this.#name = `replicas-${group}`
+    this.#record = disk && diskEntries(disk, this.#name)
+  }
+
+  async load(): Promise<GroupRecord | null> {
+    const record = new Map(await this.#record?.load()).get(KEY)
+    if (record === undefined) {
+      const orphan = (await this.#filesOf(this.#name)).find((file) => file.includes('.snapshot.'))
+      if (orphan !== undefined) throw new Error(`the file ${this.#name} is missing or empty, although ${orphan} exists`)
+      return null
+    }
+    const { format, view, replica } = record
+    if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
+    // A replica without files must not return under its id.
+    const hasFiles = replica !== null && (await this.#filesOf(`${this.#name}.${replica.id}`)).length > 0
+    return { view, replica: hasFiles ? replica : null }
+  }
+
+  async save(record: GroupRecord): Promise<void> {
+    await this.#record?.save(KEY, { ...record, format: FORMAT })
+  }
+
+  open(id: string): RaftStorage {
+    return this.#disk === null ? memoryRaftStorage() : diskRaftStorage(this.#disk, `${this.#name}.${id}`)
+  }
+
+  async remove(id: string): Promise<void> {
+    for (const file of await this.#filesOf(`${this.#name}.${id}`)) await this.#disk!.remove(file)
+  }
+
+  async close(): Promise<void> {
+    await this.#record?.close?.()
+  }
+
+  async #filesOf(prefix: string): Promise<readonly string[]> {
+    return ((await this.#disk?.list()) ?? []).filter((file) => file.startsWith(`${prefix}.`))
+  }
+}

@@ -1,0 +1,110 @@
+import type { Settings } from './options.ts'
+import { areCompatible, heldViews, primaryOf, type Report, type Terms, type View } from './view.ts'
+
+/** A replica group, as one node sees it. */
+export interface ReplicaGroupStatus {
+  /** The name of the strategy. */
+  readonly strategy: string
+  /** The number of replicas that the group is to have; 1 in a single process. */
+  readonly copies: number
+  /** The name of the primary's node; null while there is none. */
+  readonly primary: string | null
+  readonly replicas: readonly { readonly node: string; readonly state: 'current' | 'catching-up' | 'unreachable' }[]
+  /** Why writes wait or fail, with the way out; null while the group takes them. */
+  readonly problem: string | null
+  /** Why this node is not ready; null if it is. */
+  readonly whyNotReady: string | null
+}
+
+/** @param reports those of all reachable nodes, beginning with its own, as for all functions here */
+export function statusOf(reports: readonly Report[], settings: Settings): Omit<ReplicaGroupStatus, 'whyNotReady'> {
+  const { view } = reports[0]!
+  const { strategy, copies } = view?.terms ?? settings.terms
+  const primary = primaryOf(view, reports)?.node ?? null
+  const replicas = (view?.members ?? []).map(({ id, node, state, isVoter }) => {
+    if (primary === null && !reports.some((one) => one.id === id)) return { node, state: 'unreachable' as const }
+    return { node, state: state === 'current' && !isVoter ? 'catching-up' : state }
+  })
+  return {
+    strategy,
+    copies: view?.phase === 'alone' ? 1 : copies,
+    primary,
+    replicas: replicas.sort((a, b) => (a.node < b.node ? -1 : 1)),
+    problem: conflictOf(reports, settings) ?? delayOf(reports, settings),
+  }
+}
+
+/** Describes a disagreement for which this node refuses requests. */
+export function conflictOf(reports: readonly Report[], settings: Settings): string | null {
+  const title = `replica group "${settings.name}"`
+  const other = differingNode(reports, settings)
+  if (other !== undefined) {
+    const both = `${described(settings.terms)} on ${reports[0]!.node}, but ${described(other.terms)} on ${other.node}`
+    return `${title} has the strategy ${both}; use the same strategy on all nodes`
+  }
+  const rivals = heldViews(reports)
+  if (rivals.length < 2) return null
+  const nodesOf = ({ history }: View): string =>
+    namesOf(reports.filter((one) => one.hasWrites && one.view?.history === history))
+  return (
+    `${title} was started twice, and has different writes on ${rivals.map(nodesOf).join(' than on ')}; ` +
+    `give up one side: stop all its nodes, delete their files replicas-${settings.name}*, and start them again`
+  )
+}
+
+/** Finds a node with the group's strategy, if this node has another. Without one, all nodes have changed the strategy together. */
+export function differingNode(reports: readonly Report[], { terms, holdsCopies }: Settings): Report | undefined {
+  const { view } = reports[0]!
+  if (!holdsCopies || view === null || areCompatible(terms, view.terms)) return undefined
+  return reports.find((one) => one.isEligible && areCompatible(one.terms, view.terms))
+}
+
+function described({ strategy, acks }: Terms): string {
+  return `"${strategy}" (${acks} to acknowledge)`
+}
+
+function delayOf(
+  reports: readonly Report[],
+  { name, majority, holdsCopies, acknowledgements }: Settings,
+): string | null {
+  const title = `replica group "${name}"`
+  const { view } = reports[0]!
+  if (view === null || view.phase === 'forming' || view.members.length === 0) {
+    const nodes = reports.map(
+      ({ node, terms, isEligible }) => `${node} (${isEligible ? terms.strategy : 'no replica'})`,
+    )
+    return (
+      `${title} has not started: it needs ${majority} connected nodes with one strategy, and has ${nodes.sort().join(', ')}; ` +
+      'start more nodes that call replicaGroup, or set copies: 1'
+    )
+  }
+  const voters = view.members.filter(({ isVoter }) => isVoter)
+  if (primaryOf(view, reports) === undefined) {
+    const missing = namesOf(voters.filter(({ id }) => !reports.some((one) => one.id === id)))
+    if (missing === '') return `${title} has no primary; check the links and the logs of ${namesOf(voters)}`
+    return `${title} has no primary; start ${missing} again under the same name, even if the data is lost`
+  }
+  const backups = voters.filter(({ state }) => state !== 'unreachable').length - 1
+  // A node without replicas need not know the strategy.
+  if (view.phase === 'alone' || !holdsCopies || backups >= acknowledgements(voters.length - 1)) return null
+  return `${title} has too few backups to acknowledge writes; start more nodes, and wait until they are ready`
+}
+
+/** A node becomes ready when another one may stop: its replica is current, or the group is complete without it. */
+export function unreadinessOf(reports: readonly Report[], settings: Settings): string | null {
+  const { id, view, replica } = reports[0]!
+  const { problem, copies } = statusOf(reports, settings)
+  if (problem !== null || !settings.holdsCopies) return problem
+  const stays = (member: string): boolean => reports.some((one) => one.id === member && one.stop === 'none')
+  const current = view!.members.filter((one) => one.isVoter && one.state === 'current' && stays(one.id))
+  const isCurrent = current.some((one) => one.id === id) && (replica.phase === 'backup' || replica.phase === 'primary')
+  const isNeedless = replica.phase === 'spare' && current.length >= copies
+  return isCurrent || isNeedless ? null : `replica group "${settings.name}" is copying its state`
+}
+
+function namesOf(nodes: readonly { readonly node: string }[]): string {
+  return nodes
+    .map(({ node }) => node)
+    .sort()
+    .join(', ')
+}

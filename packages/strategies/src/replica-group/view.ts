@@ -1,0 +1,158 @@
+/*
+ * The facts that the nodes of a replica group exchange, and the rules by which all of them choose the same view.
+ *
+ * A history is one Raft group. Its primary publishes the committed members as a view, and each node starts or drops its replica
+ * accordingly. A replica's id is never used again, so a restart without data cannot break the promises of Raft. A history that can
+ * elect no primary any more is continued by a new one: see bootstrap.ts.
+ */
+import type { Protocol } from '@troupe/core'
+import type { EntryId } from '../consensus/raft/core/raft-log.ts'
+import { type AnyGroup, raftGroup } from '../consensus/raft/group.ts'
+
+export interface Terms {
+  readonly strategy: string
+  readonly copies: number
+  /** The number of backups that must have a write while all replicas run. */
+  readonly acks: number
+}
+
+export interface ReplicaId {
+  readonly id: string
+  readonly node: string
+  readonly address: string
+  readonly isDurable: boolean
+}
+
+export interface ViewMember extends ReplicaId {
+  readonly isVoter: boolean
+  readonly state: 'current' | 'catching-up' | 'unreachable'
+}
+
+interface ViewId {
+  /** The id of the history's first replica. */
+  readonly history: string
+  /** The Raft term of the primary. */
+  readonly term: number
+  readonly version: number
+}
+
+/** The last view of an earlier history. */
+interface Ancestor extends ViewId {
+  /** False if the group has started empty since. */
+  readonly isContinued: boolean
+}
+
+export interface View extends ViewId {
+  /**
+   * - `forming`: takes no requests, because it has never had a majority of its replicas.
+   * - `alone`: the same, but takes requests, because it began on a node that expects no others.
+   * - `serving`: has had a majority.
+   * - `recovering`: its replicas stop, so that the most advanced one can continue it.
+   */
+  readonly phase: 'forming' | 'alone' | 'serving' | 'recovering'
+  readonly terms: Terms
+  readonly members: readonly ViewMember[]
+  readonly hasWrites: boolean
+  readonly ancestors: readonly Ancestor[]
+}
+
+export type ReplicaState =
+  | { readonly phase: 'loading' | 'spare' | 'catching-up' | 'backup' | 'primary' }
+  /** It has stopped for the recovery of the reported view. */
+  | { readonly phase: 'frozen'; readonly last: EntryId }
+  /** `hasDiverged`: its storage is intact, but has another state than the group. */
+  | { readonly phase: 'failed'; readonly hasDiverged: boolean }
+
+/** The state of one node. A spare reports the id that its next replica will have. */
+export interface Report extends ReplicaId {
+  readonly view: View | null
+  readonly terms: Terms
+  readonly replica: ReplicaState
+  /** Whether its replica has writes of the history of `view`. */
+  readonly hasWrites: boolean
+  /** Whether it may be given a replica, or keep one. */
+  readonly isEligible: boolean
+  /** `overdue`: its stop can wait no longer for a replacement. */
+  readonly stop: 'none' | 'waiting' | 'overdue'
+}
+
+export function protocolOf(name: string, history: string): Protocol<AnyGroup> {
+  return raftGroup(`${name}/${history}`)
+}
+
+export function idOf({ id, node, address, isDurable }: ReplicaId): ReplicaId {
+  return { id, node, address, isDurable }
+}
+
+/** `copies` may differ, so that a rolling update can change it. */
+export function areCompatible(a: Terms, b: Terms): boolean {
+  return a.strategy === b.strategy && (a.copies !== b.copies || a.acks === b.acks)
+}
+
+/**
+ * Chooses the view that a node follows. A history without writes gives way to any with writes. Two with writes both stay.
+ *
+ * @param reports those of all reachable nodes, beginning with its own
+ */
+export function chooseView(reports: readonly Report[]): View | null {
+  const views = currentViews(reports)
+  const own = views.find(({ history }) => history === reports[0]!.view?.history)
+  if (own !== undefined && isHeld(own, reports)) return own
+  const weightOf = (view: View): number => {
+    if (isHeld(view, reports)) return 3
+    if (view.hasWrites) return 2
+    return view.phase === 'forming' ? 0 : 1
+  }
+  return views.sort((a, b) => weightOf(b) - weightOf(a) || (a.history < b.history ? -1 : 1))[0] ?? null
+}
+
+/** The histories of which a reachable node has writes. More than one is a conflict. */
+export function heldViews(reports: readonly Report[]): readonly View[] {
+  return currentViews(reports).filter((view) => isHeld(view, reports))
+}
+
+/** The latest view of each history that has no successor. */
+function currentViews(reports: readonly Report[]): View[] {
+  const latest = new Map<string, View>()
+  for (const { view } of reports)
+    if (view !== null && compareViews(view, latest.get(view.history) ?? view) >= 0) latest.set(view.history, view)
+  const ancestors = [...latest.values()].flatMap((view) => view.ancestors)
+  const ends = (ancestor: Ancestor, view: View): boolean =>
+    ancestor.history === view.history &&
+    compareIds(ancestor, view) >= 0 &&
+    (ancestor.isContinued || !isHeld(view, reports))
+  return [...latest.values()].filter((view) => !ancestors.some((ancestor) => ends(ancestor, view)))
+}
+
+function isHeld({ history }: View, reports: readonly Report[]): boolean {
+  return reports.some(({ view, hasWrites }) => hasWrites && view?.history === history)
+}
+
+function compareIds(a: ViewId, b: ViewId): number {
+  return a.term - b.term || a.version - b.version
+}
+
+function compareViews(a: View, b: View): number {
+  return compareIds(a, b) || Number(a.phase === 'recovering') - Number(b.phase === 'recovering')
+}
+
+export function isSameView(a: View | null, b: View | null): boolean {
+  return a === null || b === null ? a === b : a.history === b.history && compareViews(a, b) === 0
+}
+
+export function primaryOf(view: View | null, reports: readonly Report[]): Report | undefined {
+  const isOfTerm = (report: Report): boolean =>
+    report.view?.history === view?.history && report.view?.term === view?.term
+  return reports.find((report) => report.replica.phase === 'primary' && isOfTerm(report))
+}
+
+/** Whether a replica is certainly gone, because its node knows this view and lacks the replica. Silence proves nothing. */
+export function hasEnded(member: ViewMember, view: View, reports: readonly Report[]): boolean {
+  if (reports.some(({ id }) => id === member.id)) return false
+  // Names need not be unique, and a node with a disk may get the former address of another one.
+  const names = new Set(view.members.map(({ node }) => node))
+  const isNamed = names.size > 1 && names.size === view.members.length
+  const isItsNode = ({ node, address }: Report): boolean =>
+    address === member.address ? node === member.node || !member.isDurable : node === member.node && isNamed
+  return reports.some((one) => isItsNode(one) && one.replica.phase !== 'loading' && isSameView(one.view, view))
+}
