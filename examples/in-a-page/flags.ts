@@ -18,7 +18,13 @@ import {
   type WriteStrategy,
   WriteThrough,
 } from 'troupe/strategies/caching'
-import { Asynchronous, PrimaryBackup, type ReplicationStrategy, Synchronous } from 'troupe/strategies/replication'
+import {
+  Asynchronous,
+  Majority,
+  PrimaryBackup,
+  type ReplicationStrategy,
+  Synchronous,
+} from 'troupe/strategies/replication'
 
 export interface Strategies {
   readonly balancing: BalancingChoice
@@ -43,11 +49,16 @@ const BALANCING = {
   hash: () => new HashBalancing(),
 } satisfies Record<string, BalancingChoice>
 const WRITES = { through: WriteThrough, around: WriteAround, behind: WriteBehind }
-const REPLICATION = { 'primary-backup': PrimaryBackup, synchronous: Synchronous, asynchronous: Asynchronous }
+const REPLICATION = {
+  'primary-backup': PrimaryBackup,
+  synchronous: Synchronous,
+  asynchronous: Asynchronous,
+  majority: Majority,
+}
 
 export const CHOICES = {
   on: ['memory', 'processes', 'hosts'],
-  kill: ['youngest', 'oldest'],
+  kill: ['primary', 'youngest', 'oldest'],
   balancing: namesOf(BALANCING),
   eviction: namesOf(evictionPolicies),
   writes: namesOf(WRITES),

@@ -1,7 +1,8 @@
 /** Sends requests at a constant rate, while the cluster loses a server and gains one. */
 import { type ActorSystem, AskError, type Ref, type Runtime } from 'troupe'
 import type { NodeControl } from 'troupe/strategies/balancing'
-import { connect } from './cluster.ts'
+import { replicaGroup } from 'troupe/strategies/replication'
+import { connect, table } from './cluster.ts'
 import type { Flags } from './flags.ts'
 import { newPhase, type Phase, type Report } from './report.ts'
 
@@ -9,6 +10,9 @@ export interface Servers {
   kill(name: string): unknown
   add(name: string): unknown
 }
+
+/** The options of each system: they join one cluster. */
+export const MEMBER = { defaults: '0.4', membership: true } as const
 
 const GAP_MS = 10
 const WRITE_ONE_IN = 5
@@ -25,15 +29,19 @@ export async function runLoad(
   print: (line: string) => void = () => {},
 ): Promise<Report> {
   const load = new Load(system, runtime, flags)
-  const members = () => system.members.filter(({ roles, state }) => roles.includes('server') && state === 'up')
+  const members = () => system.members.filter(({ uid, state }) => uid !== system.uid && state === 'up')
+  const group = replicaGroup(system, 'links', table, { holdsCopies: false })
+  const isComplete = async () =>
+    (await group.ask('status')).replicas.filter(({ state }) => state === 'current').length === 3
   print('waiting for three servers')
-  while (members().length < 3 || !(await load.isServed())) await sleep(runtime, POLL_MS)
+  while (members().length < 3 || !(await isComplete()) || !(await load.isServed())) await sleep(runtime, POLL_MS)
   const first = members()
   const survivors = () => members().filter(({ uid }) => first.some((member) => member.uid === uid))
-  const victim = first.at(flags.kill === 'oldest' ? 0 : -1)!.name
 
   print(`sending ${1_000 / GAP_MS} requests a second`)
   await load.phase('three servers', async () => {})
+  const { primary } = await group.ask('status')
+  const victim = { primary, oldest: first[0]!.name, youngest: first.at(-1)!.name }[flags.kill] ?? first[0]!.name
   print(`losing ${victim}`)
   await load.phase('one is lost', async () => {
     await servers.kill(victim)
@@ -42,7 +50,7 @@ export async function runLoad(
   print('adding a server')
   await load.phase('one is added', async () => {
     await servers.add('d')
-    while (members().length === survivors().length) await sleep(runtime, POLL_MS)
+    while (members().length === survivors().length || !(await isComplete())) await sleep(runtime, POLL_MS)
   })
   return load.audit()
 }

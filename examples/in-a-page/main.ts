@@ -2,9 +2,9 @@
 import { type ActorSystem, createSystem, realRuntime } from 'troupe'
 import { startNode, startProcesses } from 'troupe/server'
 import { memoryNetwork } from 'troupe/transport-memory'
-import { CALLER, SERVER, serve } from './cluster.ts'
+import { serve } from './cluster.ts'
 import { commandLineFlags } from './flags.ts'
-import { runLoad, type Servers } from './load.ts'
+import { MEMBER, runLoad, type Servers } from './load.ts'
 import { formatReport } from './report.ts'
 
 interface Place extends Servers {
@@ -29,16 +29,16 @@ async function memory(): Promise<Place> {
   const network = memoryNetwork()
   const seeds = NAMES.map((name) => `memory://${name}`)
   const systems: ActorSystem[] = []
-  const join = async (name: string, options: typeof CALLER): Promise<ActorSystem> => {
+  const join = async (name: string): Promise<ActorSystem> => {
     const transport = network.transport(`memory://${name}`)
-    const system = await createSystem({ name, transport, seeds, log, ...options })
+    const system = await createSystem({ name, transport, seeds, log, ...MEMBER })
     systems.push(system)
     return system
   }
-  const add = async (name: string): Promise<void> => serve(await join(name, SERVER), flags)
+  const add = async (name: string): Promise<void> => serve(await join(name), flags)
   await Promise.all(NAMES.map(add))
   return {
-    caller: await join('caller', CALLER),
+    caller: await join('caller'),
     add,
     kill: (name) => {
       network.sever(`memory://${name}`)
@@ -55,7 +55,7 @@ async function processes(): Promise<Place> {
   const args = process.argv.slice(2)
   const cluster = await startProcesses(new URL('server.ts', import.meta.url), NAMES, { args, log })
   return {
-    caller: await cluster.connect(CALLER),
+    caller: await cluster.connect(MEMBER),
     add: (name) => cluster.add(name),
     kill: (name) => cluster.get(name).kill(),
     stop: () => cluster.stop(),
@@ -64,7 +64,7 @@ async function processes(): Promise<Place> {
 
 /** You start and kill the servers. The log stays on, because it explains a wrong address or secret. */
 async function hosts(): Promise<Place> {
-  const caller = await startNode(CALLER)
+  const caller = await startNode({ defaults: '0.4' })
   return {
     caller,
     add: () => console.log('  your turn: start server.ts on another host'),

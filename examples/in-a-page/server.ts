@@ -1,7 +1,7 @@
 /** One server process. `startNode` reads its name, its address and the seeds from the environment. */
 import { startNode } from 'troupe/server'
-import { SERVER, serve } from './cluster.ts'
+import { serve } from './cluster.ts'
 import { commandLineFlags } from './flags.ts'
 
 const flags = commandLineFlags('server')
-serve(await startNode(SERVER), flags)
+serve(await startNode({ defaults: '0.4' }), flags)

@@ -66,6 +66,7 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
   for (const node of nodes) await read(node, site, KEYS)
   await Promise.all([...site.fronts.values()].map((front) => front.ask('flush', undefined, { timeoutMs: 30_000 })))
   site.ledger.audit(site.database.rows, nodes, healedAtMs)
+  await site.list.audit(cluster)
   const areReplicasEqual = await site.journal.audit(cluster, nodes[0]!.system)
   await drill({ cluster, site, random }, areReplicasEqual)
 }

@@ -34,6 +34,7 @@ export function entranceOf(terms: Terms, options: Partial<BalancerOptions<Servic
 export async function call(client: SimulatedClient): Promise<void> {
   const { random, runtime } = client
   const caller = callerOf(client)
+  if (random.below(2) === 0) void useList(client, caller)
   if (random.below(4) === 0) return void append(client, caller)
   // The changes move on from row to row, so that no later change repairs the damage of an early fault.
   const progress = Math.min(1, (runtime.clock.now() - caller.startedAtMs) / DURATION_MS)
@@ -52,6 +53,11 @@ function callerOf(client: SimulatedClient): Caller {
 
 async function read(client: SimulatedClient, { entrance }: Caller, keys: readonly string[]): Promise<void> {
   await client.operation('read', { value: keys, read: true }, () => entrance.ask('read', keys))
+}
+
+async function useList(client: SimulatedClient, { entrance }: Caller): Promise<void> {
+  const id = client.random.below(3) === 0 ? null : client.unique()
+  await client.operation('list', { value: id, read: id === null }, () => entrance.ask('useList', id))
 }
 
 /** The read after one change overlaps the next change. */

@@ -65,7 +65,8 @@ async function lostBackup(scene: Scene): Promise<void> {
   await failuresOf(scene, 60, 150, () => journal.append(system, cluster.unique()))
   if (journal.snapshots > 3)
     site.violate('lost-backup-costs-snapshots', `60 writes took ${journal.snapshots} snapshots`)
-  if (warningsOf(site, name, 'replica') === 0) site.violate('lost-backup-is-silent', `${name} logged nothing in 9 s`)
+  if (warningsOf(site, name, '/user/replica') === 0)
+    site.violate('lost-backup-is-silent', `${name} logged nothing in 9 s`)
 }
 
 async function distantBackups(scene: Scene): Promise<void> {

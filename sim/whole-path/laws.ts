@@ -32,6 +32,10 @@ const VIOLATIONS = [
   'lost-backup-costs-snapshots',
   'lost-backup-is-silent',
   'distance-limits-throughput',
+  // The replica group
+  'group-not-linearizable',
+  'group-answers-other-write',
+  'group-never-heals',
   // The balancer
   'failing-node-not-ejected',
   'refusal-ejects-node',

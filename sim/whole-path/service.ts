@@ -20,6 +20,8 @@ export interface Service {
   change: (change: Change) => boolean
   /** Returns false if this node knows no primary. */
   append: (id: number) => boolean
+  /** Appends to the replica group, or queries it. */
+  useList: (id: number | null) => void
   ping: (id: number) => void
   /** The application refuses each of these. */
   overdraw: (id: number) => void
@@ -34,6 +36,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const site = siteOf(node)
   const log: LogSink = (level, path, message) => {
     if (level !== 'warn' && level !== 'error') return
+    site.list.hasRecovered ||= message.includes('has lost its quorum')
     site.warnings.push({ node: node.name, path })
     node.note('log', `${path} ${message}`)
   }
@@ -42,6 +45,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     { cluster, seeds: node.others, disconnectGraceMs: 600_000, log },
     { ...DIALECT, messageBytes: MESSAGE_BYTES },
   )
+  site.list.join(node)
   site.fronts.set(node.name, startCaches(node, site))
   if (REPLICA_NODES.includes(node.name)) site.journal.startReplica(node)
   system.register(Service, system.spawn(hosted(serviceOf(node, site)), { name: 'service' }))
@@ -110,6 +114,7 @@ function serviceOf(node: SimulatedNode, site: Site): Actor<Service> {
       read: (keys) => serve(() => read(node, site, keys)),
       change: (request) => serve(() => change(node, site, request)),
       append: (id) => serve(() => site.journal.append(node.system, id)),
+      useList: (id) => serve(() => site.list.use(node.name, id)),
       ping: () => serve(async () => {}),
       overdraw: () => ctx.replyError(coded('the balance is too low', 'INSUFFICIENT_FUNDS')),
     }

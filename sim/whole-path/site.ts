@@ -3,6 +3,7 @@ import type { Clock, Ref } from '@troupe/core'
 import type { Cache } from '@troupe/strategies/caching'
 import type { SimulatedClient, SimulatedNode } from '@troupe/testkit'
 import { Database } from './database.ts'
+import { GroupList } from './group-list.ts'
 import { Journal } from './journal.ts'
 import type { Violate } from './laws.ts'
 import { Ledger } from './ledger.ts'
@@ -19,6 +20,7 @@ export class Site {
   readonly database: Database
   readonly redis: Redis
   readonly journal: Journal
+  readonly list: GroupList
   /** The cache that the service of each node reads and writes. */
   readonly fronts: Map<string, Ref<Cache<number>>> = new Map()
   /** The owners of the distributed cache, as each node is configured. */
@@ -43,6 +45,7 @@ export class Site {
     this.ledger = new Ledger(this.terms, clock, this.violate)
     this.database = new Database(this.ledger)
     this.redis = new Redis(clock, this.violate)
+    this.list = new GroupList(this.terms, this.violate)
     this.journal = new Journal(this.terms, this.violate)
   }
 }

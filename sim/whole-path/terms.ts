@@ -9,7 +9,7 @@ import {
   WriteBehind,
   WriteThrough,
 } from '@troupe/strategies/caching'
-import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'] as const
 export const REPLICA_NODES: readonly string[] = NODES.slice(0, 3)
@@ -43,6 +43,12 @@ export const REPLICATION = {
   asynchronous: () => new Asynchronous(),
 }
 
+export const GROUP_STRATEGIES = {
+  ...REPLICATION,
+  majority: () => new Majority(),
+  custom: () => ({ name: 'two-backups', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }),
+}
+
 export interface Terms {
   /** `shared` and `tiered` are plain caches on one Redis, the second with memory in front of it. */
   readonly layout: 'distributed' | 'shared' | 'tiered'
@@ -65,6 +71,8 @@ export interface Terms {
   readonly isLarge: boolean
   /** Whether all nodes also compete for three keys. */
   readonly hasHotKeys: boolean
+  readonly groupStrategy: keyof typeof GROUP_STRATEGIES
+  readonly hasGroupDisks: boolean
 }
 
 export function drawTerms(random: Random): Terms {
@@ -88,6 +96,8 @@ export function drawTerms(random: Random): Terms {
     logLimit: pick(random, [4, 1_000]),
     isLarge: random.below(4) === 0,
     hasHotKeys: random.below(3) === 0,
+    groupStrategy: pickName(random, GROUP_STRATEGIES),
+    hasGroupDisks: random.below(2) === 0,
   }
 }
 

@@ -1,0 +1,103 @@
+/** A list of ids in a `replicaGroup` on all nodes, and the check that it is linearizable. */
+import type { Ref } from '@troupe/core'
+import { type ReplicaGroup, replicaGroup } from '@troupe/strategies/replication'
+import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import type { Violate } from './laws.ts'
+import { GROUP_STRATEGIES, type Terms } from './terms.ts'
+
+/** The state that a request has seen. The first id tells a list from one that has started empty later. */
+interface Seen {
+  readonly first: number | null
+  readonly last: number | null
+  readonly length: number
+}
+
+type Group = Ref<ReplicaGroup<number, Seen, 'end' | 'all', Seen & { readonly ids?: readonly number[] }>>
+
+const HEAL_MS = 40_000
+
+export class GroupList {
+  /** Whether a node has logged that the group continues after the loss of its quorum. */
+  hasRecovered = false
+  readonly #terms: Terms
+  readonly #violate: Violate
+  readonly #groups = new Map<string, Group>()
+  /** `minLength` follows from the requests that had ended before this one began. */
+  readonly #answers: (Seen & { readonly minLength: number })[] = []
+  #length = 0
+  /** The processes that have started without the data of the one before. */
+  #losses = 0
+
+  constructor(terms: Terms, violate: Violate) {
+    this.#terms = terms
+    this.#violate = violate
+  }
+
+  join({ name, system, disk, incarnation }: SimulatedNode): void {
+    const { groupStrategy, hasGroupDisks } = this.#terms
+    if (incarnation > 1) this.#losses++
+    const options = { strategy: GROUP_STRATEGIES[groupStrategy](), ...(hasGroupDisks && { disk }) }
+    this.#groups.set(name, replicaGroup(system, 'list', list, options))
+  }
+
+  /** Appends an id, or reads the end of the list. */
+  async use(node: string, id: number | null): Promise<void> {
+    const group = this.#groups.get(node)!
+    const minLength = this.#length + (id === null ? 0 : 1)
+    const seen = await (id === null ? group.ask('query', 'end') : group.ask('write', id))
+    if (id !== null && seen.last !== id)
+      this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
+    this.#answers.push({ ...seen, minLength })
+    this.#length = Math.max(this.#length, seen.length)
+  }
+
+  /** Judges the group after all faults. */
+  async audit(cluster: SimulatedCluster): Promise<void> {
+    const problem = await this.#awaitHealing(cluster)
+    // The manual leaves two cases to an operator, and both need the loss of a majority of the replicas.
+    const mayLose = this.#losses >= 2
+    if (problem !== null) {
+      if (!(mayLose && /started twice/.test(problem))) this.#violate('group-never-heals', problem)
+      return
+    }
+    for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
+    const { ids = [], first } = await this.#groups.values().next().value!.ask('query', 'all')
+    if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
+    const hasStartedAgain = this.hasRecovered || this.#answers.some((seen) => (seen.first ?? first) !== first)
+    if (this.#terms.groupStrategy === 'asynchronous' || (mayLose && hasStartedAgain)) return
+    // The final list is the only possible order of the writes, so no search is needed.
+    const wrong = this.#answers.find(
+      ({ last, length, minLength }) => length < minLength || (ids[length - 1] ?? null) !== last,
+    )
+    if (wrong !== undefined) this.#violate('group-not-linearizable', `${JSON.stringify(wrong)}, but the list is ${ids}`)
+  }
+
+  /** @returns null once each node sees three current replicas; otherwise what they see */
+  async #awaitHealing(cluster: SimulatedCluster): Promise<string | null> {
+    for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
+      const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
+      const isWhole = all.every(
+        ({ problem, replicas }) => problem === null && replicas.filter(({ state }) => state === 'current').length === 3,
+      )
+      if (isWhole) return null
+      if (cluster.nowMs >= untilMs) return JSON.stringify(all)
+    }
+  }
+}
+
+function list() {
+  let ids: number[] = []
+  const seen = (): Seen => ({ first: ids[0] ?? null, last: ids.at(-1) ?? null, length: ids.length })
+  return {
+    apply(id: number): Seen {
+      ids.push(id)
+      return seen()
+    },
+    query: (part: 'end' | 'all'): Seen & { readonly ids?: readonly number[] } =>
+      part === 'end' ? seen() : { ...seen(), ids },
+    snapshot: (): unknown => [...ids],
+    restore(snapshot: unknown): void {
+      ids = snapshot as number[]
+    },
+  }
+}
