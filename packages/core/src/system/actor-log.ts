@@ -102,6 +102,15 @@ export function warnLimited(
   log.write(kind, 'warn', '', line, error === undefined ? '' : textsOf(error).message, error)
 }
 
+/** The log of each system, by its clock. */
+export const systemLogs: WeakMap<Clock, Context<never>['log']> = new WeakMap()
+
+/** The log of a context, or of the system whose clock an object has. */
+export function logOf(owner: { readonly clock: Clock }): Context<never>['log'] | undefined {
+  const { log } = owner as Partial<Context<never>>
+  return typeof log?.warn === 'function' ? log : systemLogs.get(owner.clock)
+}
+
 function nextRow(last: Row | undefined, text: string, atMs: number): Row {
   if (last === undefined || atMs - last.atMs >= ROW_MS) return { text, texts: 1, count: 1, atMs }
   const { texts, count } = last

@@ -39,6 +39,7 @@ import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { CertificateRefusal } from '../transport/certificate-refusals.ts'
+import { systemLogs } from './actor-log.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
 import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
@@ -211,6 +212,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#internal = this.#root.spawn(guardian, { name: 'system', stopTimeoutMs })
     this.#user = this.#root.spawn(guardian, { name: 'user', stopTimeoutMs })
     this.log = this.logger('/')
+    systemLogs.set(this.clock, this.log)
     this.#seeds = settings.seeds
     this.#hasSeeds = settings.seeds.length > 0 || settings.discovery !== null
     this.#extensions = new Extensions(this)

@@ -1,9 +1,9 @@
 import { type AnyRef, type AskOptions, type Clock, InvalidOptionError, type Random, type Ref } from '@troupe/core'
-import { promiseAnswer } from '@troupe/core/internal'
+import { logOf, promiseAnswer } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { type Askable, type Choices, Chooser, type OutcomeListener } from './chooser.ts'
 import { NoRouteesError } from './errors.ts'
-import { keyOfPayload } from './key-of-payload.ts'
+import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from './key-of-payload.ts'
 import { RecentErrors } from './recent-errors.ts'
 import { type BalancingChoice, chosen, isChoice } from './strategy.ts'
 import { placeOfRef, type WeightedTarget } from './targets/member.ts'
@@ -59,6 +59,7 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
   readonly #chooser: Chooser<BalancedTarget>
   readonly #clock: Clock
   readonly #owner: BalancedOwner
+  readonly #key: KeyFinder
   /** The first target, or the last one there was: reports of failed asks that nobody awaits name it. */
   #first: AnyRef | undefined
   all: readonly BalancedTarget[] = []
@@ -77,6 +78,9 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     this.#clock = clock
     this.#owner = owner
     this.#chooser = new Chooser<BalancedTarget>(chosen(strategy, random), clock, this)
+    const log = this.#chooser.strategy.byKey === true ? logOf(owner) : undefined
+    const advice = 'send a string, or an object with a `key`'
+    this.#key = log === undefined ? keyOfPayload : warnOfMissingKeys(keyOfPayload, log, advice)
     this.use(targets)
   }
 
@@ -151,7 +155,7 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
 
   #pick(name: string, payload: unknown, nowMs: number): BalancedTarget | undefined {
     if (nowMs >= this.#changesAtMs) this.#refresh(nowMs)
-    return this.#chooser.pick(this.#available, keyOfPayload(name, payload), nowMs)
+    return this.#chooser.pick(this.#available, keyBy(this.#key, name, payload), nowMs)
   }
 
   #refresh(nowMs: number): void {

@@ -21,7 +21,7 @@ import {
   partsOf,
 } from './balancer-options.ts'
 import { UnknownControlError } from './errors.ts'
-import { keyBy } from './key-of-payload.ts'
+import { type KeyFinder, keyBy, warnOfMissingKeys } from './key-of-payload.ts'
 import { Request } from './requests/request.ts'
 import { Sender, type SenderMessages } from './requests/sender.ts'
 import type { Limited, Usage } from './resilience/limits.ts'
@@ -125,6 +125,7 @@ class Balancer {
   readonly #parts: BalancerParts
   readonly #targets: TargetSet
   readonly #sender: Sender
+  readonly #key: KeyFinder
   #sequence = 0
 
   constructor(ctx: Context<Inner>, strategy: BalancingStrategy, settings: BalancerSettings) {
@@ -137,6 +138,8 @@ class Balancer {
     this.#ctx = ctx
     this.#settings = settings
     this.#parts = parts
+    const needsKeys = strategy.byKey === true || parts.affinity !== null
+    this.#key = needsKeys ? warnOfMissingKeys(settings.key, ctx.log) : settings.key
     this.#targets = new TargetSet(ctx, bounds, settings.fullTimeoutMs)
     this.#sender = new Sender(ctx, this.#targets, strategy, settings, parts)
     ctx.onStop(() => this.#sender.close())
@@ -150,7 +153,7 @@ class Balancer {
     let key: string | undefined
     let priority: number
     try {
-      key = keyBy(this.#settings.key, name, payload)
+      key = keyBy(this.#key, name, payload)
       priority = priorityOf(this.#settings.priority(name, payload))
     } catch (error) {
       // A payload that the user's functions cannot handle must not fail the balancer.

@@ -16,7 +16,7 @@ import { askingFor, Forwarded, relay, type SharedQueue, threadLoadOf } from '@tr
 import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
-import { type KeyFinder, keyBy, keyOfPayload } from '../key-of-payload.ts'
+import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'
 import { type BalancingChoice, chosen } from '../strategy.ts'
 import type { Member } from '../targets/member.ts'
 import { type EndNotices, TargetSet } from '../targets/target-set.ts'
@@ -104,7 +104,7 @@ export class Router {
     this.#chooser = new Chooser(chosen(strategy, ctx.random), ctx.clock, this.targets)
     // The next idle thread is the one with the least connections, so the queue only delays that strategy's choice.
     this.queue = (this.#chooser.strategy.name === 'least-connections' && queueFor?.(ctx.self)) || null
-    this.#key = key
+    this.#key = this.#chooser.strategy.byKey === true ? warnOfMissingKeys(key, ctx.log) : key
     const { learnsFrom = 'nothing', probeEveryMs } = this.#chooser.strategy
     this.#counts = learnsFrom !== 'nothing'
     this.#open = open

@@ -125,7 +125,10 @@ export class Health {
     if (target.openAsks === 0) target.silence.pause(nowMs)
     if (isTrial) {
       const hasPassed = isAnswer(verdict) && this.#outliers?.isFailing(target.id) !== true
-      if (target.circuit.tried(hasPassed)) target.backSinceMs = nowMs
+      if (target.circuit.tried(hasPassed)) {
+        target.backSinceMs = nowMs
+        target.earlyKeyGroups.clear()
+      }
     }
     if (isTrial || !isAnswer(verdict)) this.#targets.refresh()
   }

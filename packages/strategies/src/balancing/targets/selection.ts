@@ -5,6 +5,9 @@ import type { Affinity } from './affinity.ts'
 import type { Member } from './member.ts'
 import type { TargetSet } from './target-set.ts'
 
+/** Keys return early to a slowly starting target in so many groups, which bounds the memory for them. */
+const KEY_GROUPS = 4_096
+
 /**
  * Selects the target of a request. The strategy picks among the available targets, except those that have already had
  * the request, and those with a reduced share after an outage. With affinity, the last target of the key is used.
@@ -80,13 +83,31 @@ export class Selection {
     if (this.#slowStart === null) return available
     if (available !== this.#slowOf) this.#findSlow(this.#slowStart, available, nowMs)
     if (this.#slow.length === 0) return available
-    const start = this.#slowStart
-    const threshold = this.#threshold(available.length, key)
-    const out = this.#slow.filter(({ backSinceMs }) => start.share(nowMs - backSinceMs) <= threshold).length
+    const out = this.#countHidden(this.#slowStart, available, key, nowMs)
     // If all targets have a reduced share, use all of them.
     if (out === 0 || out === available.length) return available
     this.#without[out] ??= available.filter((member) => !this.#slow.slice(0, out).includes(member))
     return this.#without[out]
+  }
+
+  /**
+   * Counts the first of the slow targets that cannot get this request. A target is not hidden while it has less than its share of the
+   * busiest target's asks, because the request might queue there.
+   */
+  #countHidden(start: SlowStart, available: readonly Member[], key: string | undefined, nowMs: number): number {
+    const isByKey = key !== undefined && (this.#chooser.strategy.byKey === true || this.#affinity !== null)
+    const threshold = isByKey ? thresholdOf(key) : this.#nextThreshold(available.length)
+    const group = Math.floor(threshold * KEY_GROUPS)
+    let maxLoad: number | undefined
+    for (const [hidden, member] of this.#slow.entries()) {
+      const share = start.share(nowMs - member.backSinceMs)
+      if (share > threshold || (isByKey && member.earlyKeyGroups.has(group))) return hidden
+      maxLoad ??= available.reduce((max, each) => Math.max(max, loadOf(each)), 0)
+      if (loadOf(member) >= share * maxLoad) continue
+      if (isByKey) member.earlyKeyGroups.add(group)
+      return hidden
+    }
+    return this.#slow.length
   }
 
   #findSlow(start: SlowStart, available: readonly Member[], nowMs: number): void {
@@ -98,12 +119,14 @@ export class Selection {
   }
 
   /** Returns a number from 0 to below 1. The request may go to targets whose share is larger. */
-  #threshold(targets: number, key: string | undefined): number {
-    const isByKey = this.#chooser.strategy.byKey === true || this.#affinity !== null
-    if (isByKey && key !== undefined) return thresholdOf(key)
+  #nextThreshold(targets: number): number {
     // In long runs and not at random, because a round-robin strategy loses its position with each new list.
     const round = 10 * targets
     this.#turn = (this.#turn + 1) % round
     return this.#turn / round
   }
+}
+
+function loadOf({ openAsks, weight }: Member): number {
+  return openAsks / weight
 }
