@@ -1,5 +1,6 @@
 import type { DrillEvent, DrillOptions } from '@troupe/testkit'
 import { EVENTS, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
+import { CONNECTIONS } from './database.ts'
 import { actors } from './programs/actors.ts'
 import { balanced, balancedBySettings } from './programs/balanced.ts'
 import { cached, expiring } from './programs/cached.ts'
@@ -27,7 +28,8 @@ export const CELLS: readonly Cell[] = [
   ...cellsOf('settings', balancedBySettings, ['surge-update', 'scale']),
   ...cellsOf('cache', cached, WITHOUT_DISK),
   // Its load needs all owners to be warm, so it cannot lose a node.
-  ...cellsOf('expiring', expiring, ['slow-database']),
+  ...cellsOf('expiring', () => expiring(), ['slow-database']),
+  ...cellsOf('limited', () => expiring({ maxLoadsInFlight: CONNECTIONS }), ['slow-database']),
   ...cellsOf('replicas', replicas, WITHOUT_DISK),
   ...cellsOf('files', files, EVENTS),
   // These run first: they are the costliest, and `maxInFlight` in the others slows the promises of its process.

@@ -1,5 +1,5 @@
 import { type Protocol, protocol, type Ref, SeededRandom } from '@troupe/core'
-import { type Cache, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
+import { type Cache, type CacheOptions, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
 import type { DrillEvent, DrillOptions } from '@troupe/testkit'
 import { CONNECTIONS, Database, type Pool } from '../database.ts'
 import { joinCluster, limited, range } from '../program.ts'
@@ -36,11 +36,11 @@ export function cached(event: DrillEvent): DrillOptions<Prices> {
 }
 
 /** The same cache without `maxInFlight`, with entries that expire, under more reads than the database could answer. */
-export function expiring(): DrillOptions<Prices> {
+export function expiring(limits: Pick<CacheOptions<number>, 'maxLoadsInFlight'> = {}): DrillOptions<Prices> {
   const database = new Database(750)
   const random = new SeededRandom(1)
   return {
-    start: ownerAndReader(database, false, { ttlMs: 40_000 }),
+    start: ownerAndReader(database, false, { ttlMs: 40_000, ...limits }),
     // This takes about as long as an entry lives, so the entries expire evenly.
     async prepare(prices) {
       for (const i of range(EXPIRING_KEYS / 5))
@@ -60,7 +60,7 @@ export function expiring(): DrillOptions<Prices> {
 function ownerAndReader(
   database: Database,
   isLimited: boolean,
-  options: { readonly ttlMs?: number } = {},
+  options: CacheOptions<number> = {},
 ): DrillOptions<Prices>['start'] {
   const ownerOn = (name: string): Protocol<Cache<number>> => protocol<Cache<number>>(`prices-${name}`)
   return async (node, meter) => {

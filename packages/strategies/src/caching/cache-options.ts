@@ -36,8 +36,16 @@ export interface CacheOptions<V> {
   readonly absentTtlMs?: number
   /** How long the error of a load is remembered and answers further gets, in ms. Default 0. */
   readonly errorTtlMs?: number
-  /** The longest time for a load, in ms. Then the gets that wait fail with CACHE_LOAD_TIMEOUT. Default 10,000. */
+  /**
+   * The time after which a load is aborted, and its gets fail with CACHE_LOAD_TIMEOUT, in ms. If the loader continues, later gets
+   * wait for it, and its result is cached. A hung load is repeated after three times as long. Default 10,000.
+   */
   readonly loadTimeoutMs?: number
+  /**
+   * Maximum number of concurrent calls of `load` and `loadMany`. Set it to the size of the database's pool. Further loads wait in the
+   * cache, and are dropped when their gets have timed out. Default: no limit.
+   */
+  readonly maxLoadsInFlight?: number
   /**
    * The longest time for a save, in ms. Then it counts as failed. A `WriteBehind` repeats it, with up to four times as
    * long. Otherwise the write fails with the outcome `unknown` and CACHE_SAVE_TIMEOUT as its cause. Default 10,000.
@@ -96,6 +104,7 @@ const CHECKS: Readonly<Record<keyof CacheOptions<unknown>, OptionCheck>> = {
   absentTtlMs: is.number(0),
   errorTtlMs: is.number(0),
   loadTimeoutMs: is.number(1),
+  maxLoadsInFlight: is.integer(1),
   saveTimeoutMs: is.number(1),
   lendMs: is.number(0),
   onUnsaved: is.function,

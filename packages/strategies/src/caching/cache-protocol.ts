@@ -58,7 +58,7 @@ export interface CacheCounts {
   /** Keys that were loaded. */
   loads: number
   loadFailures: number
-  /** Keys whose load was aborted because no get waited any more. */
+  /** Keys whose load was aborted, or dropped from the queue, because no get waited any more. */
   abandoned: number
   /** Loaded values that were not stored, because their key was invalidated during the load. */
   discarded: number

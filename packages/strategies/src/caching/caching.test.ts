@@ -103,7 +103,7 @@ test('a load that fails or finds nothing answers all waiting gets, and the next 
   t.is(await within(runtime, third), 'there')
 })
 
-test('a load that exceeds loadTimeoutMs fails with CACHE_LOAD_TIMEOUT, and the next get loads again', async (t) => {
+test('a load that exceeds loadTimeoutMs fails with CACHE_LOAD_TIMEOUT, and the next get loads again once it has ended', async (t) => {
   const { runtime, ref, loads } = await loading({ loadTimeoutMs: 100 })
   const waiting = t.throwsAsync(ref.ask('get', 'k'))
   await runtime.advance(100)
@@ -111,7 +111,8 @@ test('a load that exceeds loadTimeoutMs fails with CACHE_LOAD_TIMEOUT, and the n
   t.like(await waiting, { cause: { causeCode: 'CACHE_LOAD_TIMEOUT' } })
   const again = ref.ask('get', 'k')
   await runtime.settle()
-  loads[0]!.resolve('late')
+  loads[0]!.reject(new Error('aborted'))
+  await runtime.settle()
   loads[1]!.resolve('fresh')
   t.is(await within(runtime, again), 'fresh')
   t.is(await within(runtime, ref.ask('get', 'k')), 'fresh')

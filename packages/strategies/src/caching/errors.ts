@@ -1,6 +1,6 @@
 import { TroupeError } from '@troupe/core'
 
-/** A load took longer than `loadTimeoutMs`. Its result is dropped. */
+/** A load took longer than `loadTimeoutMs`. A late result is still cached. */
 export class CacheLoadTimeoutError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.CacheLoadTimeoutError')
   override readonly name = 'CacheLoadTimeoutError'

@@ -1,11 +1,10 @@
-import { type Context, InvalidOptionError, is } from '@troupe/core'
+import type { Context } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import type { CacheEntries } from '../cache-entries.ts'
-import type { CacheOptions, LoadedMany, Loader } from '../cache-options.ts'
+import type { CacheOptions, Loader } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'
 import { type Cached, Loaded } from '../cached.ts'
 import type { ReadStrategy, ReadVerdict } from '../patterns/read-strategy.ts'
-import { signalFor } from '../signal-for.ts'
 import { MAX_LOCK_POLLS } from '../stores/shared/load-locks.ts'
 import type { SharedStore } from '../stores/shared/shared-store.ts'
 import { Flight } from './flight.ts'
@@ -44,7 +43,7 @@ export class Finder {
     this.#reads = strategiesOf(options)
     this.#backoffMs = Math.max(0, ...this.#reads.map(({ backoffMs = 0 }) => backoffMs))
     const patienceMs = Math.min(...this.#reads.map(({ patienceMs = Number.POSITIVE_INFINITY }) => patienceMs))
-    this.#loads = new Loads(ctx, this, { timeoutMs: options.loadTimeoutMs ?? 10_000, patienceMs })
+    this.#loads = new Loads(ctx, this, options, patienceMs)
     if (entries.shared !== null) this.keepReadsMonotonic()
   }
 
@@ -82,22 +81,9 @@ export class Finder {
   /** Calls the loader for all missing keys, with several at a time if it can. */
   launch(loader: Loader = this.#options): void {
     if (this.#wanted.length === 0) return
-    const { load, loadMany, request } = loader
     const flights = this.#wanted
     this.#wanted = []
-    for (const { key } of flights) this.#count('loads', key, 1)
-    if (request !== undefined) {
-      const keys = flights.map(({ key }) => key)
-      this.#loads.call(flights, loader, async (running) => valuesOf(keys, await request(keys, running)))
-    } else if (loadMany !== undefined && (flights.length > 1 || load === undefined)) {
-      const keys = flights.map(({ key }) => key)
-      this.#loads.call(flights, loader, async ({ abort }) =>
-        valuesOf(keys, await loadMany(keys, signalFor(loadMany, 1, abort))),
-      )
-    } else {
-      for (const flight of flights)
-        this.#loads.call([flight], loader, async ({ abort }) => [await load!(flight.key, signalFor(load!, 1, abort))])
-    }
+    this.#loads.load(flights, loader)
   }
 
   /** Called when a key has changed. A pending value only answers the gets that already wait. */
@@ -168,9 +154,7 @@ export class Finder {
     // Without a usable value, wait for the load that was started in the background.
     const under = this.#loads.under(key)
     if (under !== null) return under
-    const flight = this.#loads.begin(key, this.#entries.stamp())
-    this.#want(flight, cached, loader, askers)
-    return flight
+    return this.#want(key, cached, loader, askers)
   }
 
   /** Whether a value is the answer. A newer one may still be loaded in the background. */
@@ -180,10 +164,12 @@ export class Finder {
     const isFresh = now < cached.freshUntilMs
     if (verdict === null && !isFresh) return false
     if (verdict !== null && this.#backoffs.of(key, now) === null && !this.#loads.under(key)?.behind) {
-      if (verdict === 'fallback') return false
-      const refresh = this.#loads.begin(key, this.#entries.stamp(), true)
-      refresh.previous = cached
-      this.#wanted.push(refresh)
+      if (verdict === 'fallback' && !this.#loads.pending(key)?.isOverdue) return false
+      if (this.#loads.under(key) === null) {
+        const refresh = this.#loads.begin(key, this.#entries.stamp(), true)
+        refresh.previous = cached
+        this.#wanted.push(refresh)
+      }
     }
     if (isFresh) this.#count('hits', key, askers)
     else this.#countStale(key, askers)
@@ -203,26 +189,36 @@ export class Finder {
     return null
   }
 
-  /** Loads a pending value, unless there is no loader or the result is remembered. */
-  #want(flight: Flight, cached: Cached | undefined, loader: Loader, askers: number): void {
+  /** Loads a key, unless there is no loader or the result is remembered. */
+  #want(key: string, cached: Cached | undefined, loader: Loader, askers: number): Flight {
+    const startedAtMs = this.#entries.stamp()
     const now = this.#entries.now()
-    const known = this.#errors.of(flight.key, now)
+    const known = this.#errors.of(key, now)
     if (known === null && canLoad(loader)) {
+      const flight = this.#loads.begin(key, startedAtMs)
       flight.previous = cached ?? null
       flight.fallback = cached !== undefined && this.#verdict(cached, now) !== null ? cached : null
       this.#wanted.push(flight)
-      return
+      return flight
     }
-    this.#loads.land(flight)
-    this.#count('misses', flight.key, askers)
-    if (known === null) flight.found({ ...NOTHING, storedAtMs: flight.startedAtMs })
-    else flight.failed(known.error)
+    const answer = new Flight(key, startedAtMs, false)
+    this.#count('misses', key, askers)
+    if (known === null) answer.found({ ...NOTHING, storedAtMs: startedAtMs })
+    else answer.failed(known.error)
+    return answer
   }
 
   // Calls of the loads
 
+  /** @param wasQueued whether this is the first load of the flight, and has waited */
+  started(flight: Flight, wasQueued: boolean): void {
+    if (wasQueued) flight.restamp(this.#entries.stamp())
+    this.#count('loads', flight.key, 1)
+  }
+
   /** The loader is called when the result has settled. */
   beforeLoad(flights: readonly Flight[]): Promise<void> | undefined {
+    if (flights.length === 0) return undefined
     return this.#entries.shared?.beforeLoad(flights).then((tickets) => {
       flights.forEach((flight, i) => {
         // An aborted loader of the same flight may still return first, so the oldest ticket counts.
@@ -236,17 +232,20 @@ export class Finder {
   loaded({ flights, loader }: LoadCall, values: readonly unknown[]): void {
     const results: LoadResult[] = []
     flights.forEach((flight, i) => {
-      if (flight.isOver) return
+      if (flight.isLoaded) return
+      flight.isLoaded = true
       const loaded = values[i]
       const { value, options } = loaded instanceof Loaded ? loaded : new Loaded(loaded)
       try {
         results.push({ flight, cached: this.#entries.entry(value, options, flight.startedAtMs) })
         this.#backoffs.release(flight.key)
+        this.#errors.release(flight.key)
       } catch (error) {
         this.#loads.land(flight)
         this.failed(flight, error)
       }
     })
+    if (results.length === 0) return
     const { shared } = this.#entries
     if (shared !== null) return void this.#finishShared(shared, results, loader)
     for (const result of results) void this.#finish(result, result.cached, loader)
@@ -322,35 +321,41 @@ export class Finder {
       this.#lookups.delete(key)
       void this.#entries.delete(key)
     }
-    const second = this.#loads.under(key)
+    const second = this.#loads.pending(key)
     if (second === null) return
     second.isOvertaken = true
     second.doubt()
   }
 
+  /** Answers the gets that wait now. An aborted loader may still return the value. */
   failed(flight: Flight, error: unknown): void {
     const { key, fallback } = flight
     const now = this.#entries.now()
     const { errorTtlMs = 0 } = this.#options
     this.#count('loadFailures', key, 1)
     if (this.#backoffMs > 0) this.#backoffs.hold(key, error, now + this.#backoffMs)
-    if (fallback !== null) {
-      this.#countStale(key, flight.waiting)
-      return void flight.found(fallback)
-    }
+    if (fallback !== null) return void this.#fallBack(flight, fallback)
     if (errorTtlMs > 0) this.#errors.hold(key, error, now + errorTtlMs)
     this.#count('misses', key, flight.waiting)
-    flight.failed(error)
+    for (const waiter of flight.takeWaiting()) waiter.failed(error)
   }
 
   /** A load takes longer than `patienceMs`, and the fallback is the better answer. */
   impatient(flight: Flight): void {
-    this.#countStale(flight.key, flight.answerEarly(flight.fallback!))
+    flight.behind = true
+    flight.untilMs = Number.POSITIVE_INFINITY
+    this.#fallBack(flight, flight.fallback!)
   }
 
   /** No get waits any more, and the loader was aborted. */
   abandoned(flight: Flight): void {
     this.#count('abandoned', flight.key, 1)
+    this.#count('misses', flight.key, flight.takeWaiting().length)
+  }
+
+  #fallBack(flight: Flight, fallback: Cached): void {
+    this.#countStale(flight.key, flight.waiting)
+    for (const waiter of flight.takeWaiting()) waiter.found(fallback)
   }
 
   #countStale(key: string, askers: number): void {
@@ -365,13 +370,6 @@ export function canLoad({ load, loadMany, request }: Loader): boolean {
 
 export function strategiesOf({ reads = [] }: CacheOptions<unknown>): readonly ReadStrategy[] {
   return 'judge' in reads ? [reads] : reads
-}
-
-/** @throws {InvalidOptionError} if it is not a map */
-function valuesOf(keys: readonly string[], values: LoadedMany<unknown>): unknown[] {
-  const wrong = is.objectWith('a function that returns a Map', 'get')(values)
-  if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
-  return keys.map((key) => values.get(key))
 }
 
 /** Maximum number of held keys. The oldest one is forgotten, and its source is asked a little too early. */

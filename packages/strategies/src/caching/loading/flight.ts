@@ -1,5 +1,6 @@
 import type { Cached } from '../cached.ts'
 import type { Ticket } from '../stores/shared/shared-store.ts'
+import type { LoadCall } from './loads.ts'
 
 /** A get that waits for a key. */
 interface Waiter {
@@ -11,7 +12,7 @@ interface Waiter {
 export class Flight {
   readonly key: string
   /** The value is at least as new as this stamp of the cache. */
-  readonly startedAtMs: number
+  startedAtMs: number
   /** The entry that the value is to replace. */
   previous: Cached | null = null
   /** With a shared store: the versions from before the load. */
@@ -20,8 +21,16 @@ export class Flight {
   fallback: Cached | null = null
   /** The value is loaded in the background: gets may still return the old one. */
   behind: boolean
-  /** No get waits any more, and the loader was aborted. The next get calls it again. */
+  /** No get waits any more, and the loader was aborted. The next get queues another call. */
   abandoned = false
+  /** The call that the gets wait for. */
+  call: LoadCall | null = null
+  /** The number of its loaders that have not returned, including aborted ones. */
+  loaders = 0
+  /** A loader has returned its value. The first answer counts. */
+  isLoaded = false
+  /** A loader has exceeded `loadTimeoutMs`. */
+  isOverdue = false
   /** A discarded load has ended during this one, perhaps with a newer value. */
   isOvertaken = false
   /** The latest deadline of all gets that wait, by the clock of the actor. */
@@ -71,14 +80,19 @@ export class Flight {
     else this.found(found)
   }
 
-  /** Answers the gets that wait now, and continues loading. @returns how many there were */
-  answerEarly(cached: Cached): number {
-    const early = this.#waiting
+  /** Removes the gets that wait now. The load continues, and further gets can join it. */
+  takeWaiting(): readonly Waiter[] {
+    const waiting = this.#waiting
     this.#waiting = []
-    this.behind = true
     if (this.#early !== Number.POSITIVE_INFINITY) this.#early = 0
-    for (const waiter of early) waiter.found(cached)
-    return early.length
+    return waiting
+  }
+
+  /** The first load starts after a wait, so its value is newer than all changes until now. */
+  restamp(startedAtMs: number): void {
+    this.startedAtMs = startedAtMs
+    this.isOvertaken = false
+    this.#early = Number.POSITIVE_INFINITY
   }
 
   found(cached: Cached): void {

@@ -1,50 +1,64 @@
-import type { Cancellable, Context } from '@troupe/core'
-import { RenewedMap } from '@troupe/core/internal'
-import type { Loader, RunningLoad } from '../cache-options.ts'
+import { type Cancellable, type Context, InvalidOptionError, is } from '@troupe/core'
+import { RenewedMap, RenewedSet, warnLimited } from '@troupe/core/internal'
+import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
+import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
+import { signalFor } from '../signal-for.ts'
 import type { Finder } from './finder.ts'
 import { Flight } from './flight.ts'
+import { type LoadLimits, LoadQueue, type QueuedLoad } from './load-queue.ts'
 
-/** The timer message that the actor receives and passes to {@link Loads.check}. */
-export interface LoadTimer {
+/** The timer messages of loads. The actor passes `$check` to {@link Loads.check}. */
+export interface LoadTimer extends CacheTimer {
   $check: (call: LoadCall) => void
 }
 
-interface LoadLimits {
-  /** The longest time for a load. */
-  readonly timeoutMs: number
-  /** The time after which a fallback is the better answer. */
-  readonly patienceMs: number
-}
-
 /** One call of a loader, for one key or several. */
-export interface LoadCall extends RunningLoad {
-  readonly flights: readonly Flight[]
+export interface LoadCall extends RunningLoad, QueuedLoad {
+  flights: readonly Flight[]
   readonly loader: Loader
-  readonly startedMs: number
+  readonly createdMs: number
+  /** Null while it waits in the queue. */
+  startedMs: number | null
   timer: Cancellable | null
   abandoned: boolean
   over: boolean
 }
 
+/** Maximum number of hung calls whose result would still be stored. */
+const MAX_HUNG = 1_000
+
 /**
- * The loads in progress, one for each key. A load is aborted when it takes too long, when all gets that wait have
- * timed out, and when the actor stops.
+ * The pending value of each key, and the calls that load it. A call is aborted when it takes too long, when all its gets have timed
+ * out, and when the actor stops. Its flights stay until the loader returns, so a late result is stored. A later get queues another
+ * call, which reaches the source only if the first one fails or hangs.
  */
 export class Loads {
   readonly #ctx: Context<LoadTimer>
   readonly #finder: Finder
-  readonly #limits: LoadLimits
+  readonly #queue: LoadQueue
+  readonly #patienceMs: number
   readonly #flights = new RenewedMap<string, Flight>()
-  readonly #calls = new RenewedMap<LoadCall, AbortController>()
+  /** The flights whose first call is queued. No change of their key can outdate them yet. */
+  readonly #unstarted = new RenewedMap<string, Flight>()
+  /** The calls that are not over. */
+  readonly #calls = new RenewedSet<LoadCall>()
+  readonly #hung = new RenewedSet<LoadCall>()
 
-  constructor(ctx: Context<LoadTimer>, finder: Finder, limits: LoadLimits) {
+  /** @param patienceMs the time after which a fallback is the better answer */
+  constructor(ctx: Context<LoadTimer>, finder: Finder, limits: LoadLimits, patienceMs: number) {
     this.#ctx = ctx
     this.#finder = finder
-    this.#limits = limits
+    this.#queue = new LoadQueue(ctx, limits)
+    this.#patienceMs = Math.min(patienceMs, this.#queue.timeoutMs)
     ctx.signal.addEventListener('abort', () => {
-      for (const abort of this.#calls.values()) abort.abort()
+      for (const { abort } of this.#calls) abort.abort()
     })
+  }
+
+  /** The pending value of a key. */
+  pending(key: string): Flight | null {
+    return this.#flights.get(key) ?? null
   }
 
   /** The pending value of a key, unless its loader was aborted. */
@@ -55,13 +69,10 @@ export class Loads {
 
   /** @param behind whether it is loaded in the background, so that no get waits for it */
   begin(key: string, startedAtMs: number, behind = false): Flight {
-    const before = this.#flights.get(key)
-    if (before?.abandoned) {
-      // The aborted loader may still return a value before the new call does. The first answer counts.
-      before.abandoned = false
-      return before
-    }
-    const flight = new Flight(key, startedAtMs, behind)
+    const flight = this.#flights.get(key) ?? this.#unstarted.get(key) ?? new Flight(key, startedAtMs, behind)
+    flight.abandoned = false
+    flight.behind = behind
+    flight.fallback = null
     if (behind) flight.untilMs = Number.POSITIVE_INFINITY
     this.#flights.set(key, flight)
     return flight
@@ -82,101 +93,215 @@ export class Loads {
     return this.#flights.get(flight.key) === flight && this.#flights.delete(flight.key)
   }
 
-  /**
-   * Calls a loader after the present message has been handled. Its asks serve all gets that wait, and must not end
-   * with the deadline of that message.
-   *
-   * @param load returns the value of each flight
-   */
-  call(flights: readonly Flight[], loader: Loader, load: Load): void {
-    const startedMs = this.#ctx.clock.now()
-    const call: LoadCall = {
-      flights,
-      loader,
-      abort: new AbortController(),
-      startedMs,
-      timer: null,
-      abandoned: false,
-      over: false,
+  /** Loads the flights that have no call yet, with several in one call if the loader can. */
+  load(wanted: readonly Flight[], loader: Loader): void {
+    const flights = wanted.filter(({ call }) => call === null)
+    if (loader.request === undefined && loader.loadMany === undefined) {
+      for (const flight of flights) this.#call([flight], loader)
+      return
     }
-    this.#calls.set(call, call.abort)
-    this.#arm(call)
-    void this.#run(call, load)
-  }
-
-  async #run(call: LoadCall, load: Load): Promise<void> {
-    let values: readonly unknown[]
-    try {
-      await this.#finder.beforeLoad(call.flights)
-      if (call.over || call.abandoned || this.#ctx.signal.aborted) return void this.#failed(call, () => null)
-      values = await load(call)
-    } catch (error) {
-      return void this.#failed(call, () => error)
-    }
-    if (this.#end(call)) this.#finder.loaded(call, values)
+    // Free keys must not wait for the earlier loads of others.
+    const busy = flights.filter(({ key }) => this.#queue.isBusy(key))
+    const free = flights.filter(({ key }) => !this.#queue.isBusy(key))
+    for (const batch of [free, busy]) if (batch.length > 0) this.#call(batch, loader)
   }
 
   /** Checks a call for time-outs. */
   check(call: LoadCall): void {
-    const now = this.#ctx.clock.now()
-    const { timeoutMs, patienceMs } = this.#limits
-    if (now >= call.startedMs + timeoutMs) {
-      call.abort.abort()
-      return void this.#failed(call, ({ key }) => new CacheLoadTimeoutError(key, timeoutMs))
+    if (call.over) return
+    const nowMs = this.#ctx.clock.now()
+    if (nowMs >= this.#timeoutAtMs(call)) return void this.#timeOut(call)
+    if (nowMs >= call.createdMs + this.#patienceMs) {
+      for (const flight of servedBy(call)) if (isPatient(flight)) this.#finder.impatient(flight)
     }
-    if (now >= call.startedMs + patienceMs) {
-      for (const flight of call.flights) if (isPatient(flight)) this.#impatient(flight)
+    if (nowMs >= abandonAtMs(call)) this.#abandon(call)
+    if (!call.over) this.#arm(call)
+  }
+
+  #call(flights: readonly Flight[], loader: Loader): void {
+    let byKey: ReadonlyMap<string, Flight> | undefined
+    const call: LoadCall = {
+      flights,
+      keys: flights.map(({ key }) => key),
+      loader,
+      abort: new AbortController(),
+      createdMs: this.#ctx.clock.now(),
+      startedMs: null,
+      timer: null,
+      abandoned: false,
+      over: false,
+      start: () => this.#start(call),
+      hung: () => this.#rememberHung(call),
+      covers: (key) => {
+        byKey ??= new Map(call.flights.map((flight) => [flight.key, flight]))
+        return byKey.get(key) === this.pending(key)
+      },
     }
-    if (!call.abandoned && call.flights.every(({ untilMs }) => untilMs <= now)) {
-      call.abandoned = true
-      for (const flight of call.flights) {
-        flight.abandoned = true
-        this.#finder.abandoned(flight)
-      }
-      call.abort.abort()
-    }
+    for (const flight of flights) flight.call = call
+    this.#calls.add(call)
+    // A reader's request goes to an owner, which protects the source itself.
+    if (loader.request === undefined) this.#queue.add(call)
+    else this.#start(call)
+    if (call.startedMs === null) for (const flight of flights) this.#queued(flight)
     this.#arm(call)
   }
 
-  #impatient(flight: Flight): void {
-    flight.untilMs = Number.POSITIVE_INFINITY
-    this.#finder.impatient(flight)
+  #queued(flight: Flight): void {
+    if (flight.loaders === 0 && !flight.isLoaded) this.#unstarted.set(flight.key, flight)
+    if (isPatient(flight) && this.#queue.hasOverdue) this.#finder.impatient(flight)
   }
 
-  #arm(call: LoadCall): void {
-    const { flights, startedMs } = call
-    const { timeoutMs, patienceMs } = this.#limits
-    let atMs = startedMs + timeoutMs
-    const lastMs = flights.reduce((last, { untilMs }) => Math.max(last, untilMs), -Infinity)
-    if (!call.abandoned) atMs = Math.min(atMs, lastMs)
-    if (flights.some(isPatient)) atMs = Math.min(atMs, startedMs + patienceMs)
-    call.timer = this.#ctx.after(atMs - this.#ctx.clock.now(), '$check', call)
+  #start(call: LoadCall): void {
+    const hasWaited = call.timer !== null
+    call.startedMs = hasWaited ? this.#ctx.clock.now() : call.createdMs
+    call.flights = servedBy(call)
+    for (const flight of call.flights) {
+      flight.loaders++
+      // Its gets may have little time left. If they could abort it, an overloaded cache would never get warm.
+      if (hasWaited) flight.untilMs = Number.POSITIVE_INFINITY
+      this.#finder.started(flight, this.#dequeue(flight))
+    }
+    void this.#run(call)
   }
 
-  #failed(call: LoadCall, errorOf: (flight: Flight) => unknown): void {
-    if (!this.#end(call)) return
-    // An aborted loader that has ended as requested.
-    if (call.abandoned) {
+  /** @returns whether the flight was waiting for its first call */
+  #dequeue(flight: Flight): boolean {
+    return this.#unstarted.get(flight.key) === flight && this.#unstarted.delete(flight.key)
+  }
+
+  async #run(call: LoadCall): Promise<void> {
+    let values: readonly unknown[] | null = null
+    let error: unknown
+    try {
+      // The await also leaves the present message, whose deadline must not end the asks of the loader.
+      await this.#finder.beforeLoad(call.flights)
+      const isWanted = call.flights.length > 0 && !call.over && !call.abandoned && !this.#ctx.signal.aborted
+      if (isWanted) values = await callLoader(call)
+    } catch (thrown) {
+      error = thrown
+    }
+    if (this.#ctx.signal.aborted || (call.over && call.loader.request !== undefined)) return
+    this.#end(call)
+    this.#hung.delete(call)
+    for (const flight of call.flights) flight.loaders--
+    if (values === null) this.#failed(call, error)
+    else this.#finder.loaded(call, values)
+    this.#queue.ended(call, values !== null)
+  }
+
+  /** The error of an aborted loader reaches no get. */
+  #failed(call: LoadCall, error: unknown): void {
+    for (const flight of servedBy(call)) {
+      this.#finder.failed(flight, error)
+      this.#detach(flight)
+    }
+    for (const flight of call.flights) this.#landIfIdle(flight)
+  }
+
+  #timeOut(call: LoadCall): void {
+    const { timeoutMs } = this.#queue
+    call.abort.abort()
+    this.#end(call)
+    for (const flight of servedBy(call)) {
+      this.#finder.failed(flight, new CacheLoadTimeoutError(flight.key, timeoutMs))
+      this.#detach(flight)
+    }
+    if (call.loader.request !== undefined) {
+      // A reader may have missed a change meanwhile, so only the owner keeps a late result.
       for (const flight of call.flights) if (flight.abandoned) this.land(flight)
       return
     }
+    if (call.startedMs === null) return
     for (const flight of call.flights) {
-      this.land(flight)
-      if (!flight.isOver) this.#finder.failed(flight, errorOf(flight))
+      flight.isOverdue = true
+      if (flight.waiting > 0 && isPatient(flight)) this.#finder.impatient(flight)
     }
+    const advice = 'if loads queue in a connection pool, set maxLoadsInFlight to its size'
+    warnLimited(this.#ctx, `a load takes longer than ${timeoutMs} ms (loadTimeoutMs); ${advice}`)
+    this.#queue.releaseHung()
   }
 
-  #end(call: LoadCall): boolean {
-    if (call.over || this.#ctx.signal.aborted) return false
+  #abandon(call: LoadCall): void {
+    call.abandoned = true
+    for (const flight of servedBy(call)) {
+      this.#finder.abandoned(flight)
+      this.#detach(flight)
+    }
+    if (call.startedMs === null) this.#end(call)
+    else call.abort.abort()
+  }
+
+  /** The next get of the flight makes a new call. */
+  #detach(flight: Flight): void {
+    flight.call = null
+    flight.abandoned = true
+    flight.untilMs = 0
+    this.#dequeue(flight)
+    this.#landIfIdle(flight)
+  }
+
+  #landIfIdle(flight: Flight): void {
+    if (flight.abandoned && flight.loaders === 0 && !flight.isLoaded) this.land(flight)
+  }
+
+  #rememberHung(call: LoadCall): void {
+    this.#hung.add(call)
+    if (this.#hung.size <= MAX_HUNG) return
+    const [oldest] = this.#hung
+    this.#hung.delete(oldest!)
+    for (const flight of oldest!.flights) if (flight.abandoned) this.land(flight)
+  }
+
+  #timeoutAtMs({ startedMs, createdMs, flights }: LoadCall): number {
+    const { timeoutMs, answeredAtMs } = this.#queue
+    if (startedMs !== null) return startedMs + timeoutMs
+    if (flights.some(({ loaders }) => loaders > 0)) return createdMs + timeoutMs
+    // The wait for a slot does not count while the source answers.
+    return Math.max(createdMs, answeredAtMs) + timeoutMs
+  }
+
+  #arm(call: LoadCall): void {
+    let atMs = Math.min(this.#timeoutAtMs(call), abandonAtMs(call))
+    if (servedBy(call).some(isPatient)) atMs = Math.min(atMs, call.createdMs + this.#patienceMs)
+    call.timer = this.#ctx.after(Math.max(0, atMs - this.#ctx.clock.now()), '$check', call)
+  }
+
+  #end(call: LoadCall): void {
     call.over = true
     call.timer?.cancel()
     this.#calls.delete(call)
-    return true
+    if (call.startedMs === null) this.#queue.cancel(call)
   }
 }
 
-type Load = (load: RunningLoad) => Promise<readonly unknown[]>
+/** The flights whose gets wait for this call. */
+function servedBy(call: LoadCall): readonly Flight[] {
+  return call.flights.filter((flight) => flight.call === call && !flight.isLoaded)
+}
+
+/** When the last get of a call times out. A queued call with a fallback stays, so that later gets receive that fallback. */
+function abandonAtMs({ abandoned, startedMs, flights }: LoadCall): number {
+  if (abandoned || (startedMs === null && flights.some(isPatient))) return Number.POSITIVE_INFINITY
+  return flights.reduce((lastMs, { untilMs }) => Math.max(lastMs, untilMs), 0)
+}
 
 function isPatient({ fallback, behind }: Flight): boolean {
   return fallback !== null && !behind
+}
+
+/** @returns the value of each flight */
+async function callLoader(call: LoadCall): Promise<readonly unknown[]> {
+  const { load, loadMany, request } = call.loader
+  const keys = call.flights.map(({ key }) => key)
+  if (request !== undefined) return valuesOf(keys, await request(keys, call))
+  if (loadMany !== undefined && (keys.length > 1 || load === undefined))
+    return valuesOf(keys, await loadMany(keys, signalFor(loadMany, 1, call.abort)))
+  return [await load!(keys[0]!, signalFor(load!, 1, call.abort))]
+}
+
+/** @throws {InvalidOptionError} if it is not a map */
+function valuesOf(keys: readonly string[], values: LoadedMany<unknown>): unknown[] {
+  const wrong = is.objectWith('a function that returns a Map', 'get')(values)
+  if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
+  return keys.map((key) => values.get(key))
 }
