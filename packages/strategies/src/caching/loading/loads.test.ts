@@ -25,7 +25,9 @@ const KINDS = {
       set: async (name, bytes) => void items.set(name, bytes),
       add: async (name, bytes) => void (items.has(name) || items.set(name, bytes)),
       delete: async (names) => names.filter((name) => items.delete(name)).length,
-      clear: async () => items.clear(),
+      async *clear() {
+        yield items.clear()
+      },
       prolong: async () => {},
       increment: null,
     }
