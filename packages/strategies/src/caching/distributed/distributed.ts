@@ -16,6 +16,7 @@ import type { CacheOptions, LoadedMany } from '../cache-options.ts'
 import { areKeys, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
 import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
+import { queuedLoader } from '../loading/queued-loader.ts'
 import { LocalCache } from '../local-cache.ts'
 import { MemoryStore } from '../stores/memory.ts'
 import type { Borrowing, Invalidation, LentValue } from './messages.ts'
@@ -26,7 +27,7 @@ import { type Caches, Owners } from './reader/owners.ts'
 
 /** The owners of a distributed cache, and what happens when one of them is unreachable. */
 export interface DistributedCacheOptions<V>
-  extends Pick<CacheOptions<V>, 'load' | 'loadMany' | 'loadTimeoutMs' | 'onEvent'> {
+  extends Pick<CacheOptions<V>, 'load' | 'loadMany' | 'loadTimeoutMs' | 'maxLoadsInFlight' | 'onEvent'> {
   /** The cache actors by name. The names must be the same for every reader. Give a function if the actors change. */
   readonly caches: Caches<V> | (() => Caches<V>)
   /** How long an owner may take to answer, in ms. Then it counts as unreachable. Default 500. */
@@ -69,7 +70,13 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
       Object.values(value as object).every((each) => is.objectWith('', 'ask')(each) === null)
     return areRefs ? null : 'an object of refs by name, or a function that returns one'
   }
-  const ofSource = { load: is.function, loadMany: is.function, loadTimeoutMs: is.number(1), onEvent: is.function }
+  const ofSource = {
+    load: is.function,
+    loadMany: is.function,
+    loadTimeoutMs: is.number(1),
+    maxLoadsInFlight: is.integer(1),
+    onEvent: is.function,
+  }
   const ofOwners = { timeoutMs: is.number(1), awayTimeoutMs: is.number(0), failover: is.boolean }
   const ofNear = { nearEntries: is.integer(1), nearAfter: is.integer(1, 255) }
   requireOptions('distributedCache', options, { caches: isCaches }, { ...ofSource, ...ofOwners, ...ofNear })
@@ -110,7 +117,7 @@ class DistributedCache {
       dropHeld: (invalidation) => void this.#near.invalidate(invalidation),
     })
     this.#changes = new Changes(ctx, this.#owners)
-    this.#loader = new OwnerLoader(ctx, this.#owners, { ...options, nearAfter })
+    this.#loader = new OwnerLoader(ctx, this.#owners, { ...options, ...queuedLoader(ctx, options), nearAfter })
     const { open } = this.#changes
     this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries ?? 1_000 }), {
       ...ofNear,

@@ -3,8 +3,8 @@ import type { Loader } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import type { Borrowing } from '../messages.ts'
 
-/** Longer than the longest load. */
-const LENT_LOAD_TIMEOUT_MS = 60_000
+/** Longer than the backlog of a slow source, because a timeout loses the result and repeats the load. */
+const LENT_LOAD_TIMEOUT_MS = 600_000
 
 /** The loaders of readers, for an owner that has none. */
 export class BorrowedLoaders {
