@@ -30,6 +30,7 @@ const ADAPTERS: ReadonlySet<string> = new Set([
   'packages/strategies/src/caching/stores/lmdb.ts',
   'packages/strategies/src/caching/stores/memcached.ts',
   'packages/strategies/src/caching/stores/redis.ts',
+  'packages/strategies/src/caching/stores/redis/connection.ts',
   'packages/strategies/src/caching/stores/server-store.ts',
 ])
 

@@ -1,4 +1,5 @@
 /** A model of a Redis server, and of connections that keep their commands in order. */
+import { createHash } from 'node:crypto'
 import type { Clock, Random } from '@troupe/core'
 import type { RedisClient } from '@troupe/strategies/caching/redis'
 import type { SimulatedNode } from '@troupe/testkit'
@@ -19,6 +20,8 @@ export class Redis {
   /** By the name of the node whose connection has the trouble. */
   readonly troubles: Map<string, RedisTrouble> = new Map()
   readonly #entries = new Map<string, Entry>()
+  /** By SHA-1. */
+  readonly #scripts = new Map<string, string>()
   readonly #clock: Clock
   readonly #violate: Violate
 
@@ -31,6 +34,8 @@ export class Redis {
     const trouble = (): RedisTrouble | undefined => this.troubles.get(node.name)
     const toServer = orderedWire(node, trouble)
     const toClient = orderedWire(node, trouble)
+    // Caches with and without the permission share the server.
+    const mayRunScripts = node.random.below(5) > 0
     return {
       callBuffer: (command, ...args) =>
         new Promise((resolve, reject) => {
@@ -38,6 +43,7 @@ export class Redis {
           toServer(() => {
             try {
               if (trouble() === 'refusing') throw new Error('NOAUTH Authentication required.')
+              if (!mayRunScripts && command.startsWith('EVAL')) throw new Error('NOPERM')
               const reply = this.#run(command.toUpperCase(), words)
               toClient(() => resolve(reply))
             } catch (error) {
@@ -56,6 +62,7 @@ export class Redis {
   /** The server has no persistence. */
   restart(): void {
     this.#entries.clear()
+    this.#scripts.clear()
   }
 
   #run(command: string, args: readonly string[]): unknown {
@@ -92,9 +99,40 @@ export class Redis {
         return Number.isFinite(entry.expiresAtMs) ? Math.floor(entry.expiresAtMs - this.#clock.now()) : -1
       case 'SCAN':
         return this.#scan(rest)
+      case 'EVAL':
+        this.#scripts.set(createHash('sha1').update(key).digest('hex'), key)
+        return this.#evaluate(key, rest)
+      case 'EVALSHA':
+        if (!this.#scripts.has(key)) throw new Error('NOSCRIPT No matching script. Please use EVAL.')
+        return this.#evaluate(this.#scripts.get(key)!, rest)
       default:
         return this.#unknown(command)
     }
+  }
+
+  /** Models the scripts of `RedisStore`, which name themselves in their first line. */
+  #evaluate(script: string, [count, ...words]: readonly string[]): unknown {
+    const keys = words.splice(0, Number(count))
+    if (script.startsWith('-- read\n')) return this.#read(keys, words)
+    if (script.startsWith('-- commit\n')) return this.#commit(keys, words)
+    return this.#unknown(`EVAL ${script}`)
+  }
+
+  #read(keys: readonly string[], [leaseMs, ...leases]: readonly string[]): unknown {
+    while (leases.length > 0) {
+      const [entryAt, versionAt, version, keepMs] = leases.splice(0, 4)
+      const entry = this.#find(keys[Number(entryAt) - 1]!)
+      if (entry === undefined || entry.expiresAtMs - this.#clock.now() <= Number(keepMs))
+        this.#set(keys[Number(versionAt) - 1]!, [version!, 'PX', leaseMs!, 'NX'])
+    }
+    return this.#run('MGET', keys)
+  }
+
+  #commit([entry, lock, ...versions]: readonly string[], args: readonly string[]): number {
+    if (versions.some((name, i) => this.#find(name)?.value !== args[i])) return 0
+    this.#run('DEL', [entry!, lock!, versions[0]!])
+    if (args.length > 2) this.#set(entry!, args.slice(2))
+    return 1
   }
 
   #set(key: string, [value, ...options]: readonly string[]): Buffer | null {

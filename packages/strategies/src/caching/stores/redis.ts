@@ -1,21 +1,21 @@
-import { is, requireOptions } from '@troupe/core'
+import { hash32, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { exactKey, keyOf } from './exact-key.ts'
+import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
+import { COMMIT, READ } from './redis/scripts.ts'
 import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
-import { ENTRY, type ValueServer, VERSION, type Walk } from './shared/server-client.ts'
+import { ENTRY, type ValueServer, type Values, VERSION, type Walk } from './shared/server-client.ts'
+import { GENERATION, LEASE_MS, type Lease, nameOfKey, nameOfLock, type Seen, subjectOf } from './shared/versions.ts'
 
-/** The methods of a Redis client that sends any command and returns bytes. */
-export type RedisClient =
-  /** ioredis and iovalkey, which may put a prefix before each key. */
-  | {
-      callBuffer(command: string, ...args: (string | Buffer)[]): Promise<unknown>
-      readonly options?: { readonly keyPrefix?: string | undefined }
-    }
-  /** `redis`, the client of node-redis. */
-  | { sendCommand(args: (string | Buffer)[], options?: object): Promise<unknown> }
+export type { RedisClient }
 
 export interface RedisStoreOptions extends ServerStoreOptions {
-  /** A client of ioredis, iovalkey or `redis`. You connect and close it. */
-  readonly client: RedisClient
+  /** A client of ioredis, iovalkey or `redis`, for one server or a Redis Cluster. You connect and close it. */
+  readonly client: RedisClient | NodeCluster
+  /**
+   * Whether the store tries Lua scripts, which save a round trip for each miss and a key for each entry. Default true. Set it to false
+   * behind a proxy that shards keys, and sends a script to the server of its first key.
+   */
+  readonly scripts?: boolean
   /**
    * The prefix of all keys. Caches with different values need different ones, which may begin alike. Default `cache:`.
    */
@@ -30,11 +30,15 @@ const FORMAT = 2
 const OLD_FORMAT = 0x82
 const LAST_INTEGER = 0x1b
 const NULL = 0xf6
-/** Asks node-redis for bytes, with the options of version 4 and of version 5, where 36 is `$`, the type of the reply. */
-const AS_BYTES = { returnBuffers: true, typeMapping: { 36: Buffer } }
+/** Lua's `unpack` fails at about 8,000 values. */
+const MAX_SCRIPT_KEYS = 4_000
+/** The number of reads without a script after the server has refused one. */
+const PLAIN_READS = 1_000
+/** The length of a hash tag that the store adds: five hexadecimal digits in braces. */
+const TAG_LENGTH = 7
 
 /**
- * A cache in Redis or a compatible server, such as Valkey. It does not support Redis Cluster. Values are CBOR. `clear` and `size`
+ * A cache in Redis, a Redis Cluster, or a compatible server such as Valkey. Values are CBOR. `clear` and `size`
  * scan all keys of the database, a thousand at a time. `timeoutMs` applies to each step of a scan.
  */
 export class RedisStore<V = unknown> extends ServerStore<V> {
@@ -44,81 +48,112 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
       is.objectWith('', 'callBuffer')(value) === null || is.objectWith('', 'sendCommand')(value) === null
         ? null
         : 'an ioredis, iovalkey or redis client'
-    requireOptions('RedisStore', options, { client: isClient }, { ...serverStoreChecks, namespace: is.string })
-    super('redis', new RedisServer(options.client, options.namespace ?? 'cache:'), options)
+    const optional = { ...serverStoreChecks, namespace: is.string, scripts: is.boolean }
+    requireOptions('RedisStore', options, { client: isClient }, optional)
+    super('redis', new RedisServer(options), options)
   }
 }
 
 /**
  * Names a key `NAMESPACE 0 KEY`, so that no namespace is a prefix of another. Preview 1 had no zero. Its entries
  * are still read, replaced and deleted. Other keys with such names are not changed. A version is named `NAMESPACE 1 3 NAME`.
+ *
+ * In a cluster, a hash tag precedes `KEY` and `NAME`, so that an entry shares its slot with its version and its locks. A namespace
+ * that has a hash tag itself is in one slot, and has the names of a single server.
  */
 class RedisServer implements ValueServer {
   readonly isOrdered = true
-  readonly #client: RedisClient
+  readonly isSharded: boolean
+  canCommit = false
+  readonly #connection: Connection
   readonly #namespace: string
   readonly #prefix: string
   readonly #versionPrefix: string
-  /** The prefix that the client puts before keys, but not before patterns. It does not remove it from scan results. */
-  readonly #keyPrefix: string
+  /** The number of reads until a script is tried again. */
+  #plainReads: number
+  /** Whether a read has found an entry of preview 1. */
+  #hasOld = false
   /** PEXPIRE has the option GT since Redis 7. */
   #knowsGt = true
   #longestMs = 0
 
-  constructor(client: RedisClient, namespace: string) {
-    this.#client = client
+  constructor({ client, namespace = 'cache:', scripts = true }: RedisStoreOptions) {
+    this.#connection = new Connection(client)
+    this.#plainReads = scripts ? 0 : Number.POSITIVE_INFINITY
     this.#namespace = namespace
     // Escape zeros, because the first one ends the namespace.
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
     this.#prefix = `${namespace.replace(/[\0\x01]/g, (sign) => (sign === '\0' ? '\x01\x02' : '\x01\x01'))}\0`
     this.#versionPrefix = `${this.#prefix.slice(0, -1)}\x01\x03`
-    this.#keyPrefix = ('callBuffer' in client ? client.options?.keyPrefix : null) ?? ''
+    const start = this.#connection.keyPrefix + namespace
+    this.isSharded = this.#connection.isCluster && !/^[^{]*\{[^}]+\}/.test(start)
+    if (this.isSharded && start.includes('{'))
+      throw new InvalidOptionError('RedisStore', 'namespace', 'free of "{", or have a hash tag such as "{app}"', start)
   }
 
-  async get(names: readonly string[]): Promise<readonly (Uint8Array | null)[]> {
-    const asked = [...names.map((name) => this.#nameOf(name)), ...this.#oldNames(names)]
-    const found = (await this.#send('MGET', ...asked)) as (Uint8Array | null)[]
-    let nextOld = names.length
-    return names.map((name, i) => {
-      const value = found[i] ?? null
-      if (name.startsWith(VERSION)) return value
-      const old = found[nextOld++] ?? null
-      if (value !== null && value[0] === FORMAT) return value.subarray(1)
-      return isOld(old) ? old : null
+  async get(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
+    if (!this.isSharded) return this.#getInSlot(names, leases)
+    const leasesByTag = groupBy(leases, ({ key }) => hashTagOf(ENTRY + key))
+    const found = new Map<string, Uint8Array | null>()
+    const reads = Array.from(groupBy(names, hashTagOf), async ([tag, group]) => {
+      const values = await this.#getInSlot(group, leasesByTag.get(tag) ?? [])
+      for (const [i, name] of group.entries()) found.set(name, values[i]!)
     })
+    await Promise.all(reads)
+    return names.map((name) => found.get(name)!)
+  }
+
+  async commit(key: string, versions: Seen, bytes: Uint8Array | null, ttlMs: number | null): Promise<boolean> {
+    const [version, generation] = versions
+    const names = [ENTRY + key, VERSION + nameOfLock(key, version!), VERSION + nameOfKey(key)]
+    // Readers compare the generation too, except those of 0.3.0, which cannot use a cluster.
+    if (!this.isSharded) names.push(VERSION + GENERATION)
+    const keys = names.map((name) => this.#nameOf(name))
+    const value = bytes === null ? [] : [Buffer.concat([Buffer.of(FORMAT), bytes]), ...expiryOf(ttlMs)]
+    const [reply] = await Promise.all([
+      this.#connection.run(COMMIT, keys, [version!, generation!, ...value]),
+      this.#hasOld ? this.#deleteOld(names) : null,
+    ])
+    return Number(reply) === 1
   }
 
   async set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<void> {
     const value = Buffer.concat(name.startsWith(ENTRY) ? [Buffer.of(FORMAT), bytes] : [bytes])
-    await Promise.all([this.#send('SET', this.#nameOf(name), value, ...expiryOf(ttlMs)), this.#deleteOld([name])])
+    await Promise.all([
+      this.#connection.send('SET', this.#nameOf(name), value, ...expiryOf(ttlMs)),
+      this.#deleteOld([name]),
+    ])
   }
 
   add(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown> {
-    return this.#send('SET', this.#nameOf(name), Buffer.from(bytes), ...expiryOf(ttlMs), 'NX')
+    return this.#connection.send('SET', this.#nameOf(name), Buffer.from(bytes), ...expiryOf(ttlMs), 'NX')
   }
 
   async increment(name: string): Promise<number> {
-    return Number(await this.#send('INCR', this.#nameOf(name)))
+    return Number(await this.#connection.send('INCR', this.#nameOf(name)))
   }
 
   async prolong(name: string, ttlMs: number | null): Promise<void> {
-    if (!canExpire(ttlMs)) return void (await this.#send('PERSIST', this.#nameOf(name)))
+    if (!canExpire(ttlMs)) return void (await this.#connection.send('PERSIST', this.#nameOf(name)))
     try {
-      if (this.#knowsGt) return void (await this.#send('PEXPIRE', this.#nameOf(name), `${ttlMs}`, 'GT'))
+      if (this.#knowsGt) return void (await this.#connection.send('PEXPIRE', this.#nameOf(name), `${ttlMs}`, 'GT'))
     } catch (error) {
       if (!/wrong number of arguments/i.test(String(error))) throw error
       this.#knowsGt = false
     }
     // Two commands are not atomic, so concurrent calls all use the longest life. PTTL is negative without a key or an expiry.
     this.#longestMs = Math.max(this.#longestMs, ttlMs)
-    const leftMs = Number(await this.#send('PTTL', this.#nameOf(name)))
-    if (leftMs >= 0 && leftMs < ttlMs) await this.#send('PEXPIRE', this.#nameOf(name), `${this.#longestMs}`)
+    const leftMs = Number(await this.#connection.send('PTTL', this.#nameOf(name)))
+    if (leftMs >= 0 && leftMs < ttlMs) await this.#connection.send('PEXPIRE', this.#nameOf(name), `${this.#longestMs}`)
   }
 
   async delete(names: readonly string[]): Promise<number> {
-    const deleting = this.#send('DEL', ...names.map((name) => this.#nameOf(name)))
+    const deleting = this.#remove(
+      'DEL',
+      names.map((name) => this.#nameOf(name)),
+    )
     const [deleted, old] = await Promise.all([deleting, this.#deleteOld(names)])
-    return Number(deleted) + old
+    return deleted + old
   }
 
   async *clear(isKept: (name: string) => boolean): Walk<void> {
@@ -126,7 +161,7 @@ class RedisServer implements ValueServer {
       [...names].filter(([key]) => !isKept(kind + key)).map(([, name]) => name)
     for await (const { present, versions, old } of this.#all()) {
       const names = [...unkept(ENTRY, present), ...unkept(VERSION, versions), ...old.values()]
-      if (names.length > 0) await this.#send('UNLINK', ...names)
+      if (names.length > 0) await this.#remove('UNLINK', names)
       yield
     }
   }
@@ -140,66 +175,154 @@ class RedisServer implements ValueServer {
     return distinct.size
   }
 
+  /** A cluster refuses a command for several keys while their slot is moving. */
+  concernsValue(error: unknown): boolean {
+    return String(error).includes('TRYAGAIN')
+  }
+
+  async #getInSlot(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
+    const keys = [...names.map((name) => this.#nameOf(name)), ...this.#oldNames(names)]
+    const found = await this.#read(keys, argumentsOf(leases, names))
+    let nextOld = names.length
+    return names.map((name, i) => {
+      const value = found[i] ?? null
+      if (name.startsWith(VERSION)) return value
+      const old = found[nextOld++] ?? null
+      this.#hasOld ||= isOld(old)
+      if (value !== null && value[0] === FORMAT) return value.subarray(1)
+      return isOld(old) ? old : null
+    })
+  }
+
+  /** Servers, ACLs and clients refuse scripts with different errors, so a refusal is any failure that `MGET` does not share. */
+  async #read(keys: readonly Word[], leases: readonly string[]): Promise<Values> {
+    if ((leases.length === 0 && !this.#connection.readsReplicas) || keys.length > MAX_SCRIPT_KEYS)
+      return this.#readPlainly(keys)
+    if (this.#plainReads > 0) {
+      this.#plainReads--
+      return this.#readPlainly(keys)
+    }
+    const reply = await this.#connection
+      .runByHash(READ, keys, [`${LEASE_MS}`, ...leases])
+      .catch((error: unknown) => error)
+    if (Array.isArray(reply)) {
+      this.canCommit = true
+      return reply
+    }
+    const found = await this.#readPlainly(keys)
+    if (this.concernsValue(reply)) return found
+    this.canCommit = false
+    this.#plainReads = PLAIN_READS
+    return found
+  }
+
+  async #readPlainly(keys: readonly Word[]): Promise<Values> {
+    const read = (...some: Word[]): Promise<Values> => this.#connection.send('MGET', ...some) as Promise<Values>
+    try {
+      return await read(...keys)
+    } catch (error) {
+      if (!this.concernsValue(error)) throw error
+      return (await Promise.all(keys.map((key) => read(key)))).flat()
+    }
+  }
+
+  /** @returns the number of keys that existed */
+  async #remove(command: 'DEL' | 'UNLINK', keys: readonly Word[]): Promise<number> {
+    const groups = this.isSharded ? keys.map((key) => [key]) : [keys]
+    const counts = await Promise.all(groups.map((group) => this.#connection.send(command, ...group)))
+    return counts.reduce<number>((sum, count) => sum + Number(count), 0)
+  }
+
   /** Yields all entries of the namespace by key, with the names to use in commands. An entry may come twice. */
   async *#all(): AsyncGenerator<{ readonly present: Names; readonly versions: Names; readonly old: Names }> {
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
-    const common = `${this.#keyPrefix}${this.#namespace.replace(/[\0\x01].*/s, '')}`
+    const common = `${this.#connection.keyPrefix}${this.#namespace.replace(/[\0\x01].*/s, '')}`
     const pattern = `${common.replace(/[\\*?[\]]/g, '\\$&')}*`
-    const keyPrefix = Buffer.byteLength(this.#keyPrefix)
+    const keyPrefix = Buffer.byteLength(this.#connection.keyPrefix)
     const prefix = Buffer.from(this.#prefix)
     const versionPrefix = Buffer.from(this.#versionPrefix)
     const oldPrefix = Buffer.from(this.#namespace)
-    let cursor = '0'
-    do {
-      const step = await this.#send('SCAN', cursor, 'MATCH', pattern, 'COUNT', `${SCAN_COUNT}`)
-      const [next, found] = step as [Buffer, Buffer[]]
-      cursor = next.toString()
+    const tagLength = this.isSharded ? TAG_LENGTH : 0
+    for await (const found of this.#scan(pattern)) {
       const names = found.map((name) => name.subarray(keyPrefix))
       const others = names.filter(
         (name) => startsWith(name, oldPrefix) && !startsWith(name, prefix) && !startsWith(name, versionPrefix),
       )
       const areOld = await Promise.all(others.map((name) => this.#isOld(name)))
       yield {
-        present: byKey(names, prefix),
-        versions: byKey(names, versionPrefix),
+        present: byKey(names, prefix, tagLength),
+        versions: byKey(names, versionPrefix, tagLength),
         old: byKey(
           others.filter((_, i) => areOld[i]),
           oldPrefix,
         ),
       }
-    } while (cursor !== '0')
+    }
+  }
+
+  async *#scan(pattern: string): AsyncGenerator<Buffer[]> {
+    for (const master of await this.#connection.masters(this.#nameOf(VERSION + GENERATION))) {
+      let cursor = '0'
+      do {
+        const step = await master.send('SCAN', cursor, 'MATCH', pattern, 'COUNT', `${SCAN_COUNT}`)
+        const [next, found] = step as [Buffer, Buffer[]]
+        cursor = next.toString()
+        yield found
+      } while (cursor !== '0')
+    }
   }
 
   /** Reads only the first bytes: other values may be large, or no strings at all. */
   async #isOld(name: Buffer): Promise<boolean> {
-    const begin = await this.#send('GETRANGE', name, '0', '1').catch(() => null)
+    const begin = await this.#connection.send('GETRANGE', name, '0', '1').catch(() => null)
     return isOld(begin as Buffer | null)
   }
 
-  #nameOf(name: string): string | Buffer {
-    return nameOf(name.startsWith(ENTRY) ? this.#prefix : this.#versionPrefix, name.slice(1))
+  #nameOf(name: string): Word {
+    const prefix = name.startsWith(ENTRY) ? this.#prefix : this.#versionPrefix
+    return nameOf(this.isSharded ? prefix + hashTagOf(name) : prefix, name.slice(1))
   }
 
-  #oldNames(names: readonly string[]): (string | Buffer)[] {
+  #oldNames(names: readonly string[]): Word[] {
+    if (this.isSharded) return []
     return names.filter((name) => name.startsWith(ENTRY)).map((name) => nameOf(this.#namespace, name.slice(1)))
   }
 
   async #deleteOld(changed: readonly string[]): Promise<number> {
     const names = this.#oldNames(changed)
     if (names.length === 0) return 0
-    const found = (await this.#send('MGET', ...names)) as (Uint8Array | null)[]
+    const found = (await this.#connection.send('MGET', ...names)) as (Uint8Array | null)[]
     const old = names.filter((_, i) => isOld(found[i] ?? null))
-    return old.length === 0 ? 0 : Number(await this.#send('DEL', ...old))
+    return old.length === 0 ? 0 : Number(await this.#connection.send('DEL', ...old))
   }
+}
 
-  async #send(command: string, ...args: (string | Buffer)[]): Promise<unknown> {
-    const client = this.#client
-    const reply = await ('callBuffer' in client
-      ? client.callBuffer(command, ...args)
-      : client.sendCommand([command, ...args], AS_BYTES))
-    if (reply === false) throw new Error(`the Redis client refused ${command}`)
-    return reply
+/** The arguments of {@link READ} for some leases. Lua counts from 1. */
+function argumentsOf(leases: readonly Lease[], names: readonly string[]): string[] {
+  if (leases.length === 0) return []
+  const indexes = new Map(names.map((name, i) => [name, `${i + 1}`]))
+  return leases.flatMap(({ key, version, keepMs }) => [
+    indexes.get(ENTRY + key)!,
+    indexes.get(VERSION + nameOfKey(key))!,
+    version,
+    `${Math.min(keepMs, Number.MAX_SAFE_INTEGER)}`,
+  ])
+}
+
+/** A cluster hashes only the text between the first braces. A key cannot stand there, because it may be empty or have braces. */
+function hashTagOf(name: string): string {
+  const subject = name.startsWith(ENTRY) ? name.slice(1) : subjectOf(name.slice(1))
+  return `{${(hash32(subject) >>> 12).toString(16).padStart(TAG_LENGTH - 2, '0')}}`
+}
+
+function groupBy<T>(items: readonly T[], groupOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>()
+  for (const item of items) {
+    const group = groupOf(item)
+    if (!groups.has(group)) groups.set(group, [])
+    groups.get(group)!.push(item)
   }
+  return groups
 }
 
 /** Redis rejects larger numbers, so such a key gets no expiry. */
@@ -212,7 +335,7 @@ function expiryOf(ttlMs: number | null): string[] {
 }
 
 /** Clients send strings as UTF-8, which is the same for some different keys. */
-function nameOf(prefix: string, key: string): string | Buffer {
+function nameOf(prefix: string, key: string): Word {
   const exact = exactKey(key)
   return exact === null ? prefix + key : Buffer.concat([Buffer.from(prefix), exact])
 }
@@ -220,9 +343,9 @@ function nameOf(prefix: string, key: string): string | Buffer {
 /** The names in the database, by key. */
 type Names = ReadonlyMap<string, Buffer>
 
-function byKey(names: readonly Buffer[], prefix: Buffer): Names {
+function byKey(names: readonly Buffer[], prefix: Buffer, tagLength = 0): Names {
   const own = names.filter((name) => startsWith(name, prefix))
-  return new Map(own.map((name) => [keyOf(name.subarray(prefix.length)), name]))
+  return new Map(own.map((name) => [keyOf(name.subarray(prefix.length + tagLength)), name]))
 }
 
 function startsWith(name: Buffer, prefix: Buffer): boolean {

@@ -23,6 +23,8 @@ export const serverStoreChecks: Readonly<Record<keyof ServerStoreOptions, Option
   runtime: is.object,
 }
 
+const codec = new DataCodec()
+
 /**
  * A store on a shared server. If the server is unavailable, reads are misses at once and writes are dropped. Keys that
  * changed meanwhile are misses until they are deleted on the server.
@@ -33,7 +35,6 @@ export class ServerStore<V> implements CacheStore<V> {
   /** @internal for `cache` */
   readonly sharedVersions: Versions
   readonly #client: ServerClient
-  readonly #codec = new DataCodec()
 
   constructor(name: string, server: ValueServer, options: ServerStoreOptions) {
     const { timeoutMs = 250, awayTimeoutMs = 1_000, onError = ignore, runtime = realRuntime() } = options
@@ -50,11 +51,11 @@ export class ServerStore<V> implements CacheStore<V> {
     })
     this.name = name
     this.#client = new ServerClient(server, breaker, runtime.scheduler)
-    this.sharedVersions = versionsOn(this.#client, server, runtime, listeners)
+    this.sharedVersions = versionsOn(this.#client, breaker, server, runtime, listeners)
   }
 
   async get(key: string, nowMs: number): Promise<V | undefined> {
-    return this.#valueIn((await this.#client.get([ENTRY + key]))?.[0], nowMs)
+    return valueIn((await this.#client.get([ENTRY + key]))?.[0], nowMs)
   }
 
   getMany(keys: readonly string[], nowMs: number): Promise<readonly (V | undefined)[]> {
@@ -63,16 +64,15 @@ export class ServerStore<V> implements CacheStore<V> {
 
   /** @returns false if the server has not stored it, or the outcome is unknown */
   async set(key: string, value: V, expiresAtMs: number, nowMs: number): Promise<boolean> {
-    const isForever = expiresAtMs === Number.POSITIVE_INFINITY
     let bytes: Uint8Array
     try {
-      bytes = this.#codec.encode([isForever ? null : expiresAtMs, value])
+      bytes = bytesOf(value, expiresAtMs)
     } catch (error) {
       // Other processes must not keep reading the previous value.
       await this.delete(key)
       throw error
     }
-    return this.#client.set(ENTRY + key, bytes, isForever ? null : Math.max(1, Math.ceil(expiresAtMs - nowMs)))
+    return this.#client.set(ENTRY + key, bytes, ttlOf(expiresAtMs, nowMs))
   }
 
   delete(key: string): Promise<boolean> {
@@ -92,31 +92,46 @@ export class ServerStore<V> implements CacheStore<V> {
   size(): Promise<number> {
     return this.#client.size()
   }
+}
 
-  #valueIn(bytes: Uint8Array | null | undefined, nowMs: number): V | undefined {
-    if (bytes === null || bytes === undefined) return undefined
-    try {
-      const [expiresAtMs, value] = this.#codec.decode(bytes) as [number | null, V]
-      return expiresAtMs !== null && expiresAtMs <= nowMs ? undefined : value
-    } catch {
-      // An entry of another program with the same name.
-      return undefined
-    }
+function bytesOf(value: unknown, expiresAtMs: number): Uint8Array {
+  return codec.encode([expiresAtMs === Number.POSITIVE_INFINITY ? null : expiresAtMs, value])
+}
+
+function ttlOf(expiresAtMs: number, nowMs: number): number | null {
+  return expiresAtMs === Number.POSITIVE_INFINITY ? null : Math.max(1, Math.ceil(expiresAtMs - nowMs))
+}
+
+function valueIn<V>(bytes: Uint8Array | null | undefined, nowMs: number): V | undefined {
+  if (bytes === null || bytes === undefined) return undefined
+  try {
+    const [expiresAtMs, value] = codec.decode(bytes) as [number | null, V]
+    return expiresAtMs !== null && expiresAtMs <= nowMs ? undefined : value
+  } catch {
+    // An entry of another program with the same name.
+    return undefined
   }
 }
 
 function versionsOn(
   client: ServerClient,
-  { isOrdered = false }: ValueServer,
+  breaker: CircuitBreaker,
+  { isOrdered = false, isSharded = false, commit }: ValueServer,
   { ids, scheduler }: Runtime,
   listeners: Set<FailureListener>,
 ): Versions {
   const decoder = new TextDecoder()
   return {
     isOrdered,
+    isSharded,
+    hasCommits: commit !== undefined,
+    isAway: () => breaker.isAway,
     unique: () => ids.next(),
-    async get(names) {
-      const found = await client.get(names.map((name) => VERSION + name))
+    async get(names, lease) {
+      const found = await client.get(
+        names.map((name) => VERSION + name),
+        lease,
+      )
       return found?.map((bytes) => bytes && decoder.decode(bytes))
     },
     add: (name, value, ttlMs) => client.add(VERSION + name, Buffer.from(value), ttlMs),
@@ -124,6 +139,14 @@ function versionsOn(
     delete: (name) => client.delete(VERSION + name),
     increment: (name) => client.increment(VERSION + name),
     prolong: (name, ttlMs) => client.prolong(VERSION + name, ttlMs),
+    canCommit: (key) => client.canCommit(key),
+    commit(key, versions, entry, expiresAtMs, nowMs) {
+      const bytes = expiresAtMs <= nowMs ? null : bytesOf(entry, expiresAtMs)
+      return client.commit(key, versions, bytes, ttlOf(expiresAtMs, nowMs))
+    },
+    verify: (key, accepts, isChange) =>
+      client.verify(key, { accepts: (bytes) => accepts(valueIn(bytes, Number.NEGATIVE_INFINITY)), isChange }),
+    inBackground: (delayMs, task) => void scheduler.after(delayMs, task, true),
     pause: (ms) => new Promise((resolve) => void scheduler.after(ms, resolve)),
     catchUp: () => client.catchUp(),
     onFailure(listener, signal) {

@@ -205,7 +205,9 @@ for (const knowsGt of [true, false])
     const callBuffer = (...words) =>
       words.at(-1) === 'GT' && !knowsGt ? client.callBuffer('PEXPIRE') : client.callBuffer(...words)
     const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
-    const ref = system.spawn(cache(new RedisStore({ client: { callBuffer }, ...patient }), { save: () => {} }))
+    const ref = system.spawn(
+      cache(new RedisStore({ client: { callBuffer }, scripts: false, ...patient }), { save: () => {} }),
+    )
     const lives = Object.entries({ long: 86_400_000, short: 600_000 })
     await Promise.all(lives.map(([key, ttlMs]) => ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })))
     await ref.ask('set', { key: 'forever', value: 1 })
@@ -410,11 +412,11 @@ redisTest('after an outage the store deletes the old values of changed keys for 
 })
 
 slowTest(
-  'after an outage no changed key shows its old value, even if more keys changed than are remembered',
+  'after an outage no changed key shows its old value, even if more keys changed than are remembered [release]',
   async (t) => {
     const server = new MapServer()
     const store = new ServerStore<number>('test', server, { awayTimeoutMs: 0 })
-    await surviveOutage(t.is, store, 20_100, (isAway) => {
+    await surviveOutage(t.is, store, 200_100, (isAway) => {
       server.isDown = isAway
     })
 

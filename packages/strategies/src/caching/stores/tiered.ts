@@ -18,6 +18,8 @@ interface Held<V> extends Demoted<V> {
   isBelow: boolean
   /** Whether the lower store may have an older value, which is being deleted. */
   hasOlderBelow: boolean
+  /** Whether the lower store must not get it. */
+  readonly isLocal?: true
 }
 
 /** A store of two tiers. */
@@ -139,6 +141,13 @@ class TieredStore<V> implements Tiered<V>, Shareable {
     this.#memory.delete(key)
   }
 
+  setLocalCopy(key: string, value: V, expiresAtMs: number, nowMs: number): void {
+    this.#nowMs = nowMs
+    this.#asked.delete(key)
+    const held: Held<V> = { value, expiresAtMs, wasRead: false, isBelow: false, hasOlderBelow: true, isLocal: true }
+    this.#memory.set(key, held, expiresAtMs, nowMs)
+  }
+
   clear(): void | Promise<void> {
     this.#asked.clear()
     this.#memory.clear()
@@ -152,7 +161,7 @@ class TieredStore<V> implements Tiered<V>, Shareable {
   }
 
   async flush(): Promise<void> {
-    const held = [...this.#memory.entries(this.#nowMs)].filter(({ value }) => !value.isBelow)
+    const held = [...this.#memory.entries(this.#nowMs)].filter(({ value }) => !value.isBelow && !value.isLocal)
     // Set it before the write, so that a `set` meanwhile deletes the entry below.
     for (const { value } of held) value.isBelow = true
     this.#copies += held.length
@@ -183,6 +192,8 @@ class TieredStore<V> implements Tiered<V>, Shareable {
   #removed({ key, value: held, cause }: Removal<Held<V>>): void {
     if (held.isBelow) this.#copies--
     else if (cause === 'size' && held.wasRead && held.expiresAtMs > this.#nowMs) {
+      // A write that misses a shared server would later delete the entry there.
+      if (held.isLocal || this.sharedVersions?.isAway()) return
       // A store may drop any entry. This one does if the lower store fails.
       this.#demote(key, held).catch(() => {})
     }

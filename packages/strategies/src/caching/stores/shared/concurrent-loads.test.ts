@@ -4,18 +4,27 @@ import test from 'ava'
 import { within } from '../../../testing/within.ts'
 import { cache } from '../../index.ts'
 import { ServerStore } from '../server-store.ts'
-import { ENTRY } from './server-client.ts'
+import { ENTRY, VERSION } from './server-client.ts'
+import { nameOfKey, nameOfLock } from './versions.ts'
 
 /** Caches on one server. Each load returns the value of the source at its start, and all loads of a cache take equally long. */
-async function stage(isOrdered) {
+async function stage(isOrdered, canCommit) {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime })
   const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
   const items = new Map()
   const source = { value: 1, loads: 0 }
   const open = ({ loadMs, storeMs }) => {
+    const commit = async (key, [version], bytes) => {
+      await sleep(storeMs)
+      if (`${items.get(VERSION + nameOfKey(key))}` !== version) return false
+      items.set(ENTRY + key, bytes)
+      for (const name of [nameOfKey(key), nameOfLock(key, version)]) items.delete(VERSION + name)
+      return true
+    }
     const server = {
       isOrdered,
+      ...(canCommit && { canCommit, commit }),
       get: async (names) => names.map((name) => items.get(name) ?? null),
       async set(name, bytes) {
         if (name.startsWith(ENTRY)) await sleep(storeMs)
@@ -51,12 +60,14 @@ async function stage(isOrdered) {
   return { items, source, open, race }
 }
 
-for (const isOrdered of [true, false]) {
-  const server = isOrdered ? 'an ordered server' : 'an unordered server'
-
+for (const [server, isOrdered, canCommit] of [
+  ['an ordered server', true, false],
+  ['an unordered server', false, false],
+  ['a server with scripts', true, true],
+]) {
   test(`loads that end together on ${server} agree on one value, and leave no lock (C2)`, async (t) => {
     for (let loadMs = 14; loadMs <= 26; loadMs++) {
-      const { items, source, open, race } = await stage(isOrdered)
+      const { items, source, open, race } = await stage(isOrdered, canCommit)
       const [a, b] = [open({ loadMs, storeMs: 5 }), open({ loadMs: 19, storeMs: 2 })]
       await race(a, b)
       t.is(new Set([...a.seen, ...b.seen]).size, 1, `with a load of ${loadMs} ms, a read ${a.seen} and b ${b.seen}`)
@@ -66,7 +77,7 @@ for (const isOrdered of [true, false]) {
   })
 
   test(`a load invalidates the value of a cache that stalls while it stores on ${server} (C2)`, async (t) => {
-    const { open, race } = await stage(isOrdered)
+    const { open, race } = await stage(isOrdered, canCommit)
     const [a, b] = [open({ loadMs: 10, storeMs: 240 }), open({ loadMs: 20, storeMs: 1 })]
     await race(a, b)
     t.deepEqual({ a: a.seen, b: b.seen }, { a: [1, 2], b: [2, 2] })

@@ -1,7 +1,7 @@
 import { hash32 } from '@troupe/core'
-import { UNUSED_TTL_MS, type Versions } from './versions.ts'
+import type { Versions } from './versions.ts'
 
-const COUNTER = 'invalidations'
+export const COUNTER = 'invalidations'
 /**
  * The counter starts at a random number from here to twice as much, so a lost counter does not return to earlier positions. It stays
  * below 2^32, because memjs misreads larger results.
@@ -9,7 +9,7 @@ const COUNTER = 'invalidations'
 const FIRST = 2 ** 30
 /** Maximum number of records that a load reads. */
 const MAX_RECORDS = 1_000
-const RECORD_TTL_MS = UNUSED_TTL_MS / 10
+const RECORD_TTL_MS = 60_000
 
 /**
  * The recent invalidations of all caches, numbered by the server. A load learns its tags only at its end, and then checks here whether
@@ -50,9 +50,13 @@ export class InvalidationLog {
   }
 
   async #counter(): Promise<number | null> {
-    const position = Number((await this.#versions.get([COUNTER]))?.[0])
-    return isPosition(position) ? position : null
+    return positionOf((await this.#versions.get([COUNTER]))?.[0])
   }
+}
+
+export function positionOf(counter: string | null | undefined): number | null {
+  const position = Number(counter)
+  return isPosition(position) ? position : null
 }
 
 function isPosition(position: number | undefined): position is number {

@@ -1,6 +1,6 @@
 import type { Scheduler } from '@troupe/core'
 import type { CircuitBreaker } from './circuit-breaker.ts'
-import { GENERATION } from './versions.ts'
+import { GENERATION, type Lease, nameOfKey, type Seen } from './versions.ts'
 
 /** The first character of a name says whether the rest is the key of an entry, or the name of a version. */
 export const ENTRY = 'e'
@@ -10,7 +10,14 @@ export const VERSION = 'v'
 export interface ValueServer {
   /** Whether calls for different names take effect in order too. */
   readonly isOrdered?: boolean
-  get(names: readonly string[]): Promise<readonly (Uint8Array | null)[]>
+  /** Whether that order holds only among the names of one key. */
+  readonly isSharded?: boolean
+  /** Whether `commit` is known to work. */
+  readonly canCommit?: boolean
+  /** @param leases the entry and the version of each are among the names */
+  get(names: readonly string[], leases: readonly Lease[]): Promise<Values>
+  /** See `Versions.commit`. @param bytes null to delete the entry */
+  commit?(key: string, versions: Seen, bytes: Uint8Array | null, ttlMs: number | null): Promise<boolean>
   /** @param ttlMs how long the server must keep the value; null for no limit */
   set(name: string, bytes: Uint8Array, ttlMs: number | null): Promise<unknown>
   /** Sets a version, unless it exists. */
@@ -29,26 +36,39 @@ export interface ValueServer {
 /** Work in steps, between which the server can handle other requests. */
 export type Walk<R> = AsyncGenerator<void, R>
 
-type Values = readonly (Uint8Array | null)[]
+export type Values = readonly (Uint8Array | null)[]
 
 /** Reads that share one command, with the place of each name in it. */
 interface Reads {
   readonly places: Map<string, number>
+  readonly leases: Lease[]
   readonly values: Promise<Values | undefined>
 }
 
-/** Maximum number of remembered stale names, which is two for each of 10,000 keys. With more, all entries are deleted. */
-const MAX_STALE = 20_000
+/** A test that an entry on the server has to pass, or else it is deleted. */
+interface Doubt {
+  readonly accepts: (bytes: Uint8Array) => boolean
+  /** Whether the key has changed. Then the test applies until the version of the key is deleted. */
+  readonly isChange: boolean
+}
+
+/** Maximum number of remembered stale names, which is two for each of 100,000 keys. With more, all entries are deleted. */
+const MAX_STALE = 200_000
 /** Maximum number of new names until all old ones are deleted. Further ones are not stored. */
 const MAX_KEPT = 10_000
+/** Maximum number of entries to verify. Further ones are trusted, unless their key has changed. */
+const MAX_DOUBTS = 100_000
 /** Names in one command. */
 const BATCH = 1_000
+/** Entries that one command verifies. They may be large. */
+const DOUBT_BATCH = 50
 /** The delay before stale values are deleted again, unless the server is bypassed, in ms. */
 const RETRY_MS = 100
 
 /**
  * Uses a server through its outages. Names that change meanwhile are stale on the server. They have no value here until they are
- * deleted there, which begins when the server is back, and delays neither reads nor writes.
+ * deleted there, which begins when the server is back, and delays neither reads nor writes. Entries that are only in doubt are read
+ * then, and stay if they are right.
  */
 export class ServerClient {
   readonly #server: ValueServer
@@ -59,6 +79,7 @@ export class ServerClient {
   /** Names whose value on the server is older than their last change, with the number of that change. */
   readonly #stale = new Map<string, number>()
   #lastChange = 0
+  readonly #doubts = new Map<string, Doubt>()
   /** Names that were set since `clear`; null when the server has deleted all others. */
   #kept: Set<string> | null = null
   /** Callers of `clear` that wait for a walk that has not begun. */
@@ -75,16 +96,47 @@ export class ServerClient {
   }
 
   /** @returns undefined when the server is unavailable */
-  async get(names: readonly string[]): Promise<Values | undefined> {
+  async get(names: readonly string[], lease?: Lease): Promise<Values | undefined> {
     if (names.length === 0) return []
     if (this.#reads === null || this.#reads.places.size >= BATCH) this.#reads = this.#beginReads(names[0]!)
-    const { places, values } = this.#reads
-    const asked = names.map((name) => {
+    const { places, leases, values } = this.#reads
+    const placeOf = (name: string): number => {
       if (!places.has(name)) places.set(name, places.size)
-      return this.#isStale(name) ? null : places.get(name)!
-    })
+      return places.get(name)!
+    }
+    if (lease !== undefined && this.#server.commit !== undefined) {
+      placeOf(ENTRY + lease.key)
+      leases.push(lease)
+    }
+    const asked = names.map((name) => ({ place: placeOf(name), filter: this.#filterOf(name) }))
     const found = await values
-    return found && asked.map((place) => (place === null ? null : (found[place] ?? null)))
+    return found && asked.map(({ place, filter }) => filter(found[place] ?? null))
+  }
+
+  canCommit(key: string): boolean {
+    if (this.#server.canCommit !== true || this.#kept !== null || this.#doubts.has(ENTRY + key)) return false
+    return !this.#stale.has(ENTRY + key) && !this.#stale.has(VERSION + nameOfKey(key))
+  }
+
+  /** A commit that arrives late is harmless, so a failed one makes nothing stale. */
+  commit(key: string, versions: Seen, bytes: Uint8Array | null, ttlMs: number | null): Promise<boolean | undefined> {
+    this.#reads = null
+    return this.#breaker.call('set', ENTRY + key, () => this.#server.commit!(key, versions, bytes, ttlMs))
+  }
+
+  async verify(key: string, doubt: Doubt): Promise<void> {
+    const name = ENTRY + key
+    const earlier = this.#doubts.get(name)
+    if (earlier === undefined && !doubt.isChange && this.#doubts.size >= MAX_DOUBTS) return
+    // One test cannot stand for both kinds. The key has changed, so its entry may go.
+    const isMixed = earlier !== undefined && earlier.isChange !== doubt.isChange
+    const deleting = isMixed ? this.delete(name) : null
+    if (!isMixed || doubt.isChange) this.#doubts.set(name, doubt)
+    if (doubt.isChange) await this.delete(VERSION + nameOfKey(key))
+    if (!this.#breaker.isAway) await Promise.all([deleting, this.get([name])])
+    if (this.#doubts.has(name)) this.#owe()
+    // Other caches must not see the entry after the change has ended.
+    else if (doubt.isChange && this.#stale.has(name)) await this.delete(name)
   }
 
   /** @returns false if the server has not stored it, or the outcome is unknown */
@@ -93,6 +145,7 @@ export class ServerClient {
     this.#reads = null
     // A deletion that starts from here on either reaches the server before this value or does not include it.
     this.#stale.delete(name)
+    if (this.#doubts.get(name)?.isChange === false) this.#doubts.delete(name)
     this.#kept?.add(name)
     if (await this.#breaker.call('set', name, () => this.#server.set(name, bytes, ttlMs).then(() => true))) return true
     this.#markStale(name)
@@ -125,8 +178,7 @@ export class ServerClient {
   }
 
   async clear(): Promise<void> {
-    this.#stale.clear()
-    this.#kept = new Set()
+    this.#markAllStale()
     const cleared = this.#breaker.isAway ? undefined : this.#nextWalk()
     this.#owe()
     await cleared
@@ -144,24 +196,31 @@ export class ServerClient {
   }
 
   catchUp(): Promise<boolean> | null {
-    if (!this.#isOwing) return null
+    const isChanged = this.#hasStale || [...this.#doubts.values()].some(({ isChange }) => isChange)
+    if (!this.#isOwing || !isChanged) return null
     this.#breaker.endPause()
     return this.#deleteAll()
   }
 
   #beginReads(first: string): Reads {
     const places = new Map<string, number>()
+    const leases: Lease[] = []
     // Queued before the command, and also if that is bypassed.
     void Promise.resolve().then(() => {
       if (this.#reads?.places === places) this.#reads = null
     })
-    return { places, values: this.#breaker.call('get', first, () => this.#server.get([...places.keys()])) }
+    const values = this.#breaker.call('get', first, () => this.#server.get([...places.keys()], leases))
+    return { places, leases, values }
   }
 
   // Stale values
 
   get #isClean(): boolean {
-    return this.#stale.size === 0 && this.#kept === null
+    return !this.#hasStale && this.#doubts.size === 0
+  }
+
+  get #hasStale(): boolean {
+    return this.#stale.size > 0 || this.#kept !== null
   }
 
   #isStale(name: string): boolean {
@@ -174,13 +233,35 @@ export class ServerClient {
     return this.#lastChange
   }
 
+  #markAllStale(): void {
+    this.#stale.clear()
+    this.#doubts.clear()
+    this.#kept = new Set()
+  }
+
+  /** Returns what to do with the result of a read that is sent now. */
+  #filterOf(name: string): (bytes: Uint8Array | null) => Uint8Array | null {
+    if (this.#isStale(name)) return hidden
+    const doubt = this.#doubts.get(name)
+    if (doubt === undefined) return unchanged
+    // While the version exists, a load of another cache can still commit.
+    const isFinal = !this.#stale.has(VERSION + nameOfKey(name.slice(1)))
+    return (bytes) => {
+      const isDecisive = isFinal && this.#doubts.get(name) === doubt
+      if (isDecisive) this.#doubts.delete(name)
+      if (bytes === null || doubt.accepts(bytes)) return bytes
+      if (isDecisive) {
+        this.#markStale(name)
+        this.#owe()
+      }
+      return null
+    }
+  }
+
   /** Schedules the deletion of stale values. */
   #owe(): void {
     this.#isOwing = true
-    if (this.#stale.size > MAX_STALE) {
-      this.#stale.clear()
-      this.#kept = new Set()
-    }
+    if (this.#stale.size > MAX_STALE) this.#markAllStale()
     void this.#deleteStale()
   }
 
@@ -216,7 +297,10 @@ export class ServerClient {
   /** @returns false when the server is unavailable */
   async #deleteSome(): Promise<boolean> {
     const kept = this.#kept
-    if (kept === null) return (await this.#deleteNames([...this.#stale].slice(0, BATCH))) !== undefined
+    if (kept === null) {
+      if (this.#stale.size > 0 && (await this.#deleteNames(firstOf(this.#stale, BATCH))) === undefined) return false
+      return (await this.get(firstOf(this.#doubts.keys(), DOUBT_BATCH))) !== undefined
+    }
     const waiting = this.#clearing.splice(0)
     // The generation ends the loads in progress of all caches, which a walk would miss.
     const generation = VERSION + GENERATION
@@ -248,4 +332,18 @@ export class ServerClient {
       if (step.done === true) return { result: step.value }
     }
   }
+}
+
+function unchanged(bytes: Uint8Array | null): Uint8Array | null {
+  return bytes
+}
+
+function hidden(): null {
+  return null
+}
+
+function firstOf<T>(items: Iterable<T>, count: number): T[] {
+  const first: T[] = []
+  for (const item of items) if (first.push(item) === count) break
+  return first
 }

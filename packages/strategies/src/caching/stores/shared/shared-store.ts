@@ -1,41 +1,56 @@
+import { DataCodec, hash32 } from '@troupe/core'
 import type { Cached, StoreFor } from '../../cached.ts'
 import type { TagTimes } from '../../tag-times.ts'
 import { InvalidationLog } from './invalidation-log.ts'
 import { LoadLocks } from './load-locks.ts'
-import { GENERATION, type Shareable, UNUSED_TTL_MS, type Versions } from './versions.ts'
+import { type Guarded, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
+import {
+  existing,
+  GENERATION,
+  LEASE_MS,
+  nameOfKey,
+  nameOfLock,
+  nameOfTag,
+  type Seen,
+  type Shareable,
+  type Versions,
+} from './versions.ts'
 
-/** Values of versions, in the order of their names. Null stands for one that is unknown, and matches nothing. */
-type Seen = readonly (string | null)[]
+export type { Ticket }
 
-/** An entry with the versions that it depends on. Troupe 0.2.0 ignores both fields, and writes neither. */
-interface Guarded extends Cached {
-  /** The versions of the key and of the namespace. A value that was only `set` needs none. */
-  readonly keyVersions?: Seen
-  readonly tagVersions?: Seen
+/** The cache that uses the store. */
+interface SharingCache {
+  /** Its invalidations, which take effect here before they reach the server. */
+  readonly tags: TagTimes
+  readonly stamp: () => number
+  /** How long it keeps expired values. */
+  readonly keepMs: number
+  readonly hasLoader: boolean
+  readonly writesBehind: boolean
 }
 
-/** The versions from before a load. */
-export interface Ticket {
-  readonly key: string
-  readonly keyVersions: Seen
-  readonly logPosition: number | null
-  /** The versions that the previous load of the key has seen, by tag. They decide if the log has a gap. */
-  readonly tagVersions: ReadonlyMap<string, string | null> | undefined
+interface Load {
+  readonly ticket: Ticket
+  readonly cached: Cached
 }
 
 /** How long a copy in this process is used before its versions are checked again, in ms. */
 const TRUST_MS = 1_000
-/** The first character of a key's version while a cache saves that key. */
-const SAVING = '!'
-/** Maximum number of keys whose last load was discarded because of its tags. */
-const MAX_DISCARDED = 10_000
+/** How much longer than its entry a version lives, in ms. */
+const MARGIN_MS = 2_000
+
+const codec = new DataCodec()
 
 /**
- * Makes one cache of all caches on a server. Each key and each tag has a random version there, which a change deletes. An entry names
- * the versions from before its value was read from the source, and is a miss unless they still exist.
+ * Makes one cache of all caches on a server. Each key and each tag has a random version there, which a change deletes. A value is
+ * valid only if the versions from before it was read from the source still exist. The version of its key is checked in one of two ways:
  *
- * Readers do the check, so writers need no transaction, which memjs lacks. An eviction, a crash or a delayed command can only
- * cause a miss.
+ * - A *committed* entry was stored by a script that compared the version, and then deleted it. A change deletes the version first and the
+ *   entry second, so the commit either fails or is undone.
+ * - Any other entry names the version, and each reader compares it. That needs no transaction, which memjs lacks, and also works for
+ *   a copy in memory. It costs a second key.
+ *
+ * An eviction, a crash or a delayed command can only cause a miss.
  */
 export class SharedStore implements StoreFor<unknown> {
   readonly name: string
@@ -44,44 +59,51 @@ export class SharedStore implements StoreFor<unknown> {
   readonly #store: StoreFor<unknown> & Shareable
   readonly #versions: Versions
   readonly #log: InvalidationLog
-  /** The invalidations of this cache, which take effect here before they reach the server. */
-  readonly #tags: TagTimes
-  readonly #stamp: () => number
+  readonly #tickets: Tickets
+  readonly #cache: SharingCache
+  readonly #commits: boolean
   /** When each copy in this process was last known to be valid. Null if the store keeps no copies. */
   readonly #checkedAtMs: WeakMap<Cached, number> | null
   /** The latest `set` of each key, while it waits for its versions. */
   readonly #setting = new Map<string, { readonly cached: Cached; done?: Promise<unknown> }>()
   readonly #saving = new WeakMap<Cached, Guarded>()
-  readonly #discarded = new Map<string, Ticket['tagVersions']>()
+  /** Keys whose load is being checked. A read of their entry needs no lease. */
+  readonly #finishing = new Set<string>()
   /** Ends when the server has all earlier invalidations of this cache. */
   #invalidating: Promise<unknown> = Promise.resolve()
 
-  constructor(store: StoreFor<unknown> & Shareable, versions: Versions, tags: TagTimes, stamp: () => number) {
+  constructor(store: StoreFor<unknown> & Shareable, versions: Versions, cache: SharingCache) {
     this.name = store.name
     this.time = store.time
     this.locks = new LoadLocks(versions)
     this.#store = store
     this.#versions = versions
     this.#log = new InvalidationLog(versions)
-    this.#tags = tags
-    this.#stamp = stamp
+    this.#cache = cache
     this.#checkedAtMs = store.dropLocalCopy === undefined ? null : new WeakMap()
+    // After a write-behind save, Troupe 0.3.0 deletes only the version of the key, which would not end a committed entry.
+    this.#commits = versions.hasCommits && this.#checkedAtMs === null && !cache.writesBehind
+    this.#tickets = new Tickets(versions, this.#log, cache.stamp, this.#commits)
   }
 
   get(key: string, nowMs: number): unknown {
     const setting = this.#setting.get(key)?.cached
-    if (setting !== undefined) return this.#tags.hasInvalidated(setting) ? undefined : setting
+    if (setting !== undefined) return this.#cache.tags.hasInvalidated(setting) ? undefined : setting
     const found = this.#store.get(key, nowMs) as Guarded | Promise<Guarded | undefined> | undefined
     if (found === undefined) return undefined
-    if (found instanceof Promise) return this.#checkEntry(key, found)
+    if (found instanceof Promise) return this.#checkEntry(key, found, nowMs)
     const checkedAtMs = this.#checkedAtMs?.get(found) ?? 0
-    const isSuspect = this.#tags.hasInvalidated(found, checkedAtMs)
+    const isSuspect = this.#cache.tags.hasInvalidated(found, checkedAtMs)
     return nowMs < checkedAtMs + TRUST_MS && !isSuspect ? found : this.#checkCopy(key, found, isSuspect, nowMs)
   }
 
+  /** An entry that has expired already only removes the previous one. */
   set(key: string, cached: Guarded, expiresAtMs: number, nowMs: number): unknown {
     this.#setting.delete(key)
-    if (cached.keyVersions !== undefined) return this.#put(key, cached, expiresAtMs, nowMs)
+    if (cached.keyVersions !== undefined) return this.#putLoaded(key, cached, expiresAtMs, nowMs)
+    if (expiresAtMs <= nowMs) return this.delete(key)
+    // A tier that has a copy assumes that the server has no entry, but another cache may have committed one.
+    if (this.#versions.hasCommits && this.#store.writesThrough === false) this.#store.dropLocalCopy?.(key)
     const saved = this.#saving.get(cached)
     if (saved !== undefined) return this.#putSaved(key, saved, expiresAtMs, nowMs)
     const hasCopies = this.#checkedAtMs !== null
@@ -124,83 +146,108 @@ export class SharedStore implements StoreFor<unknown> {
 
   /** Invalidates the values of a key that were loaded, or are being loaded. */
   async invalidateLoaded(key: string): Promise<void> {
-    await this.#versions.delete(nameOfKey(key))
+    if (this.#versions.hasCommits) await this.#versions.verify(key, (entry) => !isCommitted(entry), true)
+    else await this.#versions.delete(nameOfKey(key))
   }
 
   /** Marks a key, so that the `set` of this entry after its save can tell whether another cache has used the key meanwhile. */
   async beforeSave(key: string, cached: Cached): Promise<void> {
-    this.#saving.set(cached, await this.#guard(key, cached, SAVING + this.#versions.unique()))
+    const [guarded] = await Promise.all([
+      this.#guard(key, cached, SAVING + this.#versions.unique()),
+      // A read with a lease finds out whether the server runs scripts.
+      this.#commits && !this.#versions.canCommit(key) ? this.#tickets.lookUp(key, 0) : null,
+      // The new version does not end a committed entry, which must not survive a crash during the save.
+      this.#commits ? this.#store.delete(key) : null,
+    ])
+    this.#saving.set(cached, guarded)
   }
 
-  /** @param loads each key, with the entry that the load is to replace */
-  async beforeLoad(loads: readonly { readonly key: string; readonly previous: Guarded | null }[]): Promise<Ticket[]> {
-    const names = loads.map(({ key }) => nameOfKey(key))
-    this.#create(names, UNUSED_TTL_MS)
-    // The other loads of this turn create theirs first, and then all share one read.
-    await null
-    const [logPosition, [generation], found] = await Promise.all([
-      this.#log.position(),
-      this.#existing([GENERATION], null),
-      this.#versions.get(names),
-    ])
-    const tickets = loads.map(async ({ key, previous }, i) => {
-      let version = found?.[i] ?? null
-      // A load must not share the version of a save in progress, because it may read the value from before that save.
-      if (version?.startsWith(SAVING) && version !== previous?.keyVersions?.[0]) {
-        version = this.#versions.unique()
-        await this.#versions.set(nameOfKey(key), version, UNUSED_TTL_MS)
-      }
-      const tagVersions = this.#discarded.get(key)
-      this.#discarded.delete(key)
-      return { key, keyVersions: [version, generation!], logPosition, tagVersions }
-    })
-    return Promise.all(tickets)
+  /** @param isRunning whether the value of a load may still be stored. Its version expires soon after it returns false */
+  beforeLoad<W extends Wanted>(loads: readonly W[], isRunning: (load: W) => boolean): Promise<Ticket[]> {
+    return Promise.all(loads.map((load) => this.#tickets.take(load, () => isRunning(load))))
   }
 
   /**
-   * The version to lock while a loaded value is stored. Null if waiting could not end with the value of another cache: new entries
+   * The lock to hold while a loaded value is stored. Null if waiting could not end with the value of another cache: new entries
    * stay in their process, or a copy of the previous entry hides the one on the server.
    */
   versionToLock(ticket: Ticket, previous: Cached | null): string | null {
     if (this.#store.writesThrough === false) return null
     if (previous !== null && this.#checkedAtMs?.has(previous)) return null
-    return ticket.keyVersions[0] ?? null
+    const [version = null] = ticket.keyVersions
+    return version === null ? null : nameOfLock(ticket.key, version)
   }
 
   /** Returns the entries to store. Null stands for a value that some cache has changed or invalidated since its ticket. */
-  async afterLoad(loads: readonly { readonly ticket: Ticket; readonly cached: Cached }[]): Promise<(Cached | null)[]> {
-    const allTags = [...new Set(loads.flatMap(({ cached }) => cached.tags ?? []))]
-    const found = await this.#tagVersions(allTags)
-    const byTag = new Map(allTags.map((tag, i) => [tag, found[i]!]))
-    const [isLogged, present] = await Promise.all([
-      allTags.length === 0 ? () => false : this.#log.since(loads[0]!.ticket.logPosition),
-      this.#versions.get([GENERATION, ...loads.map(({ ticket }) => nameOfKey(ticket.key))]),
-    ])
+  async afterLoad(loads: readonly Load[]): Promise<(Cached | null)[]> {
+    for (const { ticket } of loads) {
+      this.#tickets.end(ticket)
+      this.#finishing.add(ticket.key)
+    }
+    const checkingTags = this.#checkTags(loads)
+    // An ordered server reads the versions before the caller's read of the entries. That read then sees the commit that deleted one.
+    if (!this.#versions.isOrdered) await checkingTags
+    const present = await this.#versions.get([GENERATION, ...loads.map(({ ticket }) => nameOfKey(ticket.key))])
+    const ofTags = await checkingTags
     return loads.map(({ ticket, cached }, i): Guarded | null => {
-      const { key, keyVersions } = ticket
-      // Without the server, only the memory of a tiered store can use the entry.
+      const { key, keyVersions, previous } = ticket
+      this.#finishing.delete(key)
       if (present === undefined || keyVersions.includes(null)) return { ...cached, keyVersions: [null, null] }
-      if (!matches(keyVersions, [present[i + 1]!, present[0]!])) return null
+      if (!matches(keyVersions, [present[i + 1]!, present[0]!])) {
+        // The version may have been evicted. Readers of the new value must not get the previous one afterwards.
+        if (isCommitted(previous)) void this.#versions.verify(key, isStoredAtOtherTime(previous.storedAtMs), false)
+        return null
+      }
       if (cached.tags === null) return { ...cached, keyVersions }
-      if (cached.tags.every((tag) => !isLogged(tag) || ticket.tagVersions?.get(tag) === byTag.get(tag)))
-        return { ...cached, keyVersions, tagVersions: cached.tags.map((tag) => byTag.get(tag)!) }
-      this.#discarded.set(key, byTag)
-      if (this.#discarded.size > MAX_DISCARDED) this.#discarded.delete(this.#discarded.keys().next().value!)
+      const tagVersions = ofTags[i]!
+      if (tagVersions !== null) return { ...cached, keyVersions, tagVersions }
+      this.#tickets.discarded(key, cached.tags)
       return null
+    })
+  }
+
+  /** Returns the versions of the tags of each load, or null if one may have been invalidated since its ticket. */
+  async #checkTags(loads: readonly Load[]): Promise<(Seen | null)[]> {
+    const allTags = [...new Set(loads.flatMap(({ cached }) => cached.tags ?? []))]
+    if (allTags.length === 0) return loads.map(() => [])
+    await this.#invalidating
+    const { isOrdered, isSharded } = this.#versions
+    const names = allTags.map(nameOfTag)
+    // Creating them first saves two round trips if one is missing.
+    if (isOrdered) for (const name of names) void this.#versions.add(name, this.#versions.unique(), LEASE_MS)
+    const reading = isOrdered ? this.#versions.get(names) : existing(this.#versions, names, LEASE_MS)
+    // The log must not be read before the versions.
+    if (!isOrdered || isSharded) await reading
+    const positions = [...new Set(loads.map(({ ticket }) => ticket.logPosition))]
+    const logs = await Promise.all(positions.map((position) => this.#log.since(position)))
+    const found = await reading
+    const byTag = new Map(allTags.map((tag, i) => [tag, found?.[i] ?? null]))
+    return loads.map(({ ticket, cached }) => {
+      const tags = cached.tags ?? []
+      const isLogged = logs[positions.indexOf(ticket.logPosition)]!
+      const isValid = tags.every((tag) => !isLogged(tag) || ticket.tagVersions.get(tag) === byTag.get(tag))
+      return isValid ? tags.map((tag) => byTag.get(tag)!) : null
     })
   }
 
   // Reads
 
-  async #checkEntry(key: string, reading: Promise<Guarded | undefined>): Promise<Guarded | undefined> {
-    // The store sends both reads in one request.
-    const versions = this.#versions.get([nameOfKey(key), GENERATION])
+  async #checkEntry(key: string, reading: Promise<Guarded | undefined>, nowMs: number): Promise<Guarded | undefined> {
+    const { hasLoader, keepMs } = this.#cache
+    // The store sends the read of the entry and that of its versions in one request.
+    const mayLease = hasLoader && this.#versions.hasCommits && !this.#finishing.has(key)
+    const starting = mayLease ? this.#tickets.lookUp(key, keepMs) : undefined
+    const versions = starting?.then((start) => start?.keyVersions) ?? this.#versions.get([nameOfKey(key), GENERATION])
     const entry = await reading
-    return entry && (await this.#isValid(entry, await versions)) === true ? entry : undefined
+    const valid = entry && (await this.#isValid(entry, await versions)) === true ? entry : undefined
+    if (valid !== undefined && valid.freshUntilMs > nowMs) return valid
+    const start = await starting
+    if (start !== undefined) this.#tickets.missed(key, start)
+    return valid
   }
 
   async #checkCopy(key: string, copy: Guarded, isSuspect: boolean, nowMs: number): Promise<unknown> {
-    const askedAtMs = this.#stamp()
+    const askedAtMs = this.#cache.stamp()
     const isValid = await this.#isValid(copy, await this.#versions.get([nameOfKey(key), GENERATION]))
     if (isValid === undefined) return isSuspect ? undefined : copy
     // A copy without versions cannot be checked, so it is read again.
@@ -209,13 +256,15 @@ export class SharedStore implements StoreFor<unknown> {
       return copy
     }
     if (this.#store.get(key, nowMs) === copy) this.#store.dropLocalCopy?.(key)
-    return this.#checkEntry(key, Promise.resolve(this.#store.get(key, nowMs) as Guarded | undefined))
+    return this.#checkEntry(key, Promise.resolve(this.#store.get(key, nowMs) as Guarded | undefined), nowMs)
   }
 
   /** @returns undefined if the server is unavailable */
-  async #isValid({ keyVersions, tags, tagVersions }: Guarded, ofKey: Seen | undefined): Promise<boolean | undefined> {
+  async #isValid(entry: Guarded, ofKey: Seen | undefined): Promise<boolean | undefined> {
+    const { keyVersions, gen, tags, tagVersions } = entry
     if (ofKey === undefined) return undefined
     if (keyVersions !== undefined && !matches(keyVersions, ofKey)) return false
+    if (gen !== undefined && gen !== hash32(ofKey[1] ?? '')) return false
     if (!Array.isArray(tags)) return true
     await this.#invalidating
     const ofTags = await this.#versions.get(tags.map(nameOfTag))
@@ -228,9 +277,9 @@ export class SharedStore implements StoreFor<unknown> {
   async #guard(key: string, cached: Cached, version: string | null): Promise<Guarded> {
     const name = nameOfKey(key)
     const [, tagVersions, [generation]] = await Promise.all([
-      version === null ? this.#versions.delete(name) : this.#versions.set(name, version, UNUSED_TTL_MS),
+      version === null ? this.#versions.delete(name) : this.#versions.set(name, version, LEASE_MS),
       this.#tagVersions(cached.tags ?? []),
-      version === null ? [] : this.#existing([GENERATION], null),
+      version === null ? [] : existing(this.#versions, [GENERATION], null),
     ])
     return version === null
       ? { ...cached, tagVersions }
@@ -238,42 +287,72 @@ export class SharedStore implements StoreFor<unknown> {
   }
 
   #put(key: string, entry: Guarded, expiresAtMs: number, nowMs: number): unknown {
-    if (this.#tags.hasInvalidated(entry)) return this.#store.delete(key)
-    this.#checkedAtMs?.set(entry, this.#stamp())
-    const stored = this.#store.set(key, entry, expiresAtMs, nowMs)
+    if (this.#cache.tags.hasInvalidated(entry)) return this.#store.delete(key)
+    this.#checkedAtMs?.set(entry, this.#cache.stamp())
     const names = (entry.tags ?? []).map(nameOfTag)
     if (entry.keyVersions !== undefined) names.push(nameOfKey(key))
-    const ttlMs = expiresAtMs === Number.POSITIVE_INFINITY ? null : Math.ceil(expiresAtMs - nowMs) + UNUSED_TTL_MS / 2
-    return Promise.all([stored, ...names.map((name) => this.#versions.prolong(name, ttlMs))])
+    return Promise.all([this.#store.set(key, entry, expiresAtMs, nowMs), this.#prolong(names, expiresAtMs - nowMs)])
+  }
+
+  async #putLoaded(key: string, entry: Guarded, expiresAtMs: number, nowMs: number): Promise<unknown> {
+    const [version = null] = entry.keyVersions!
+    if (version === null) {
+      // Without the server, only the memory of a tiered store can use the entry.
+      this.#checkedAtMs?.set(entry, this.#cache.stamp())
+      if (expiresAtMs > nowMs) this.#store.setLocalCopy?.(key, entry, expiresAtMs, nowMs)
+      else this.#store.dropLocalCopy?.(key)
+    } else if (version.startsWith(TEMPORARY) && this.#canCommit(key, entry)) {
+      if ((await this.#commit(key, entry, expiresAtMs, nowMs)) !== undefined) return
+    } else return expiresAtMs > nowMs ? this.#put(key, entry, expiresAtMs, nowMs) : this.delete(key)
+    // Readers have seen a value that the server lacks. Another value there may be older.
+    return this.#versions.verify(key, hasDigest(digestOf(entry.value)), false)
   }
 
   async #putSaved(key: string, entry: Guarded, expiresAtMs: number, nowMs: number): Promise<void> {
+    if (this.#canCommit(key, entry)) {
+      if ((await this.#commit(key, entry, expiresAtMs, nowMs)) !== true) await this.delete(key)
+      return
+    }
     const reading = this.#versions.get([nameOfKey(key)])
     const [present] = await Promise.all([reading, this.#put(key, entry, expiresAtMs, nowMs)])
     // Another cache has loaded or saved the key meanwhile. Only the source knows which value is the latest.
     if (present?.[0] !== entry.keyVersions![0]) await this.delete(key)
   }
 
+  #canCommit(key: string, entry: Guarded): boolean {
+    if (!this.#commits || entry.keyVersions!.includes(null) || this.#cache.tags.hasInvalidated(entry)) return false
+    return this.#versions.canCommit(key)
+  }
+
+  /** @returns whether the entry is stored; undefined if that is unknown */
+  async #commit(key: string, entry: Guarded, expiresAtMs: number, nowMs: number): Promise<boolean | undefined> {
+    const { keyVersions = [], tagVersions = [], ...cached } = entry
+    const [version, generation] = keyVersions
+    const committed = { ...cached, gen: hash32(generation!), ...(cached.tags !== null && { tagVersions }) }
+    try {
+      const [isStored] = await Promise.all([
+        this.#versions.commit(key, keyVersions, committed, expiresAtMs, nowMs),
+        this.#prolong((entry.tags ?? []).map(nameOfTag), expiresAtMs - nowMs),
+      ])
+      if (isStored) this.locks.deleted(nameOfLock(key, version!))
+      return isStored
+    } catch (error) {
+      // The value cannot be encoded. Other caches must not keep reading the previous one.
+      await this.delete(key)
+      throw error
+    }
+  }
+
+  async #prolong(names: readonly string[], lifeMs: number): Promise<void> {
+    if (lifeMs <= 0) return
+    const ttlMs = lifeMs === Number.POSITIVE_INFINITY ? null : Math.ceil(lifeMs) + MARGIN_MS
+    await Promise.all(names.map((name) => this.#versions.prolong(name, ttlMs)))
+  }
+
   async #tagVersions(tags: readonly string[]): Promise<Seen> {
     if (tags.length === 0) return []
     await this.#invalidating
-    return this.#existing(tags.map(nameOfTag), UNUSED_TTL_MS)
-  }
-
-  /** Reads versions, and creates those that are missing. */
-  async #existing(names: readonly string[], ttlMs: number | null): Promise<Seen> {
-    const found = await this.#versions.get(names)
-    if (found === undefined) return names.map(() => null)
-    if (!found.includes(null)) return found
-    this.#create(
-      names.filter((_, i) => found[i] === null),
-      ttlMs,
-    )
-    return (await this.#versions.get(names)) ?? found
-  }
-
-  #create(names: readonly string[], ttlMs: number | null): void {
-    for (const name of names) void this.#versions.add(name, this.#versions.unique(), ttlMs)
+    return existing(this.#versions, tags.map(nameOfTag), LEASE_MS)
   }
 }
 
@@ -281,10 +360,29 @@ function matches(seen: Seen | undefined, present: Seen): boolean {
   return present.every((version, i) => version !== null && version === seen?.[i])
 }
 
-function nameOfKey(key: string): string {
-  return `key:${key}`
+// Tests of entries on the server, which may be those of any program. They outlive their load, so they hold no value.
+
+function isCommitted(entry: unknown): entry is Guarded {
+  return (entry as Guarded | null | undefined)?.gen !== undefined
 }
 
-function nameOfTag(tag: string): string {
-  return `tag:${tag}`
+function isStoredAtOtherTime(storedAtMs: number): (entry: unknown) => boolean {
+  return (entry) => !isCommitted(entry) || entry.storedAtMs !== storedAtMs
+}
+
+function hasDigest(digest: number): (entry: unknown) => boolean {
+  return (entry) => {
+    const { value, expiresAtMs } = (entry ?? {}) as { value?: unknown; expiresAtMs?: number }
+    // A tiered store wraps its entries.
+    return digest === digestOf(expiresAtMs === undefined ? value : (value as Cached | undefined)?.value)
+  }
+}
+
+/** The FNV-1a hash of a value, or NaN if it cannot be encoded. */
+function digestOf(value: unknown): number {
+  try {
+    return codec.encode(value).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5)
+  } catch {
+    return Number.NaN
+  }
 }

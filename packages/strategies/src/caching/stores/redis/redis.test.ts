@@ -1,0 +1,329 @@
+// [slow] [real time]
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createSystem, hash32, InvalidOptionError } from '@troupe/core'
+import { hasRedis, startRedis, startRedisCluster } from '@troupe/test-tools/redis-server'
+import { releasedProgram } from '@troupe/test-tools/released-program'
+import test from 'ava'
+import { Cluster, Redis } from 'ioredis'
+import { Cluster as ValkeyCluster } from 'iovalkey'
+import { createCluster } from 'redis'
+import { sharedCacheRules } from '../../../testing/shared-cache-rules.ts'
+import { cacheStoreContract } from '../../../testing.ts'
+import { cache, Grace, Loaded, tiered, WriteBehind } from '../../index.ts'
+import { RedisStore } from '../redis.ts'
+
+const [server, masters] = hasRedis ? await Promise.all([startRedis(), startRedisCluster()]) : []
+const closings = []
+test.after.always(() => {
+  for (const close of closings) close()
+  if (hasRedis) for (const each of [server, ...masters]) each.stop()
+})
+const redisTest = (title, body) =>
+  hasRedis ? test.serial(title, body) : test.skip(`${title} [needs redis-server]`, body)
+
+/** So long that no test takes a busy machine for a server that is away. */
+const timeoutMs = 50_000
+const current = { createSystem, cache, Loaded, RedisStore, WriteBehind }
+const keysTo = (count) => Array.from({ length: count }, (_, i) => `product:${i}`)
+const addressOf = ({ host, port }) => ({ host, port })
+let namespaces = 0
+
+function closedLater(client) {
+  closings.push(() => (client.destroy ? client.destroy() : client.disconnect()))
+  return client
+}
+
+async function emptyServer() {
+  await server.call('FLUSHALL')
+  return closedLater(new Redis(addressOf(server)))
+}
+
+async function open(t, storeOptions, { wrap = (store) => store, ...options } = {}, troupe = current) {
+  const system = await troupe.createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
+  t.teardown(() => system.stop())
+  return system.spawn(troupe.cache(wrap(new troupe.RedisStore({ timeoutMs, ...storeOptions })), options))
+}
+
+// Costs
+
+/** Holds the commands of a client, and sends them in rounds. */
+function metered(client) {
+  const held = []
+  const callBuffer = (...words) => new Promise((resolve) => held.push({ words, resolve }))
+  const costOf = async (request) => {
+    const cost = { roundTrips: 0, commands: 0 }
+    let isAnswered = false
+    void request.then(() => {
+      isAnswered = true
+    })
+    for (;;) {
+      for (let i = 0; i < 5; i++) await new Promise(setImmediate)
+      const round = held.splice(0)
+      if (round.length === 0 && isAnswered) return cost
+      if (round.length > 0 && !isAnswered) cost.roundTrips++
+      cost.commands += round.length
+      const replies = round.map(({ words }) => client.callBuffer(...words))
+      await Promise.allSettled(replies)
+      for (const [i, { resolve }] of round.entries()) resolve(replies[i])
+    }
+  }
+  return { client: { callBuffer, nodes: client.nodes?.bind(client) }, costOf }
+}
+
+const tagged = { load: (key) => new Loaded(1, { tags: [key] }) }
+for (const [name, options, roundTrips, commands] of [
+  ['an entry', {}, 2, 4],
+  ['an absent value', { load: () => undefined }, 2, 4],
+  ['an entry with a new tag', tagged, 2, 7],
+  ['an entry of a tier', { wrap: (store) => tiered({ maxEntries: 9 }, store, { writeThrough: true }) }, 2, 7],
+  ['an entry of a write-behind cache', { save() {}, writes: new WriteBehind() }, 2, 7],
+  ['an entry in a cluster', { isCluster: true }, 2, 6],
+  ['an entry with a new tag in a cluster', { isCluster: true, ...tagged }, 3, 10],
+])
+  redisTest(`the miss of ${name} awaits ${roundTrips} round trips, and sends ${commands} commands`, async (t) => {
+    const { isCluster, ...others } = options
+    const { client, costOf } = metered(isCluster ? clusterClients.ioredis() : await emptyServer())
+    const ref = await open(t, { client, namespace: `${++namespaces}:` }, { load: () => 1, ttlMs: 60_000, ...others })
+    await costOf(ref.ask('getMany', keysTo(20)))
+    t.deepEqual(await costOf(ref.ask('get', 'k')), { roundTrips, commands })
+  })
+
+redisTest('a hit is one command, and an entry in its grace period costs no more than a miss', async (t) => {
+  const { client, costOf } = metered(await emptyServer())
+  let loads = 0
+  const load = () => new Loaded(1, { ttlMs: loads++ === 0 ? 1 : 60_000 })
+  const ref = await open(t, { client }, { load, reads: new Grace({ graceMs: 60_000, patienceMs: 60_000 }) })
+  await costOf(ref.ask('get', 'k'))
+  await sleep(5)
+  t.deepEqual(await costOf(ref.ask('get', 'k')), { roundTrips: 2, commands: 4 })
+  t.deepEqual(await costOf(ref.ask('get', 'k')), { roundTrips: 1, commands: 1 })
+})
+
+const hundredBytes = { load: () => 'x'.repeat(100), ttlMs: 3_600_000 }
+const bytesIn = (info) => Number(/used_memory:(\d+)/.exec(info)[1])
+
+redisTest('a loaded or saved value of 100 bytes takes one key, and at most 400 bytes', async (t) => {
+  const client = await emptyServer()
+  const ref = await open(t, { client }, { ...hundredBytes, save() {} })
+  await ref.ask('set', { key: 'saved', value: 1 })
+  await ref.ask('getMany', keysTo(600))
+  t.is(await client.dbsize(), 601 + ['generation', 'invalidations'].length)
+  // Within one transaction, the buffers of the clients stay the same.
+  const [[, full], , [, empty]] = await client.multi().info('memory').flushall('SYNC').info('memory').exec()
+  const bytes = Math.round((bytesIn(full) - bytesIn(empty)) / 600)
+  t.log(`${bytes} bytes for each entry`)
+  t.true(bytes > 200 && bytes <= 400)
+})
+
+for (const scripts of [true, false])
+  redisTest(`versions end soon after short entries and failed loads, with scripts: ${scripts}`, async (t) => {
+    const client = await emptyServer()
+    const load = (key) => (key === 'bad' ? Promise.reject(new Error('failed')) : new Loaded(1, { tags: [key] }))
+    const ref = await open(t, { client, scripts }, { load, ttlMs: 1_000 })
+    await ref.ask('getMany', keysTo(5))
+    await t.throwsAsync(ref.ask('get', 'bad'))
+    await ref.ask('set', { key: 'set', value: 1, tags: ['t'] })
+    const lives = await Promise.all((await client.keys('cache:*:*')).map((key) => client.pttl(key)))
+    t.true(lives.length > 0 && lives.every((ms) => ms !== -1 && ms <= 15_000), `${lives}`)
+  })
+
+// Scripts
+
+for (const change of [['delete', 'k'], ['set', { key: 'k', value: 2 }], ['clear']])
+  redisTest(`a commit that arrives after ${change[0]} stores nothing (C3)`, async (t) => {
+    const client = await emptyServer()
+    const other = await open(t, { client })
+    let commit
+    const callBuffer = (...words) => {
+      if (!words[1].startsWith('-- commit')) return client.callBuffer(...words)
+      commit = other.ask(...change).then(() => client.callBuffer(...words))
+      return commit
+    }
+    await (await open(t, { client: { callBuffer } }, { load: () => 1 })).ask('get', 'k')
+    t.is(await commit, 0)
+    t.is(await other.ask('get', 'k'), change[1]?.value)
+  })
+
+for (const [title, rule] of Object.entries(sharedCacheRules))
+  redisTest(`beside a cache whose ACL forbids scripts: ${title} (C3)`, async (t) => {
+    await server.call('ACL', 'SETUSER', 'plain', 'on', 'nopass', '~*', '+@all', '-@scripting')
+    const clients = [
+      await emptyServer(),
+      closedLater(new Redis({ ...addressOf(server), username: 'plain', password: 'any' })),
+    ]
+    for (let turn of [0, 1]) {
+      const options = { namespace: `${turn}:`, timeoutMs, onError: (error) => t.fail(`${error}`) }
+      await rule(t, async () => new RedisStore({ client: clients[turn++ % 2], ...options }))
+    }
+  })
+
+redisTest('a write-behind save ends the older value that a plain cache has committed (C3)', async (t) => {
+  const client = await emptyServer()
+  const rows = new Map([['k', 1]])
+  const writes = new WriteBehind({ delayMs: 600_000 })
+  const writer = await open(t, { client }, { save: (key, value) => void rows.set(key, value), writes })
+  const reader = await open(t, { client }, { load: (key) => rows.get(key) })
+  await writer.ask('set', { key: 'k', value: 2 })
+  await client.del('cache:\0k')
+  t.is(await reader.ask('get', 'k'), 1)
+  await writer.ask('flush')
+  t.is(await reader.ask('get', 'k'), 2)
+})
+
+redisTest('a server that has lost its scripts, and is full, is still read', async (t) => {
+  const client = await emptyServer()
+  let loads = 0
+  const ref = await open(t, { client }, { load: () => ++loads })
+  await ref.ask('get', 'k')
+  await client.script('FLUSH')
+  await client.config('SET', 'maxmemory', 1)
+  t.teardown(() => client.config('SET', 'maxmemory', 0))
+  t.deepEqual(await ref.ask('getMany', ['new', 'k']), [2, 1])
+})
+
+// Redis Cluster
+
+const clusterClients = {
+  ioredis: (options) => closedLater(new Cluster([addressOf(masters[0])], { keyPrefix: 'app:', ...options })),
+  iovalkey: () => closedLater(new ValkeyCluster([addressOf(masters[0])], { keyPrefix: 'app:' })),
+  'node-redis': async () =>
+    closedLater(await createCluster({ rootNodes: [{ socket: addressOf(masters[0]) }] }).connect()),
+}
+const onMasters = (...words) => Promise.all(masters.map((master) => master.call(...words)))
+
+for (const [name, connect] of Object.entries(clusterClients)) {
+  const clients = []
+  const storeOn = async (at, namespace) => {
+    clients[at] ??= connect()
+    return new RedisStore({ client: await clients[at], namespace, timeoutMs })
+  }
+  const fresh = async () => ({ store: await storeOn(0, `${++namespaces}:`), counts: true })
+  cacheStoreContract(test, `a cluster of ${name}`, fresh, hasRedis ? null : 'redis-server is not installed')
+
+  for (const [title, rule] of Object.entries(sharedCacheRules))
+    redisTest(`a cluster of ${name}: ${title} (C3)`, async (t) => {
+      const namespace = `${++namespaces}:`
+      let opened = 0
+      await rule(t, () => storeOn(opened++ % 2, namespace))
+    })
+
+  redisTest(`a cluster of ${name} spreads entries over all masters, and clears all`, async (t) => {
+    await onMasters('FLUSHALL')
+    await onMasters('SCRIPT', 'FLUSH')
+    const keys = [...keysTo(40), '', '{}', '{a}', '}{', 'ä\n', '\ud83d']
+    const ref = await open(t, { client: await connect() }, { load: (key) => new Loaded(key, { tags: ['all', key] }) })
+    for (let i = 0; i < 2; i++) t.deepEqual(await ref.ask('getMany', keys), keys)
+    t.like(await ref.ask('stats'), { loads: keys.length, entries: keys.length, storeFailures: 0 })
+    t.true((await onMasters('DBSIZE')).every((size) => Number(size) > 10))
+    // This client may not know the masters yet.
+    await new RedisStore({ client: await connect(), timeoutMs }).clear()
+    t.deepEqual(await onMasters('DBSIZE'), ['0', '0', '0'])
+  })
+
+  redisTest(`a cluster of ${name} follows a key whose slot moves`, async (t) => {
+    await onMasters('FLUSHALL')
+    let value = 1
+    const ref = await open(t, { client: await connect() }, { load: () => value })
+    for (let i = 0; i < 2; i++) await ref.ask('get', 'k')
+    const found = await onMasters('KEYS', '*}k')
+    const at = found.findIndex(Boolean)
+    const [from, to] = [masters[at], masters[(at + 1) % 3]]
+    const slot = await from.call('CLUSTER', 'KEYSLOT', /\{\w+\}/.exec(found[at])[0])
+    const toId = await to.call('CLUSTER', 'MYID')
+    await to.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', await from.call('CLUSTER', 'MYID'))
+    await from.call('CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId)
+    value = 2
+    await ref.ask('delete', 'k')
+    const reading = ref.ask('get', 'k')
+    for (const master of [to, ...masters]) await master.call('CLUSTER', 'SETSLOT', slot, 'NODE', toId)
+    t.deepEqual([await reading, await ref.ask('get', 'k')], [2, 2])
+    // A redirection may reorder the commands of one load.
+    for (let i = 0; i < 2; i++) await ref.ask('get', 'k')
+    value = 3
+    t.is(await ref.ask('get', 'k'), 2)
+  })
+}
+
+for (const options of [{ scaleReads: 'slave' }, { enableAutoPipelining: true }])
+  redisTest(`a cluster of ioredis works with ${Object.keys(options)}`, async (t) => {
+    const ref = await open(t, { client: clusterClients.ioredis(options), namespace: `${++namespaces}:` }, tagged)
+    for (let i = 0; i < 2; i++) await ref.ask('getMany', keysTo(20))
+    t.like(await ref.ask('stats'), { loads: 20, entries: 20, storeFailures: 0 })
+  })
+
+redisTest('a namespace with a hash tag keeps the names of one server, and an unclosed brace is rejected', async (t) => {
+  const client = clusterClients.ioredis()
+  await (await open(t, { client, namespace: '{shop}' }, { load: () => 1 })).ask('get', 'k')
+  t.is(await client.exists('{shop}\0k'), 1)
+  t.throws(() => new RedisStore({ client, namespace: '{shop' }), { instanceOf: InvalidOptionError })
+})
+
+// Earlier releases
+
+async function released(t, commit) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const entries = ['core', 'strategies/caching', 'strategies/caching/redis']
+  writeFileSync(join(folder, 'all.ts'), entries.map((entry) => `export * from '@troupe/${entry}'`).join('\n'))
+  return import(await releasedProgram(join(folder, 'all.ts'), folder, commit))
+}
+
+redisTest('caches of 0.3.0 and of this version share entries and changes (C3) [release]', async (t) => {
+  const old = await released(t, '8ad03b66')
+  const client = await emptyServer()
+  const changes = [['delete', 'k'], ['invalidate', ['t']], ['clear'], ['set', { key: 'k', value: 2 }]]
+  const writings = [() => ({}), () => ({ save() {} }), (troupe) => ({ save() {}, writes: new troupe.WriteBehind() })]
+  const check = async (releases, writing, change, isDuringLoad) => {
+    const namespace = `${++namespaces}:`
+    const source = { value: 1, loads: 0 }
+    const changeRow = () => {
+      source.value = 2
+      return b.ask(...change)
+    }
+    const load = async (troupe) => {
+      const loaded = new troupe.Loaded(source.value, { tags: ['t'] })
+      if (++source.loads === 1 && isDuringLoad) await changeRow()
+      return loaded
+    }
+    const [a, b] = await Promise.all(
+      releases.map((troupe) =>
+        open(t, { client, namespace }, { load: () => load(troupe), ...writing(troupe) }, troupe),
+      ),
+    )
+    await a.ask('get', 'k')
+    if (!isDuringLoad) {
+      t.deepEqual([await b.ask('get', 'k'), source.loads], [1, 1])
+      await changeRow()
+    }
+    t.deepEqual([await a.ask('get', 'k'), await b.ask('get', 'k')], [2, 2])
+  }
+  for (const writing of writings)
+    for (const change of changes)
+      for (const isDuringLoad of [true, false]) {
+        await check([old, current], writing, change, isDuringLoad)
+        await check([current, old], writing, change, isDuringLoad)
+      }
+})
+
+redisTest('a full server has nearly the hit ratio that it had with 0.2.0 [release]', async (t) => {
+  t.timeout(300_000)
+  const hitsOf = async (troupe, policy) => {
+    const full = await startRedis('--maxmemory', '2mb', '--maxmemory-policy', policy)
+    const client = closedLater(new Redis(addressOf(full)))
+    closings.push(full.stop)
+    const ref = await open(t, { client }, hundredBytes, troupe)
+    // About a Zipf distribution over 50,000 keys.
+    const keyAt = (i) => `product:${Math.floor(Math.exp((hash32(`${i}`) / 2 ** 32) * Math.log(50_000)))}`
+    for (let i = 0; i < 20_000; i += 20)
+      await Promise.all(Array.from({ length: 20 }, (_, j) => ref.ask('get', keyAt(i + j))))
+    const { hits, entries } = await ref.ask('stats')
+    t.log(`${policy}, ${troupe === current ? 'now' : '0.2.0'}: ${(hits / 200).toFixed(1)} % hits, ${entries} entries`)
+    return hits
+  }
+  const old = await released(t, '438be059')
+  for (const policy of ['allkeys-lru', 'allkeys-lfu'])
+    t.true((await hitsOf(current, policy)) > 0.96 * (await hitsOf(old, policy)))
+})
