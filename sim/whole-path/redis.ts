@@ -118,12 +118,11 @@ export class Redis {
     return this.#unknown(`EVAL ${script}`)
   }
 
-  #read(keys: readonly string[], [leaseMs, ...leases]: readonly string[]): unknown {
-    while (leases.length > 0) {
-      const [entryAt, versionAt, version, keepMs] = leases.splice(0, 4)
-      const entry = this.#find(keys[Number(entryAt) - 1]!)
-      if (entry === undefined || entry.expiresAtMs - this.#clock.now() <= Number(keepMs))
-        this.#set(keys[Number(versionAt) - 1]!, [version!, 'PX', leaseMs!, 'NX'])
+  #read(keys: readonly string[], [leaseMs, leases]: readonly string[]): unknown {
+    for (const [entryAt, versionAt, version, keepMs] of JSON.parse(leases!) as [number, number, string, number][]) {
+      const entry = this.#find(keys[entryAt - 1]!)
+      if (entry === undefined || entry.expiresAtMs - this.#clock.now() <= keepMs)
+        this.#set(keys[versionAt - 1]!, [version, 'PX', leaseMs!, 'NX'])
     }
     return this.#run('MGET', keys)
   }

@@ -1,7 +1,7 @@
 import { hash32, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { exactKey, keyOf } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
-import { COMMIT, READ } from './redis/scripts.ts'
+import { COMMIT, READ, type ScriptLease } from './redis/scripts.ts'
 import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
 import { ENTRY, type ValueServer, type Values, VERSION, type Walk } from './shared/server-client.ts'
 import { GENERATION, LEASE_MS, type Lease, nameOfKey, nameOfLock, type Seen, subjectOf } from './shared/versions.ts'
@@ -182,7 +182,7 @@ class RedisServer implements ValueServer {
 
   async #getInSlot(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
     const keys = [...names.map((name) => this.#nameOf(name)), ...this.#oldNames(names)]
-    const found = await this.#read(keys, argumentsOf(leases, names))
+    const found = await this.#read(keys, scriptLeasesOf(leases, names))
     let nextOld = names.length
     return names.map((name, i) => {
       const value = found[i] ?? null
@@ -195,7 +195,7 @@ class RedisServer implements ValueServer {
   }
 
   /** Servers, ACLs and clients refuse scripts with different errors, so a refusal is any failure that `MGET` does not share. */
-  async #read(keys: readonly Word[], leases: readonly string[]): Promise<Values> {
+  async #read(keys: readonly Word[], leases: readonly ScriptLease[]): Promise<Values> {
     if ((leases.length === 0 && !this.#connection.readsReplicas) || keys.length > MAX_SCRIPT_KEYS)
       return this.#readPlainly(keys)
     if (this.#plainReads > 0) {
@@ -203,7 +203,7 @@ class RedisServer implements ValueServer {
       return this.#readPlainly(keys)
     }
     const reply = await this.#connection
-      .runByHash(READ, keys, [`${LEASE_MS}`, ...leases])
+      .runByHash(READ, keys, [`${LEASE_MS}`, JSON.stringify(leases)])
       .catch((error: unknown) => error)
     if (Array.isArray(reply)) {
       this.canCommit = true
@@ -297,15 +297,14 @@ class RedisServer implements ValueServer {
   }
 }
 
-/** The arguments of {@link READ} for some leases. Lua counts from 1. */
-function argumentsOf(leases: readonly Lease[], names: readonly string[]): string[] {
+function scriptLeasesOf(leases: readonly Lease[], names: readonly string[]): ScriptLease[] {
   if (leases.length === 0) return []
-  const indexes = new Map(names.map((name, i) => [name, `${i + 1}`]))
-  return leases.flatMap(({ key, version, keepMs }) => [
+  const indexes = new Map(names.map((name, i) => [name, i + 1]))
+  return leases.map(({ key, version, keepMs }) => [
     indexes.get(ENTRY + key)!,
     indexes.get(VERSION + nameOfKey(key))!,
     version,
-    `${Math.min(keepMs, Number.MAX_SAFE_INTEGER)}`,
+    Math.min(keepMs, Number.MAX_SAFE_INTEGER),
   ])
 }
 

@@ -136,7 +136,7 @@ for (const change of [['delete', 'k'], ['set', { key: 'k', value: 2 }], ['clear'
   redisTest(`a commit that arrives after ${change[0]} stores nothing (C3)`, async (t) => {
     const client = await emptyServer()
     const other = await open(t, { client })
-    let commit
+    let commit = null
     const callBuffer = (...words) => {
       if (!words[1].startsWith('-- commit')) return client.callBuffer(...words)
       commit = other.ask(...change).then(() => client.callBuffer(...words))
@@ -182,6 +182,15 @@ redisTest('a server that has lost its scripts, and is full, is still read', asyn
   await client.config('SET', 'maxmemory', 1)
   t.teardown(() => client.config('SET', 'maxmemory', 0))
   t.deepEqual(await ref.ask('getMany', ['new', 'k']), [2, 1])
+})
+
+redisTest('a server that needs a password says so, and keeps the connection', async (t) => {
+  const locked = await startRedis('--requirepass', 'secret')
+  const client = closedLater(new Redis({ ...addressOf(locked), enableReadyCheck: false, retryStrategy: null }))
+  closings.push(locked.stop)
+  const errors = []
+  await (await open(t, { client, onError: (error) => errors.push(error) }, { load: () => 1 })).ask('get', 'k')
+  t.regex(errors[0].message, /NOAUTH/)
 })
 
 // Redis Cluster

@@ -1,21 +1,24 @@
+/** A lease of {@link READ}. The indexes are those of its keys, from 1. */
+export type ScriptLease = readonly [entryIndex: number, versionIndex: number, created: string, keepMs: number]
+
 /**
  * `MGET` of all keys, which also creates the version of each key that has to be loaded. A full or read-only server is still read.
  *
- * Arguments: the life of a version in ms; then for each lease the indexes of entry and version among the keys, the new version, and
- * how long an expired entry is kept.
+ * Arguments: the life of a version in ms, and the leases as JSON. They share one argument, because Redis closes a connection that
+ * lacks its password at a command of more than ten words, instead of naming the cause.
  */
 export const READ = `-- read
 local found = redis.call('MGET', unpack(KEYS))
-for i = 2, #ARGV, 4 do
-  local entry, version, keepMs = tonumber(ARGV[i]), tonumber(ARGV[i + 1]), tonumber(ARGV[i + 3])
+for _, lease in ipairs(cjson.decode(ARGV[2])) do
+  local entry, version, created, keepMs = unpack(lease)
   if not found[version] then
     local isMiss = not found[entry]
     if not isMiss and keepMs > 0 then
       local leftMs = redis.call('PTTL', KEYS[entry])
       isMiss = leftMs >= 0 and leftMs <= keepMs
     end
-    if isMiss and redis.pcall('SET', KEYS[version], ARGV[i + 2], 'PX', ARGV[1]).ok then
-      found[version] = ARGV[i + 2]
+    if isMiss and redis.pcall('SET', KEYS[version], created, 'PX', ARGV[1]).ok then
+      found[version] = created
     end
   end
 end
