@@ -47,10 +47,11 @@ export class CacheEntries {
   constructor(
     ctx: Context<unknown>,
     store: StoreFor<unknown> & Shareable,
-    { ttlMs = Number.POSITIVE_INFINITY, ttlJitter = 0, absentTtlMs = 0 }: CacheOptions<unknown>,
+    options: CacheOptions<unknown>,
     reads: readonly ReadStrategy[],
     count: Count,
   ) {
+    const { ttlMs = Number.POSITIVE_INFINITY, ttlJitter = 0, absentTtlMs = 0 } = options
     this.#ctx = ctx
     this.#isOnWall = store.time === 'wall'
     this.#count = count
@@ -61,7 +62,14 @@ export class CacheEntries {
     this.#startedAtMs = this.stamp()
     this.#tags = new TagTimes(this.#startedAtMs)
     const versions = store.sharedVersions
-    this.shared = versions === undefined ? null : new SharedStore(store, versions, this.#tags, () => this.stamp())
+    const sharing = {
+      tags: this.#tags,
+      stamp: () => this.stamp(),
+      keepMs: this.#keepMs,
+      hasLoader: options.load !== undefined || options.loadMany !== undefined,
+      writesBehind: options.writes?.acknowledges === 'taken',
+    }
+    this.shared = versions === undefined ? null : new SharedStore(store, versions, sharing)
     this.store = this.shared ?? store
     if (versions !== undefined) reportOutages(ctx, store.name, versions, count)
     // The program may close its client after the stop, which would leave the locks on the server.
@@ -114,8 +122,8 @@ export class CacheEntries {
   put(key: string, cached: Cached): void | Promise<void> {
     const now = this.now()
     const keepMs = cached.value === undefined ? 0 : this.#keepMs
-    // A missing value may not be worth an entry, but an older value must be removed.
-    if (cached.freshUntilMs + keepMs <= now) return this.delete(key)
+    // A missing value may not be worth an entry, but an older value must be removed. A shared store does that itself.
+    if (cached.freshUntilMs + keepMs <= now && this.shared === null) return this.delete(key)
     const set = (): unknown => this.store.set(key, cached, cached.freshUntilMs + keepMs, now)
     return nothing(this.#safely(key, set, this.#undoing(key)))
   }

@@ -219,7 +219,9 @@ export class Finder {
   /** The loader is called when the result has settled. */
   beforeLoad(flights: readonly Flight[]): Promise<void> | undefined {
     if (flights.length === 0) return undefined
-    return this.#entries.shared?.beforeLoad(flights).then((tickets) => {
+    const { signal } = this.#ctx
+    const isRunning = (flight: Flight): boolean => !signal.aborted && this.#loads.pending(flight.key) === flight
+    return this.#entries.shared?.beforeLoad(flights, isRunning).then((tickets) => {
       flights.forEach((flight, i) => {
         // An aborted loader of the same flight may still return first, so the oldest ticket counts.
         flight.ticket ??= tickets[i]!
