@@ -7,17 +7,17 @@ export interface Store {
   write(order: Order): Promise<unknown> | undefined
 }
 
-/** The service of a role. @param connect returns a client of the backup or the primary */
+/** The service of a role. @param connect returns a client of a backup or the primary */
 export function storeOf(role: string, connect: (role: string) => Store): Store {
   if (role.startsWith('node')) return connect('primary')
   const orders = new Map<string, Order>()
   const read = (id: string): Order => orders.get(id)!
-  if (role === 'backup') return { read, write: (order) => void orders.set(order.id, order) }
-  const backup = connect('backup')
+  if (role.startsWith('backup')) return { read, write: (order) => void orders.set(order.id, order) }
+  const backups = ['backup1', 'backup2'].map(connect)
   return {
     read,
     async write(order) {
-      await backup.write(order)
+      await Promise.any(backups.map((backup) => backup.write(order)))
       orders.set(order.id, order)
     },
   }

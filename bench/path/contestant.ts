@@ -1,5 +1,5 @@
 /** The processes of the path, in the order of their start. */
-export const ROLES = ['backup', 'primary', 'node-1', 'node-2', 'caller'] as const
+export const ROLES = ['backup1', 'backup2', 'primary', 'node-1', 'node-2', 'caller'] as const
 
 /** The port of each role, on loopback. */
 export type Ports = Readonly<Record<string, number>>

@@ -25,9 +25,9 @@ export const start: Start = async (role, ports, peersFolder) => {
     broker.createService({ name, actions })
   }
   await broker.start()
-  const next = { caller: 'node', node: 'primary', primary: 'backup' }[name]
+  const next = { caller: ['node'], node: ['primary'], primary: ['backup1', 'backup2'] }[name] ?? []
   const wanted = role === 'caller' ? 2 : 1
-  while (next !== undefined && broker.registry.getActionEndpoints(`${next}.read`)?.count() !== wanted) await sleep(50)
+  while (next.some((one) => broker.registry.getActionEndpoints(`${one}.read`)?.count() !== wanted)) await sleep(50)
   return role === 'caller' ? cached(connect('node')) : {}
 }
 

@@ -47,7 +47,7 @@ interface Column {
 
 export const path: Bench = {
   name: 'path',
-  about: 'orders through a cache, a balancer, two nodes, a primary and a backup, beside Moleculer and gRPC-js',
+  about: 'orders through a cache, a balancer, two nodes, a primary and two backups, beside Moleculer and gRPC-js',
   rounds: 5,
   extra: { only: listOf(Object.keys(LOADS)), peers: listOf([...PEERS, 'none']), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {

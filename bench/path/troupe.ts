@@ -1,7 +1,6 @@
 import { type ActorSystem, actor, createSystem, protocol } from '@troupe/core'
 import { balancer, node, RoundRobin } from '@troupe/strategies/balancing'
 import { cache, MemoryStore } from '@troupe/strategies/caching'
-import { appoint, PrimaryBackup, type QueryableReplica, replica } from '@troupe/strategies/replication'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { CACHED_ORDERS, HOST, type Order, type Ports, type Requests, type Start, TIMEOUT_MS } from './contestant.ts'
 
@@ -10,24 +9,21 @@ interface Orders {
   query: (id: string) => Order | undefined
 }
 
-const tableOf = (role: string) => protocol<QueryableReplica<Order, void, string, Order | undefined>>(role)
+/** The group elects its primary among these. */
+const REPLICAS = ['backup1', 'backup2', 'primary']
 
 export const start: Start = async (role, ports) => {
   if (role === 'caller') return caller(ports)
-  if (role === 'backup' || role === 'primary') {
-    const system = await systemOf(role, ports, role === 'primary' ? ['backup'] : [])
-    const own = system.spawn(replica(new PrimaryBackup(), table, { timeoutMs: TIMEOUT_MS }))
-    if (role === 'primary')
-      await appoint([own, await system.find(tableOf('backup'))], 1, { minimum: 2, timeoutMs: TIMEOUT_MS })
-    system.register(tableOf(role), own)
-    return {}
-  }
-  const system = await systemOf(role, ports, ['primary'])
-  const primary = await system.find(tableOf('primary'))
+  const system = await systemOf(role, ports, REPLICAS)
+  const holdsCopies = REPLICAS.includes(role)
+  // `hops --before` bundles this file with commits that lack `replicaGroup`, which a static import would refuse.
+  const { PrimaryBackup, replicaGroup } = await import('@troupe/strategies/replication')
+  const group = replicaGroup(system, 'orders', table, { strategy: new PrimaryBackup(), holdsCopies })
+  if (holdsCopies) return {}
   const Orders = protocol<Orders>(role)
   const orders = actor(
     Orders,
-    () => ({ write: (order) => primary.ask('write', order), query: (id) => primary.ask('query', id) }),
+    () => ({ write: (order) => group.ask('write', order), query: (id) => group.ask('query', id) }),
     { interleave: ['write', 'query'] },
   )
   system.register(Orders, system.spawn(node(orders)))

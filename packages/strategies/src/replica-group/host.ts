@@ -205,7 +205,7 @@ export class Host {
     const staying = reports.filter((one) => one.isEligible && (one.view?.history ?? view.history) === view.history)
     const voters = view.members.filter(({ isVoter }) => isVoter)
     const isPrimary = replica.phase === 'primary'
-    if (staying.length === 0 && (isDurable || voters.length === 1 || primaryOf(view, reports) === undefined))
+    if (staying.length === 0 && (isDurable || voters.length === 1))
       return true
     if (this.#ctx.clock.now() - this.#aliveMs >= ELECTION_MS) return true
     const isCurrent = (one: Report): boolean =>

@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { logRetry, toError } from '@troupe/core/internal'
+import { logRetry, PART_BYTES, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
@@ -224,6 +224,8 @@ export class LocalReplica {
         commitsAlone: terms.acks === 0 && terms.copies > 1,
         needed: (backups) => (this.view?.phase === 'alone' ? 0 : acknowledgements(backups)),
       },
+      // A new replica's node serves requests, and their answers wait behind the first append on a link that is not measured yet.
+      maxAppendBytes: PART_BYTES,
       loaded: (member) => {
         started.member = member
       },

@@ -290,7 +290,9 @@ function list(mustFail = () => false) {
     },
     query: () => [...items],
     snapshot: () => [...items],
-    restore: (saved) => void (items = saved),
+    restore: (saved) => {
+ items = saved
+},
   }
 }
 

@@ -188,6 +188,7 @@ export function raft(
 /** A part of this package that runs a member on its own node. */
 export interface MemberHost {
   readonly rule: AcknowledgementRule
+  readonly maxAppendBytes: number
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
 }
@@ -228,7 +229,7 @@ export function raftMember(
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
   const rule = host?.rule ?? null
-  const commitsAlone = rule?.commitsAlone ?? false
+  const ofHost = host && { commitsAlone: host.rule.commitsAlone, maxAppendBytes: host.maxAppendBytes }
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(
@@ -240,7 +241,7 @@ export function raftMember(
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
         const core = new RaftCore(
-          { ...LIMITS, ...settings, random, links, commitsAlone, ...rules },
+          { ...LIMITS, ...settings, random, links, ...ofHost, ...rules },
           stored,
           ctx.clock.now(),
         )
