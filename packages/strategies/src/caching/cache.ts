@@ -80,7 +80,7 @@ function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<Ca
     $doubt: (doubt) => owner.handover.doubt(doubt),
     $ping: () => {},
     $hasStopped: (ownerId) => owner.handover.hasStopped(ownerId),
-    $claim: (claim) => owner.claim(claim),
+    $claim: (claim) => owner.handover.grant(claim),
     $peerEnded: (notice) => owner.handover.terminated(notice),
 
     $lapsed: (task) => task(),

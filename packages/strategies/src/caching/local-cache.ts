@@ -14,6 +14,7 @@ import {
 import type { Cached, StoreFor } from './cached.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import { Lending } from './distributed/owner/lending.ts'
+import { type Poll, Polls } from './distributed/owner/polls.ts'
 import { Finder, strategiesOf } from './loading/finder.ts'
 import { Flight } from './loading/flight.ts'
 import { Gathering } from './loading/gathering.ts'
@@ -33,6 +34,7 @@ export class LocalCache {
   /** When a write is acknowledged. Null without a `save`. */
   readonly writes: WriteStrategy['acknowledges'] | null
   readonly #ctx: Context<LoadTimer & CacheTimer>
+  readonly #polls: Polls
   readonly #counts: CacheCounts = noCounts()
 
   constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown> & Loader) {
@@ -52,6 +54,7 @@ export class LocalCache {
       }
     }
     this.#ctx = ctx
+    this.#polls = new Polls(ctx)
     this.loader = options
     this.lending = new Lending(ctx, options.lendMs ?? 0)
     this.entries = new CacheEntries(ctx, store, options, strategiesOf(options), count)
@@ -77,19 +80,26 @@ export class LocalCache {
     keys: readonly string[],
     shape: (found: readonly Cached[]) => R,
     loader: Loader = this.loader,
+    poll?: Poll,
   ): R | Deferred<R> | Forwarded {
-    const found = new Map<string, Cached | Flight | null>(keys.map((key) => [key, this.#hitUnsaved(key)]))
+    const known = (key: string): Cached | null =>
+      this.#hitUnsaved(key) ?? (poll ? this.#polls.earlier(key, poll) : null)
+    const found = new Map<string, Cached | Flight | null>(keys.map((key) => [key, known(key)]))
     const others = [...found.keys()].filter((key) => found.get(key) === null)
     this.finder.findAll(others, loader).forEach((each, i) => void found.set(others[i]!, each))
     return this.#answer(
       keys.map((key) => found.get(key)!),
       shape,
       loader,
+      poll,
     )
   }
 
-  /** @param answer acknowledges the write */
-  set<R>(write: CacheWrite<unknown>, answer: R): R | Deferred<R> | Forwarded {
+  /**
+   * @param answer acknowledges the write
+   * @param saveWaitMs with write-behind, the longest time for which the answer waits for an immediate save
+   */
+  set<R>(write: CacheWrite<unknown>, answer: R, saveWaitMs = 0): R | Deferred<R> | Forwarded {
     const { key, value } = write
     let done: void | Promise<void>
     try {
@@ -99,6 +109,8 @@ export class LocalCache {
         this.writes === 'saved'
           ? new Promise((resolve, reject) => this.saves!.write(key, cached, { resolve, reject }))
           : this.#replace(key, cached)
+      if (this.writes === 'taken' && saveWaitMs > 0)
+        done = Promise.all([done, this.saves!.hurry(key, saveWaitMs)]).then(() => {})
     } catch (error) {
       if (this.#ctx.remainingMs === null) this.#warnOfTell(error)
       return this.#ctx.replyError(error)
@@ -117,6 +129,7 @@ export class LocalCache {
   invalidate({ keys = [], tags = [], all = false }: Invalidation): void | Promise<void> {
     this.saves?.invalidated({ keys, tags, all })
     const ends: unknown[] = keys.map((key) => this.#replace(key, null))
+    if (all || tags.length > 0) this.#polls.results.clear()
     if (tags.length > 0) {
       ends.push(this.entries.invalidate(tags), this.lending.recallTagged(tags))
       this.finder.invalidated()
@@ -126,6 +139,13 @@ export class LocalCache {
       ends.push(this.entries.clear(), this.lending.recall(null))
     }
     if (ends.some((end) => end instanceof Promise)) return Promise.all(ends).then(() => {})
+  }
+
+  /** Discards the loads of some keys, and recalls their copies. @returns when no reader has one; null if none has now */
+  recallWhere(isRecalled: (key: string) => boolean): Promise<unknown> | null {
+    this.finder.forgetAll(isRecalled)
+    for (const key of this.#polls.results.keys()) if (isRecalled(key)) this.#polls.results.delete(key)
+    return this.lending.recallWhere(isRecalled)
   }
 
   stats(): CacheStats | Deferred<CacheStats> {
@@ -151,11 +171,12 @@ export class LocalCache {
     found: (Cached | Flight)[],
     shape: (found: readonly Cached[]) => R,
     loader: Loader,
+    poll?: Poll,
   ): R | Deferred<R> | Forwarded {
     const { remainingMs, clock } = this.#ctx
     // A get without a caller, a tell, loads the key for later.
     const untilMs = remainingMs === null ? Number.POSITIVE_INFINITY : clock.now() + remainingMs
-    const gathering = new Gathering(found, untilMs)
+    const gathering = new Gathering(found, untilMs, poll && ((key) => this.#polls.reserve(key, poll)))
     this.finder.launch(loader)
     return gathering.answer(this.#ctx, shape)
   }
@@ -163,6 +184,7 @@ export class LocalCache {
   /** Replaces the value of a key, or deletes it. @returns when no reader holds the old one, unless none does now */
   #replace(key: string, cached: Cached | null): void | Promise<void> {
     this.finder.forget(key)
+    this.#polls.results.delete(key)
     const stored = cached === null ? this.entries.delete(key) : this.entries.put(key, cached)
     const recalled = this.lending.recall(key)
     return recalled === null ? stored : Promise.all([stored, recalled]).then(() => {})

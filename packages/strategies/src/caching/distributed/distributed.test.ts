@@ -81,6 +81,53 @@ test('getMany sends one request to each owner, which calls its loader once', asy
   t.is(calls.length, 3)
 })
 
+test('a slow getMany loads each key once, although the owners store none of the results', async (t) => {
+  let loads = 0
+  const load = () => new Promise((resolve) => runtime.scheduler.after(100 * ++loads, () => resolve(undefined)))
+  const { runtime, user } = await stage({ load })
+  await within(runtime, user().ask('getMany', keys))
+  t.is(loads, keys.length)
+})
+
+test('a slow getMany does not hold on to a value that another user has deleted (C2)', async (t) => {
+  let version = 'old'
+  const load = (key) => (key === 'fast' ? version : new Promise((resolve) => runtime.scheduler.after(4_000, resolve)))
+  const { runtime, caches, user } = await stage({ load })
+  const [reader, writer] = [0, 1].map(() => user({ caches: { only: caches['cache-0'] } }))
+  reader.tell('getMany', ['fast', 'slow'])
+  await runtime.advance(600)
+  version = 'new'
+  await within(runtime, writer.ask('delete', 'fast'))
+  t.is(await within(runtime, reader.ask('get', 'fast')), 'new')
+})
+
+for (const place of ['the owner', 'a user'])
+  test(`no other user repeats a load of ${place} whose ask has timed out`, async (t) => {
+    let loads = 0
+    const load = () => {
+      loads++
+      return database.ask('query', undefined, { timeoutMs: 100 })
+    }
+    const { runtime, system, user } = await stage(place === 'the owner' ? { load } : {})
+    const database = system.spawn(actor('database', (ctx) => ({ query: () => ctx.reply() })))
+    await within(runtime, Promise.allSettled([0, 1, 2].map(() => user({ load }).ask('get', 'k'))))
+    t.is(loads, 1)
+  })
+
+test('users that need a newer value after a stall share one load', async (t) => {
+  let loads = 0
+  const load = () => new Promise((resolve) => runtime.scheduler.after(100, () => resolve(`${++loads}`)))
+  const { runtime, system, caches, user } = await stage({ load })
+  const users = [0, 1, 2].map(() => user({ load: () => 'here' }))
+  const read = () => within(runtime, Promise.all(users.map((ref) => ref.ask('get', 'k'))))
+  await read()
+  for (const owner of Object.values(caches)) system.suspend(owner)
+  await read()
+  for (const owner of Object.values(caches)) system.resume(owner)
+  await runtime.advance(2_000)
+  t.deepEqual(await read(), ['2', '2', '2'])
+})
+
 test('an error of a loader rejects the get, and the user does not load instead', async (t) => {
   let calls = 0
   const load = async (): Promise<string> => {

@@ -4,7 +4,8 @@ import { manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { cache, distributedCache, Loaded, MemoryStore, WriteBehind } from '../index.ts'
+import { cache, distributedCache, Grace, Loaded, MemoryStore, WriteBehind } from '../index.ts'
+import { slotOf } from './slots.ts'
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `order ${i}`)
 const OWNERS = ['red', 'green', 'blue']
@@ -214,15 +215,42 @@ for (const [name, change] of [
     t.is(source.loads, KEYS.length + 6)
   })
 
-test('an owner reloads its values if all nodes that knew of a delete are lost (C2)', async (t) => {
-  const { runtime, reader, cut, update } = await stage()
+test('ttlMs ends a value if all nodes that knew of its delete are lost', async (t) => {
+  const { runtime, reader, cut, update } = await stage({ ttlMs: 10_000 })
   const [writer, other] = [await reader('writer'), await reader('other')]
   cut('red', 'writer', 'green')
   cut('other', 'writer', 'green')
   update(2)
   t.deepEqual(await writer.each((key) => writer.ref.ask('delete', key)), all(undefined))
-  await runtime.advance(60_000)
+  await runtime.advance(10_000)
   t.deepEqual(await other.read(), all(2))
+})
+
+test('Grace serves the keys of the other owners after one is lost (C5)', async (t) => {
+  let isDown = false
+  const loaderOf = (name) => () => (isDown ? Promise.reject(new Error('down')) : name)
+  const options = { load: loaderOf('green'), ttlMs: 1_000, reads: new Grace({ graceMs: 600_000 }) }
+  const { runtime, reader, cut } = await stage(options, { load: loaderOf('red') })
+  const front = await reader('front')
+  const expected = (await front.read()).map((owner) => (owner === 'red' ? 'failed' : owner))
+  isDown = true
+  cut('red', 'front', 'green')
+  await runtime.advance(60_000)
+  t.deepEqual(await front.read(), expected)
+})
+
+test('an invalidation costs an owner that its reader has not found yet only the tagged values (C2, C5)', async (t) => {
+  const { runtime, done, reader, update } = await stage()
+  const front = await reader('front')
+  const [blue] = front.system.findAll(protocol('blue'))
+  const early = front.system.spawn(distributedCache({ caches: () => ({ red: undefined, green: undefined, blue }) }))
+  update(2)
+  await done(early.ask('invalidate', [KEYS[0]]))
+  front.names.push('blue')
+  await done(front.ref.ask('stats'))
+  await runtime.advance(1_000)
+  front.names.pop()
+  t.deepEqual(await front.read(), [2, ...all(1).slice(1)])
 })
 
 test('a second failover does not return the values of the first (C2)', async (t) => {
@@ -362,10 +390,10 @@ test('a new owner learns from its peers that a listed owner has stopped', async 
   t.deepEqual(await (await reader('second', {}, OWNERS)).write(2), all('ok'))
 })
 
-slowTest('write-behind takes no write while a listed owner is unknown, and names it (C1)', async (t) => {
+slowTest('write-behind refuses only the keys of a listed owner that is unknown, and names it (C1, C5)', async (t) => {
   const { done, reader } = await stage(behind)
   const { ref, write, names } = await reader('front', {}, ['red', 'misspelled'])
-  t.deepEqual(await write(2), all('not-sent'))
+  t.deepEqual(new Set(await write(2)), new Set(['not-sent', 'ok']))
   const error = await t.throwsAsync(done(Promise.all(KEYS.map((key) => ref.ask('set', { key, value: 2 })))))
   t.regex(error.message, /"misspelled" may own this key/)
   names.pop()
@@ -408,4 +436,69 @@ test('an invalidation reaches the successor of an owner, which the writer does n
   await writer.read()
   await runtime.advance(100)
   t.deepEqual(await done(local.ask('getMany', KEYS)), all(2))
+})
+
+test('a majority of the owners keeps writing behind while one is absent (C5)', async (t) => {
+  const { reader, rows } = await stage(behind)
+  const { write } = await reader('front', {}, ['red', 'green', 'absent'])
+  t.true((await write(2)).includes('ok'))
+  t.deepEqual(rows(), all(1))
+})
+
+test('an owner that restarts in a partition and its stand-in do not save over each other (C1)', async (t) => {
+  const { runtime, done, reader, systems, cut, source, rows, load } = await stage(behind)
+  const front = await reader('front')
+  await done(systems.red.stop(systems.red.findAll(protocol('red'))[0]))
+  await runtime.advance(100)
+  cut('red', 'front', 'green')
+  const save = (key, value) => void source.rows.set(key, value)
+  const red = systems.red.spawn(cache(new MemoryStore(), { load, save, ...behind }))
+  const local = systems.red.spawn(distributedCache({ caches: () => ({ red, green: undefined }) }))
+  const writeLocally = (value) => front.each((key) => local.ask('set', { key, value }).then(() => value))
+  await front.write(2)
+  const expected = (await writeLocally(3)).map((outcome) => (outcome === 3 ? 3 : 2))
+  await done(systems.green.findAll(protocol('green'))[0].ask('flush'))
+  t.true(expected.includes(3))
+  t.deepEqual(rows(), expected)
+  await front.write(4)
+  await done(systems.green.findAll(protocol('green'))[0].ask('flush'))
+  await done(red.ask('flush'))
+  t.deepEqual(rows(), all(4))
+})
+
+/** Another key in the same slot. */
+function neighbourOf(key) {
+  for (let i = 0; ; i++) if (slotOf(`${i}`) === slotOf(key)) return `${i}`
+}
+
+for (const [what, names] of [
+  ['joins', OWNERS],
+  ['leaves', ['green']],
+])
+  test(`a refused row stays readable and correctable, and its slot moves, when an owner ${what} (C5)`, async (t) => {
+    const { runtime, done, reader, rows, source } = await stage({ writes: new WriteBehind(), lendMs: 100 })
+    const neighbours = KEYS.map(neighbourOf)
+    await (await reader('before')).write('invalid')
+    const { ref, read, write } = await reader('after', {}, names)
+    await done(Promise.all(neighbours.map((key) => ref.ask('set', { key, value: 2 }))))
+    await runtime.advance(2_000)
+    const { loads } = source
+    for (let i = 0; i < 3; i++)
+      t.deepEqual(await done(ref.ask('getMany', [...KEYS, ...neighbours])), [...all('invalid'), ...all(2)])
+    t.is(source.loads, loads)
+    t.deepEqual([await write(3), await read()], [all('ok'), all(3)])
+    await done(ref.ask('flush'))
+    t.deepEqual(rows(), [...all(3), ...all(2)])
+  })
+
+test('a delete reaches the owner that has kept a refused row (C2)', async (t) => {
+  const { done, reader, update } = await stage(behind)
+  const { ref, names, each, read, write } = await reader('front')
+  await write('invalid')
+  names.shift()
+  t.deepEqual(await write(2), all('ok'))
+  await done(ref.ask('flush'))
+  update(3)
+  await each((key) => ref.ask('delete', key))
+  t.deepEqual(await read(), all(3))
 })

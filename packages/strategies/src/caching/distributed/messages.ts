@@ -9,7 +9,6 @@ export const RETRY_MS = 500
 /** The delay before a reader repeats a refused request, in ms. */
 export const POLL_MS = 25
 
-/** An actor of 0.2.0 lacks this message. */
 export interface Pingable {
   $ping: () => void
 }
@@ -29,14 +28,7 @@ export interface LentValue extends ValueOptions {
   readonly value: unknown
 }
 
-/**
- * Permission to hold values for a time. Leases with a different `epoch` or `id` are unrelated.
- *
- * Before a cache acknowledges a change, it waits until all readers have dropped the value, or until the leases of silent
- * ones have ended. A plain notice of the change could be lost, and its reader would keep returning the old value.
- *
- * @see Gray & Cheriton 1989, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency"
- */
+/** Permission to hold values for a time. Leases with a different `epoch` or `id` are unrelated. */
 export interface Lease {
   /** The run of the cache that grants the lease. */
   readonly epoch: number
@@ -45,10 +37,9 @@ export interface Lease {
   readonly ms: number
 }
 
-/** The messages of a cache as an owner. A cache of 0.2.0 has only the first two. */
+/** The messages of a cache as an owner. */
 export interface Lender extends Pingable {
-  /** Returns null while a value is being loaded. Ask again without `fresh`. */
-  $fetch: (question: Question) => Fetched | 'refused' | null
+  $fetch: (question: Question) => FetchReply
   $lease: (borrower: Ref<Borrowing>) => Lease
   $set: (request: SetRequest) => SetReply
   $invalidate: (request: InvalidationRequest) => Stamped
@@ -68,16 +59,24 @@ export interface Question {
   readonly loads: boolean
   /** How long to wait for values that are being loaded, in ms. */
   readonly patienceMs: number
-  /**
-   * Whether no other cache takes changes while this one is away. Otherwise it may have missed some, so its entries from
-   * before its start are invalid. Default: false.
-   */
+  /** Whether no other cache takes changes while this one is away. Otherwise its entries from before its start are invalid. */
   readonly isAlone?: boolean
   /** Whether the reader asks in place of an unreachable owner. A reader of 0.2.0 omits this and the following fields. */
   readonly isFailover?: boolean
   readonly roster?: Roster | undefined
   /** The invalidations that the reader could not deliver in time. */
-  readonly missed?: Invalidation
+  readonly missed?: Invalidation | undefined
+  /** Whether the last answer was null. A reader of 0.3.0 omits it, and does not understand `Kept`. */
+  readonly isRepeated?: boolean
+}
+
+/** Null says that a value is being loaded: ask again without `fresh`. */
+export type FetchReply = Fetched | Kept | 'refused' | null
+
+/** Says that the previous owner of these keys still serves them, because the source refuses their writes. */
+export interface Kept {
+  readonly keptBy: NamedOwner
+  readonly keys: readonly string[]
 }
 
 export interface Stamped {
@@ -153,10 +152,12 @@ export interface SetRequest {
   readonly unknown: readonly string[]
   /** Whether the reader's previous write of the key may be unsaved at another owner. */
   readonly isInDoubt: boolean
+  /** Whether another listed name ranks first for the key. A reader of 0.3.0 omits it, and does not understand `Kept`. */
+  readonly isStandIn?: boolean
 }
 
-/** After `late` and `refused`, the write has had no effect. `refused` says that another owner has not handed the key over yet. */
-export type SetReply = Stamped | 'late' | 'refused'
+/** Only a stamp says that the write was taken. `refused` says that another owner has not handed the key over yet. */
+export type SetReply = Stamped | Kept | 'late' | 'refused'
 
 /** Says that another owner may still save a write of the key, or that it has answered after all. */
 export interface Doubt {
@@ -173,6 +174,8 @@ export interface Claim {
   readonly missed: Invalidation
   /** Whether the sender has had no answer yet. */
   readonly isFirst: boolean
+  /** An owner of 0.3.0 omits it, and gets a slot only with all its keys. */
+  readonly allowsKept?: true
 }
 
 export interface Grant extends NamedOwner {
@@ -180,6 +183,8 @@ export interface Grant extends NamedOwner {
   readonly slots: readonly number[]
   /** Those of them that it has ever used. A first claim gets all used slots. */
   readonly used: readonly number[]
+  /** The keys that do not move with their slots, because the source refuses their writes. */
+  readonly kept?: readonly string[]
   readonly writesBehind: boolean
   /** The owners that have ended. One that is not known to have stopped was marked as down. */
   readonly ended: readonly (readonly [name: string, hasStopped: boolean])[]

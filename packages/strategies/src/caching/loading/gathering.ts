@@ -9,13 +9,22 @@ export class Gathering {
   #failure: { readonly error: unknown } | null = null
   #whenDone: (() => void) | null = null
 
-  /** @param untilMs the deadline of the caller, by the clock of the actor */
-  constructor(found: readonly (Cached | Flight)[], untilMs: number) {
+  /**
+   * @param untilMs the deadline of the caller, by the clock of the actor
+   * @param placeOf returns a place that also gets the pending value of a key
+   */
+  constructor(
+    found: readonly (Cached | Flight)[],
+    untilMs: number,
+    placeOf?: (key: string) => { cached: Cached | null },
+  ) {
     this.#found = [...found]
     found.forEach((each, i) => {
       if (!(each instanceof Flight)) return
       this.#missing++
+      const place = placeOf?.(each.key)
       const arrived = (cached: Cached): void => {
+        if (place !== undefined) place.cached = cached
         this.#found[i] = cached
         if (--this.#missing === 0) this.#whenDone?.()
       }

@@ -109,6 +109,26 @@ export class Saves {
     await Promise.all(saved)
   }
 
+  /** Saves a pending write without its delay, unless the key is failing. @returns when it is saved, or after `waitMs` */
+  async hurry(key: string, waitMs: number): Promise<void> {
+    const line = this.#lines.get(key)
+    if (line === undefined || line.failures > 0) return
+    await new Promise<void>((resolve) => {
+      const timer = this.#timers.after(waitMs, resolve)
+      const ended = (): void => {
+        timer.cancel()
+        resolve()
+      }
+      lastOf(line).writers.push({ resolve: ended, reject: ended })
+      this.#due(key)
+    })
+  }
+
+  /** Whether the last save of a pending key has failed. */
+  hasFailed(key: string): boolean {
+    return (this.#lines.get(key)?.failures ?? 0) > 0
+  }
+
   /** Repeats the failed saves of some keys without their delay. @returns the keys of those saves */
   retryFailed(isWanted: (key: string) => boolean): string[] {
     const keys = [...this.#lines.entries()]
@@ -286,9 +306,10 @@ export class Saves {
     return backoffMs(firstMs, MAX_GROWTH * firstMs, failures)
   }
 
-  #delayOf({ failures }: Line): number {
+  #delayOf({ failures, next }: Line): number {
     const isRunning = this.#phase === 'running'
-    if (failures === 0) return isRunning ? (this.#strategy.delayMs ?? 0) : 0
+    const isHurried = this.#strategy.acknowledges === 'taken' && next!.writers.length > 0
+    if (failures === 0) return isRunning && !isHurried ? (this.#strategy.delayMs ?? 0) : 0
     const delayMs = this.#strategy.retryDelayMs?.(failures) ?? 0
     return isRunning ? delayMs : Math.min(Math.max(delayMs, 1), STOP_RETRY_MS)
   }

@@ -1,7 +1,8 @@
-import { AskError, type Clock, type Ref } from '@troupe/core'
+import type { Clock, Ref } from '@troupe/core'
+import { isOverloaded } from '@troupe/core/internal'
 import type { Loader } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
-import type { Borrowing } from '../messages.ts'
+import { type Borrowing, isUnanswered } from '../messages.ts'
 
 /** Longer than the longest load. */
 const LENT_LOAD_TIMEOUT_MS = 60_000
@@ -35,7 +36,9 @@ export class BorrowedLoaders {
           return new Map([...lent].map(([key, { value, ...options }]) => [key, new Loaded(value, options)]))
         } catch (error) {
           const next = [...askers.values()].find((asker) => !tried.has(asker.ref.id))
-          if (!(error instanceof AskError) || error.outcome === 'failed' || next === undefined) throw error
+          if (!isUnanswered(error) || next === undefined) throw error
+          // The reader passes on the failed asks of its loader. Another load would add to the work of a slow source.
+          if (error.reason === 'timeout' || isOverloaded(error.cause)) throw error
           ref = next.ref
         }
       }

@@ -1,10 +1,11 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
 import { nodeOf, warnLimited } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
+import { canLoad } from '../../loading/finder.ts'
+import type { LocalCache } from '../../local-cache.ts'
 import { Backlog } from '../backlog.ts'
-import type { Borrowing, Claim, Doubt, Grant, Invalidation, Lender, NamedOwner, Pingable, Roster } from '../messages.ts'
-import { SLOTS, slotOf } from '../slots.ts'
-import type { OwnerService } from './owner-service.ts'
+import type { Borrowing, Claim, Doubt, Grant, Invalidation, Kept, Lender, NamedOwner, Roster } from '../messages.ts'
+import { slotOf } from '../slots.ts'
 import { Peer } from './peer.ts'
 
 /** The messages of a cache as an owner. */
@@ -19,6 +20,12 @@ export interface OwnerMessages extends Lender, CacheTimer {
 const STANDINGS = ['ours', 'silent', 'in-doubt', 'refused', 'claimed'] as const
 export type Standing = (typeof STANDINGS)[number]
 
+/**
+ * The state of a name. With `peer`, its owner takes part in handovers. A name that no owner knows is `expected` for a moment, and then
+ * `unknown`. The last owner of a name that is `down` may still run and save, unlike one that has `stopped`.
+ */
+type Presence = 'peer' | 'expected' | 'unknown' | 'down' | 'stopped'
+
 /** Maximum number of remembered readers, and of peers that have ended. */
 const MAX_REMEMBERED = 1_000
 /** Maximum number of ended peers whose successors get their invalidations. */
@@ -29,7 +36,7 @@ const DISCOVERY_MS = 1_500
 /**
  * Moves slots between owners, so that one owner at a time has the entries and unsaved writes of a key, whichever owners the readers
  * choose. Each pair of owners shares one permit for each slot, and an owner needs those of all its peers. Before it gives one away, it
- * saves the slot's writes, drops its entries and recalls their copies.
+ * saves the slot's writes, drops its entries and recalls their copies. It keeps only the keys whose writes the source refuses.
  *
  * An owner may bypass a silent peer where that endangers no write. Its claim then stays open, and both drop the slot when it arrives.
  * The permits are the forks of the dining philosophers.
@@ -39,28 +46,32 @@ export class Handover {
   name: string | null = null
   /** How long readers wait for a peer, in ms. */
   patienceMs = 250
+  /** Whether this cache or one of its readers loads values, so that a missing entry says nothing about the key. */
+  loads: boolean
+  /** Called when a peer has answered, fallen silent or ended. */
+  readonly onChange: () => void
+  /** The slots that this owner has ever used, and those of them that may have entries now. */
+  readonly used: Set<number> = new Set()
+  readonly #filled = new Set<number>()
   readonly #ctx: Context<OwnerMessages>
-  readonly #owner: OwnerService
+  readonly #cache: LocalCache
   /** By the id of their ref. */
   readonly #peers = new Map<string, Peer>()
   readonly #ended = new Map<string, TerminationReason>()
-  /** By name, whether the last owner of that name is known to have stopped. */
-  readonly #hasStopped = new Map<string, boolean>()
-  /** Listed names without a known owner, and whether one is still expected. */
-  readonly #unknown = new Map<string, boolean>()
-  /** By the name of an ended peer, the invalidations for its successor, which may run and load before it is known here. */
+  /** The names without a peer. */
+  readonly #absent = new Map<string, Presence>()
+  /** By absent name, the invalidations for its next owner, which may run and load before it is known here. */
   readonly #legacies = new Map<string, Backlog>()
   /** The latest reader at each address. */
   readonly #readers = new Map<string, Ref<Borrowing>>()
-  /** The slots that this owner has ever used, and those of them that may have entries now. */
-  readonly #used = new Set<number>()
-  readonly #filled = new Set<number>()
   /** Slots whose copies are being recalled from readers. */
   readonly #recalls = new Set<ReadonlySet<number>>()
 
-  constructor(ctx: Context<OwnerMessages>, owner: OwnerService) {
+  constructor(ctx: Context<OwnerMessages>, cache: LocalCache, onChange: () => void) {
     this.#ctx = ctx
-    this.#owner = owner
+    this.#cache = cache
+    this.loads = canLoad(cache.loader)
+    this.onChange = onChange
     ctx.onStop(() => {
       for (const peer of this.#peers.values()) peer.leave()
     })
@@ -68,25 +79,24 @@ export class Handover {
 
   /** Whether the first answer of some peer is on its way. */
   get isMeeting(): boolean {
-    return [...this.#peers.values()].some(({ isAwaited }) => isAwaited)
+    return [...this.#peers.values()].some(({ state }) => state === 'awaited')
   }
 
   /** Whether some owner acknowledges writes before it saves them. */
   get writesBehind(): boolean {
     for (const peer of this.#peers.values()) if (peer.writesBehind) return true
-    return this.#owner.writesBehind
+    return this.#cache.writes === 'taken'
   }
 
   /** Whether a listed owner may be found soon, and may have taken keys over before this one started. */
   get isDiscovering(): boolean {
-    for (const [name, isExpected] of this.#unknown) if (isExpected && !this.knows(name)) return true
-    return false
+    return [...this.#absent.values()].includes('expected')
   }
 
   introduce({ name, peers, unknown }: Roster, reader: Ref<Borrowing>): void {
     this.name ??= name
     remember(this.#readers, reader.address, reader)
-    for (const each of unknown) if (!this.#unknown.has(each)) this.#expect(each)
+    for (const each of unknown) if (!this.#absent.has(each) && !this.#knows(each)) this.#expect(each)
     for (const owner of peers) {
       // A node that is down for this one may still serve that reader.
       if (!this.hasStopped(owner.ref.id) && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner).addRelay(reader)
@@ -95,44 +105,53 @@ export class Handover {
 
   hearOfEnds(ended: Grant['ended']): void {
     for (const [name, hasStopped] of ended)
-      if (!this.#hasStopped.has(name)) remember(this.#hasStopped, name, hasStopped)
+      if (!this.#knows(name)) remember(this.#absent, name, hasStopped ? 'stopped' : 'down')
   }
 
   hearOf(owner: NamedOwner): void {
     if (!this.#ended.has(owner.ref.id) && owner.ref.id !== this.#ctx.self.id) this.#peerOf(owner)
   }
 
-  /** Whether an owner of that name is known, running or not. */
-  knows(name: string): boolean {
-    return this.#hasPeer(name) || this.#hasStopped.has(name)
+  /** Whether at least half of the owners are unknown here, so that they may run beyond a partition. */
+  isInMinority(unknown: readonly string[]): boolean {
+    return unknown.filter((name) => !this.#knows(name)).length > this.#peers.size
   }
 
   /** Whether the owner of that name takes part in handovers, or is known to have stopped. */
   accountsFor(name: string): boolean {
-    return this.#hasPeer(name) || this.#hasStopped.get(name) === true
+    return ['peer', 'stopped'].includes(this.#presenceOf(name))
   }
 
-  /** Claims the missing permits of some slots. @returns the worst standing */
-  claim(slots: readonly number[]): Standing {
+  /** Claims the missing permits for some keys. @returns the worst standing */
+  claim(keys: readonly string[]): Standing {
     let worst = 0
-    for (const peer of this.#peers.values()) {
-      for (const slot of slots)
+    for (const key of keys) {
+      if (this.#keeps(key)) continue
+      const slot = slotOf(key)
+      for (const peer of this.#peers.values())
         if (!peer.permits(slot)) worst = Math.max(worst, STANDINGS.indexOf(claimFrom(peer, slot)))
     }
     return STANDINGS[worst]!
   }
 
-  /** Records that this owner reads or writes some slots, with or without their permits. */
-  use(slots: readonly number[]): void {
-    for (const slot of slots) {
-      this.#used.add(slot)
-      this.#filled.add(slot)
-      for (const peer of this.#peers.values()) if (!peer.permits(slot)) peer.want(slot).isBypassed = true
+  /** Finds a peer that has kept some of the keys. If it has saved them since, it claims their slots, and its next grant says so. */
+  keptElsewhere(keys: readonly string[]): Kept | null {
+    for (const { name, ref, kept } of this.#peers.values()) {
+      const some = keys.filter((key) => kept.has(key) && !this.#keeps(key))
+      if (some.length > 0) return { keptBy: { name, ref }, keys: some }
     }
+    return null
   }
 
-  markUsed(slot: number): void {
-    this.#used.add(slot)
+  /** Records that this owner reads or writes some keys, with or without their permits. */
+  use(keys: readonly string[]): void {
+    for (const key of keys) {
+      const slot = slotOf(key)
+      this.used.add(slot)
+      this.#filled.add(slot)
+      if (this.#keeps(key)) continue
+      for (const peer of this.#peers.values()) if (!peer.permits(slot)) peer.want(slot).isBypassed = true
+    }
   }
 
   doubt({ key, ownerId, isOver }: Doubt): void {
@@ -143,63 +162,54 @@ export class Handover {
     else doubts?.delete(slot)
   }
 
-  /**
-   * Passes an invalidation on to the peers that may have its values.
-   *
-   * @param reached the ids of owners that the reader tells itself
-   * @returns when each peer has it, or is silent
-   */
-  async forward(invalidation: Invalidation, reached: readonly string[]): Promise<void> {
+  /** Passes an invalidation on to the owners that may have its values. @returns when each peer has it, or is silent */
+  async forward(invalidation: Invalidation, reached: readonly string[], unknown: readonly string[]): Promise<void> {
     const { keys = [], tags = [], all = false } = invalidation
-    const slots = keys.map(slotOf)
-    for (const slot of slots) this.#used.add(slot)
+    for (const key of keys) this.used.add(slotOf(key))
+    for (const name of unknown) if (!this.accountsFor(name)) this.#legacyOf(name, MAX_LEGACIES + unknown.length)
     for (const legacy of this.#legacies.values()) legacy.add(invalidation)
-    const isConcerned = (peer: Peer): boolean => all || tags.length > 0 || !slots.every((slot) => peer.permits(slot))
+    const isConcerned = (peer: Peer): boolean =>
+      all || tags.length > 0 || keys.some((key) => !peer.permits(slotOf(key)) || peer.kept.has(key))
     const peers = [...this.#peers.values()].filter((peer) => isConcerned(peer) && !reached.includes(peer.ref.id))
     await Promise.all(peers.map((peer) => peer.invalidate(invalidation)))
   }
 
-  /** An owner that nobody here knows has missed an invalidation. It will drop all its entries when it meets this one. */
-  missedBy(name: string): void {
-    if (!this.accountsFor(name)) for (let slot = 0; slot < SLOTS; slot++) this.#used.add(slot)
-  }
-
   /** Answers the claim of a peer. */
-  grant({ from, to, slots: claimed, isFirst }: Claim): Grant {
+  grant({ from, to, slots: claimed, missed, isFirst, allowsKept }: Claim): Grant {
+    // The writer of a missed invalidation has waited for the leases itself, so nobody waits for this recall.
+    void this.#cache.invalidate(missed)
     this.name ??= to
-    const { self } = this.#ctx
-    const ended = isFirst ? [...this.#hasStopped].filter(([name]) => !this.#hasPeer(name)) : []
-    const facts = { name: this.name, ref: self, writesBehind: this.#owner.writesBehind, ended }
-    if (from.ref.id === self.id) return { ...facts, slots: [], used: [], peers: [] }
+    const { saves, writes } = this.#cache
+    const gone = isFirst ? [...this.#absent].filter(([name]) => this.#knows(name)) : []
+    const ended = gone.map(([name, presence]) => [name, presence === 'stopped'] as const)
+    const facts = { name: this.name, ref: this.#ctx.self, writesBehind: writes === 'taken', ended }
+    if (from.ref.id === facts.ref.id) return { ...facts, slots: [], used: [], peers: [] }
     const peer = this.#peerOf(from)
-    // This owner keeps serving a slot that it cannot save. A later write may be the one that the source accepts.
-    const kept = claimed.length === 0 ? null : this.#owner.retryFailed(new Set(claimed))
-    const yielded = new Set(claimed.filter((slot) => !kept!.has(slot) && peer.yields(slot)))
+    const failed = claimed.length === 0 ? [] : (saves?.retryFailed(isInSlots(claimed)) ?? [])
+    const kept = new Set(allowsKept ? failed.filter((key) => this.#keeps(key)) : [])
+    const slotsHeldBy = (keys: Iterable<string> = []): Set<number> =>
+      new Set([...keys].filter((key) => !kept.has(key)).map(slotOf))
+    const stuck = slotsHeldBy(failed)
+    const yielded = claimed.filter((slot) => !stuck.has(slot) && peer.yields(slot))
     this.drop(yielded)
-    const busy = [this.#owner.save(yielded), ...this.#recalls]
-    const slots = [...yielded].filter((slot) => !busy.some((each) => each.has(slot)))
+    const busy = yielded.length === 0 ? [] : [slotsHeldBy(saves?.release(isInSlots(yielded))), ...this.#recalls]
+    const slots = yielded.filter((slot) => !busy.some((each) => each.has(slot)))
     for (const slot of slots) peer.granted(slot)
-    return {
-      ...facts,
-      slots,
-      used: isFirst ? [...this.#used] : slots.filter((slot) => this.#used.has(slot)),
-      peers: [...this.#peers.values()].filter(({ isMet }) => isMet).map(({ name, ref }) => ({ name, ref })),
-    }
+    const used = isFirst ? [...this.used] : slots.filter((slot) => this.used.has(slot))
+    const peers = [...this.#peers.values()].filter(({ isMet }) => isMet).map(({ name, ref }) => ({ name, ref }))
+    return { ...facts, slots, used, kept: [...kept], peers }
   }
 
   /** Drops the entries of some slots, and recalls their copies. */
-  drop(slots: Iterable<number>): void {
-    const filled = new Set([...slots].filter((slot) => this.#filled.delete(slot)))
-    const recalled = filled.size === 0 ? null : this.#owner.drop(filled)
+  drop(slots: readonly number[]): void {
+    const filled = new Set(slots.filter((slot) => this.#filled.delete(slot)))
+    if (filled.size === 0) return
+    this.#cache.entries.dropSlots(filled)
+    const recalled = this.#cache.recallWhere(isInSlots(filled))
     if (recalled === null) return
     this.#recalls.add(filled)
     const done = (): void => void this.#recalls.delete(filled)
     recalled.then(done, done)
-  }
-
-  /** A peer has answered, fallen silent or ended. */
-  changed(): void {
-    this.#owner.resume()
   }
 
   /**
@@ -208,27 +218,20 @@ export class Handover {
    */
   async checkReplaced({ ref }: Peer): Promise<void> {
     if (ref.address === '') return
-    const known: Ref<Pingable>[] = [
-      this.#ctx.self,
-      ...this.#readers.values(),
-      ...Array.from(this.#peers.values(), (peer) => peer.ref),
-    ]
+    const known = [this.#ctx.self, ...this.#readers.values(), ...Array.from(this.#peers.values(), (peer) => peer.ref)]
     const others = known.filter((other) => other.address === ref.address && nodeOf(other) !== nodeOf(ref))
     if (others.length === 0) return
-    const isReplaced = await Promise.any(others.map((other) => other.ask('$ping'))).then(
-      () => true,
-      () => false,
-    )
-    if (isReplaced && !this.#ctx.signal.aborted) this.ended(ref, 'node-restarted')
+    const pings = others.map((other) => (other as Ref<Lender>).ask('$ping').then(() => true))
+    if (await Promise.any(pings).catch(() => false)) this.ended(ref, 'node-restarted')
   }
 
   /** Ends a peer that has never answered this owner if another peer has seen it stop. */
   askAbout({ ref }: Peer): void {
     const heard = (hasStopped: boolean): void => {
-      if (hasStopped && !this.#ctx.signal.aborted) this.ended(ref, 'not-found')
+      if (hasStopped) this.ended(ref, 'not-found')
     }
     for (const other of this.#peers.values())
-      if (other.isMet && !other.isSilent) other.ref.ask('$hasStopped', ref.id).then(heard, () => {})
+      if (other.state === 'answering') other.ref.ask('$hasStopped', ref.id).then(heard, () => {})
   }
 
   hasStopped(ownerId: string): boolean {
@@ -246,34 +249,47 @@ export class Handover {
     else this.ended(ref, reason)
   }
 
+  /** The backlog of the peer is lost with it. The readers that made those changes repeat them too, so no other entry is dropped. */
   ended(ref: AnyRef, reason: TerminationReason): void {
     const peer = this.#peers.get(ref.id)
-    if (peer === undefined) return
-    const isNews = !this.#ended.has(ref.id)
+    if (peer === undefined || this.#ctx.signal.aborted) return
     this.#ctx.unwatch(ref)
     this.#peers.delete(ref.id)
     remember(this.#ended, ref.id, reason)
-    remember(this.#hasStopped, peer.name, reason !== 'node-down')
-    if (this.#owner.loads) this.#bequeath(peer)
-    this.#owner.lostPeer(peer.end(), isNews && reason !== 'stopped' ? [...this.#filled] : [])
+    const successors = [...this.#peers.values()].filter(({ name }) => name === peer.name)
+    if (successors.length === 0) remember(this.#absent, peer.name, reason === 'node-down' ? 'down' : 'stopped')
+    peer.end()
+    // Without a source, the entries are the only copies of their values.
+    if (!this.loads) return
+    const { missed } = peer.backlog.peek()
+    for (const successor of successors) void successor.invalidate(missed)
+    if (successors.length === 0) this.#legacyOf(peer.name, MAX_LEGACIES).add(missed)
+    // The peer may have taken changes in these slots beside this owner.
+    this.drop(peer.bypassed)
   }
 
-  #bequeath({ name, missed }: Peer): void {
-    for (const successor of this.#peers.values()) if (successor.name === name) void successor.invalidate(missed)
-    if (this.#hasPeer(name)) return
-    const legacy = new Backlog()
-    legacy.add(missed)
-    remember(this.#legacies, name, legacy, MAX_LEGACIES)
+  /** A key with a refused write needs no permit, because each grant has excepted it. A later write may correct it. */
+  #keeps(key: string): boolean {
+    return this.#cache.writes === 'taken' && this.#cache.saves!.hasFailed(key)
   }
 
-  #hasPeer(name: string): boolean {
-    return [...this.#peers.values()].some((peer) => peer.name === name)
+  #presenceOf(name: string): Presence {
+    return [...this.#peers.values()].some((peer) => peer.name === name) ? 'peer' : (this.#absent.get(name) ?? 'unknown')
+  }
+
+  #knows(name: string): boolean {
+    return !['expected', 'unknown'].includes(this.#presenceOf(name))
+  }
+
+  #legacyOf(name: string, maxLegacies: number): Backlog {
+    if (!this.#legacies.has(name)) remember(this.#legacies, name, new Backlog(), maxLegacies)
+    return this.#legacies.get(name)!
   }
 
   #expect(name: string): void {
-    remember(this.#unknown, name, true)
+    remember(this.#absent, name, 'expected')
     this.#ctx.after(DISCOVERY_MS, '$lapsed', () => {
-      this.#unknown.set(name, false)
+      if (this.#absent.get(name) === 'expected') this.#absent.set(name, 'unknown')
       if (!this.accountsFor(name))
         warnLimited(this.#ctx, `readers list the cache "${name}", but have no ref for it; start it, or omit its name`)
     })
@@ -284,6 +300,7 @@ export class Handover {
     if (peer === undefined) {
       peer = new Peer(this.#ctx, this, owner)
       this.#peers.set(owner.ref.id, peer)
+      this.#absent.delete(owner.name)
       this.#ctx.watch(owner.ref, '$peerEnded')
       const legacy = this.#legacies.get(owner.name)
       this.#legacies.delete(owner.name)
@@ -297,6 +314,11 @@ function claimFrom(peer: Peer, slot: number): Standing {
   const { isRefused } = peer.want(slot)
   if (!peer.isSilent) return isRefused ? 'refused' : 'claimed'
   return isRefused || peer.doubts.has(slot) ? 'in-doubt' : 'silent'
+}
+
+function isInSlots(slots: Iterable<number>): (key: string) => boolean {
+  const set = new Set(slots)
+  return (key) => set.has(slotOf(key))
 }
 
 function remember<T>(map: Map<string, T>, key: string, value: T, maxSize: number = MAX_REMEMBERED): void {

@@ -2,17 +2,9 @@ import { AskError, type Cancellable, type Context, type Ref } from '@troupe/core
 import { backoffMs, logRetry, warnLimited } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import { Backlog } from '../backlog.ts'
-import {
-  type Borrowing,
-  type Claim,
-  type Grant,
-  hasEnded,
-  type Invalidation,
-  type Lender,
-  type NamedOwner,
-  RETRY_MS,
-} from '../messages.ts'
-import { SLOTS } from '../slots.ts'
+import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner } from '../messages.ts'
+import { hasEnded, RETRY_MS } from '../messages.ts'
+import { SLOTS, slotOf } from '../slots.ts'
 import type { Handover, OwnerMessages } from './handover.ts'
 
 /** The holder of a slot's permit, which is unknown until the peer first answers. */
@@ -30,6 +22,14 @@ const WARN_MS = 1_500
 /** Maximum number of readers that may relay claims. */
 const MAX_RELAYS = 16
 
+/**
+ * - `awaited`: its first answer is on its way, so no permit has a known holder.
+ * - `unreached`: that answer is overdue.
+ * - `answering`, `silent`: it has answered before, and its latest answer was in time, or is overdue.
+ * - `ended`: it has stopped, or nobody reaches its node. This state is final.
+ */
+type PeerState = 'awaited' | 'unreached' | 'answering' | 'silent' | 'ended'
+
 /** A permit that this owner needs. */
 interface Want {
   /** The peer has said that it cannot give it yet. */
@@ -46,11 +46,13 @@ interface Want {
 export class Peer {
   readonly ref: Ref<Lender>
   name: string
-  /** Its answer is overdue. */
-  isSilent = false
+  state: PeerState = 'awaited'
   writesBehind = false
   /** By slot, the number of writes at the peer whose outcome is unknown. */
   readonly doubts: Map<number, number> = new Map()
+  /** The keys that it has excepted from its latest grants of their slots. */
+  readonly kept: Set<string> = new Set()
+  readonly backlog: Backlog = new Backlog()
   readonly #ctx: Context<OwnerMessages>
   readonly #handover: Handover
   readonly #permits = new Uint8Array(SLOTS)
@@ -59,12 +61,10 @@ export class Peer {
   readonly #turnEndsMs = new Map<number, number>()
   /** The slots that the peer has claimed during our claim. Its grant of them is out of date. */
   readonly #crossed = new Set<number>()
-  readonly #backlog = new Backlog()
   /** Callers that wait for the delivery of the backlog. */
   readonly #waiting: (() => void)[] = []
   /** The ways to the peer, the one in use first. Null is the direct link, and the others are readers. */
   #routes: (Ref<Borrowing> | null)[] = [null]
-  #phase: 'new' | 'met' | 'ended' = 'new'
   #isClaiming = false
   #retries = 0
   #retry: Cancellable | null = null
@@ -77,17 +77,17 @@ export class Peer {
     this.#send()
   }
 
-  /** Whether its first answer is still expected. */
-  get isAwaited(): boolean {
-    return this.#phase === 'new' && !this.isSilent
-  }
-
   get isMet(): boolean {
-    return this.#phase === 'met'
+    return this.state === 'answering' || this.state === 'silent'
   }
 
-  get missed(): Invalidation {
-    return this.#backlog.peek().missed
+  get isSilent(): boolean {
+    return this.state !== 'awaited' && this.state !== 'answering'
+  }
+
+  /** The slots that this owner has used without a permit. */
+  get bypassed(): number[] {
+    return [...this.#wants].filter(([, want]) => want.isBypassed).map(([slot]) => slot)
   }
 
   permits(slot: number): boolean {
@@ -129,7 +129,7 @@ export class Peer {
 
   /** @returns when the peer has the invalidation, or is silent */
   async invalidate(invalidation: Invalidation): Promise<void> {
-    this.#backlog.add(invalidation)
+    this.backlog.add(invalidation)
     if (this.isSilent) return
     this.#send()
     await new Promise<void>((resolve) => void this.#waiting.push(resolve))
@@ -149,20 +149,18 @@ export class Peer {
 
   /** This owner stops. Its last message arrives if the link is back before its node stops too. */
   leave(): void {
-    const bypassed = [...this.#wants].filter(([, want]) => want.isBypassed).map(([slot]) => slot)
-    if (bypassed.length > 0 || !this.#backlog.isEmpty) this.ref.tell('$claim', this.#claimOf(bypassed, this.missed))
+    if (this.bypassed.length > 0 || !this.backlog.isEmpty)
+      this.ref.tell('$claim', this.#claimOf(this.bypassed, this.backlog.peek().missed))
   }
 
-  /** @returns the slots that this owner has used without a permit */
-  end(): number[] {
-    this.#phase = 'ended'
+  end(): void {
+    this.state = 'ended'
     this.#retry?.cancel()
     this.#fallSilent()
-    return [...this.#wants].filter(([, want]) => want.isBypassed).map(([slot]) => slot)
   }
 
   get #isOver(): boolean {
-    return this.#phase === 'ended' || this.#ctx.signal.aborted
+    return this.state === 'ended' || this.#ctx.signal.aborted
   }
 
   #isInTurn(slot: number): boolean {
@@ -176,7 +174,7 @@ export class Peer {
     void this.#claim().then(() => {
       this.#isClaiming = false
       if (this.#isOver) return
-      this.#handover.changed()
+      this.#handover.onChange()
       this.#plan()
     })
   }
@@ -185,7 +183,7 @@ export class Peer {
     const now = this.#ctx.clock.now()
     for (const [slot, { isRefused, isBypassed, atMs }] of this.#wants)
       if (!this.isSilent && isRefused && !isBypassed && now > atMs + RETRY_MS) this.#wants.delete(slot)
-    const hasNews = !this.#backlog.isEmpty || [...this.#wants.values()].some(({ isRefused }) => !isRefused)
+    const hasNews = !this.backlog.isEmpty || [...this.#wants.values()].some(({ isRefused }) => !isRefused)
     if (!this.isSilent && hasNews) return void this.#send()
     // No watch reports the end of a peer that only readers reach, so that one is polled.
     if (!this.isSilent && this.#wants.size === 0 && this.#routes.includes(null)) return
@@ -198,15 +196,13 @@ export class Peer {
     // An ask in a handler inherits the deadline of the message. This one serves later messages too.
     await null
     if (this.#isOver) return
-    if (!this.isMet || this.isSilent) void this.#handover.checkReplaced(this)
-    if (!this.isMet && this.isSilent) this.#handover.askAbout(this)
+    if (this.state !== 'answering') void this.#handover.checkReplaced(this)
+    if (this.state === 'unreached') this.#handover.askAbout(this)
     const { patienceMs } = this.#handover
     const wanted = [...this.#wants.keys()]
-    const { missed, acknowledge } = this.#backlog.peek()
-    const claim = this.#claimOf(
-      wanted.filter((slot) => !this.#isInTurn(slot)),
-      missed,
-    )
+    const { missed, acknowledge } = this.backlog.peek()
+    const due = wanted.filter((slot) => !this.#isInTurn(slot))
+    const claim = this.#claimOf(due, missed)
     const served = this.#waiting.length
     const route = this.#routes[0]!
     const options = { timeoutMs: Math.max(CLAIM_TIMEOUT_MS, 4 * patienceMs) }
@@ -218,7 +214,6 @@ export class Peer {
         : route.ask('$relay', { to: this.ref, claim }, options))
       if (this.#isOver) return
       if (grant.ref.id !== this.ref.id) return void this.#handover.redirect(this.ref, grant)
-      this.isSilent = false
       acknowledge()
       this.#take(grant, wanted)
       for (const resolve of this.#waiting.splice(0, served)) resolve()
@@ -231,7 +226,7 @@ export class Peer {
 
   #claimOf(slots: readonly number[], missed: Invalidation): Claim {
     const from = { name: this.#handover.name!, ref: this.#ctx.self }
-    return { from, to: this.name, slots, missed, isFirst: this.#phase === 'new' }
+    return { from, to: this.name, slots, missed, isFirst: !this.isMet, allowsKept: true }
   }
 
   #take(grant: Grant, wanted: readonly number[]): void {
@@ -240,17 +235,21 @@ export class Peer {
     const used = new Set(grant.used)
     // Both owners have used these slots, and each may have missed changes at the other.
     const diverged = grant.slots.filter((slot) => used.has(slot) && this.#wants.get(slot)?.isBypassed)
-    if (this.#phase === 'new') {
+    if (!this.isMet) {
       this.#meet(grant.name, used)
       diverged.push(...used)
     }
+    this.state = 'answering'
     this.#handover.drop(diverged)
+    const granted = new Set(grant.slots)
+    if (granted.size > 0) for (const key of this.kept) if (granted.has(slotOf(key))) this.kept.delete(key)
+    for (const key of grant.kept ?? []) this.kept.add(key)
     for (const slot of grant.slots) {
       if (this.#crossed.has(slot)) continue
       this.#permits[slot] = OURS
       if (this.#wants.get(slot)?.isRefused) this.#turnEndsMs.set(slot, this.#ctx.clock.now() + MIN_STAY_MS)
       this.doubts.delete(slot)
-      this.#handover.markUsed(slot)
+      this.#handover.used.add(slot)
     }
     for (const slot of wanted) this.#wants.get(slot)!.isRefused = true
     for (const slot of this.#wants.keys()) if (this.permits(slot)) this.#wants.delete(slot)
@@ -259,7 +258,6 @@ export class Peer {
 
   /** An unused permit starts at the owner that readers prefer, so a cluster without faults claims nothing. */
   #meet(name: string, used: ReadonlySet<number>): void {
-    this.#phase = 'met'
     this.name = name
     const own = this.#handover.name!
     const placement = own === name ? null : new RendezvousSharding([own, name])
@@ -287,8 +285,8 @@ export class Peer {
   }
 
   #fallSilent(): void {
-    this.isSilent = true
+    if (!this.isSilent) this.state = this.isMet ? 'silent' : 'unreached'
     for (const resolve of this.#waiting.splice(0)) resolve()
-    this.#handover.changed()
+    this.#handover.onChange()
   }
 }

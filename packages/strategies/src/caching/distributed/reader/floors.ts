@@ -2,21 +2,14 @@ import type { Clock } from '@troupe/core'
 import { DRIFT } from '../messages.ts'
 import { slotOf } from '../slots.ts'
 
-/** The moment at which a request was sent. */
-export interface Sent {
+export interface Moment {
   readonly atMs: number
-  /** Orders it among the sightings of the same instant. */
+  /** Orders the moments of one instant. */
   readonly sequence: number
 }
 
-/** A request with its answer, which relates the clock of the reader to the stamps of an owner. */
-export interface Exchange {
-  readonly sent: Sent
-  readonly askedAtMs: number
-}
-
 /** The place and time at which the reader last saw a value of a slot. */
-interface Sighting extends Sent {
+interface Sighting extends Moment {
   /** The run of an owner. Null if no owner is known to have values that are as new. */
   readonly source: string | null
   /** The stamp of that owner which its values must exceed. */
@@ -39,42 +32,29 @@ export class Floors {
     this.#clock = clock
   }
 
-  now(): Sent {
+  now(): Moment {
     return { atMs: this.#clock.now(), sequence: ++this.#sequence }
   }
 
-  /** The reader has loaded a key itself. */
-  loaded(key: string): void {
-    this.#record(slotOf(key), null, Number.POSITIVE_INFINITY)
+  /** The reader has seen a value that may be newer than those of all owners. */
+  raise(key: string): void {
+    this.#sightings.set(slotOf(key), { ...this.now(), source: null, floorMs: Number.POSITIVE_INFINITY })
   }
 
-  /** An owner has taken a change of the reader. @param exchange null if the owner has not said when */
-  changed(key: string, source: string, exchange: Exchange | null): void {
+  /**
+   * Records an answer of an owner. `sent` and `askedAtMs` relate the clock of the reader to the stamps of that owner.
+   *
+   * @returns the stamp that its value must exceed; null if the request is older than the last sighting elsewhere
+   */
+  answered(key: string, source: string, sent: Moment, askedAtMs: number): number | null {
     const slot = slotOf(key)
-    const floorMs = floorOf(this.#sightings.get(slot), source, exchange)
-    if (floorMs === null) this.loaded(key)
-    else this.#record(slot, source, floorMs)
-  }
-
-  /** Whether a value is new enough. */
-  accepts(key: string, storedAtMs: number, source: string, exchange: Exchange): boolean {
-    const slot = slotOf(key)
-    const floorMs = floorOf(this.#sightings.get(slot), source, exchange)
-    if (floorMs === null) return false
-    this.#record(slot, source, floorMs)
-    return storedAtMs > floorMs
-  }
-
-  #record(slot: number, source: string | null, floorMs: number): void {
+    const last = this.#sightings.get(slot)
+    let floorMs = last?.floorMs ?? Number.NEGATIVE_INFINITY
+    if (last !== undefined && last.source !== source) {
+      if (sent.sequence < last.sequence) return null
+      floorMs = askedAtMs - Math.max(0, (sent.atMs - last.atMs) / DRIFT - STAMP_LEAD_MS)
+    }
     this.#sightings.set(slot, { atMs: this.#clock.now(), sequence: ++this.#sequence, source, floorMs })
+    return floorMs
   }
-}
-
-/** @returns null if the request is older than the last sighting elsewhere, so that its answer proves nothing */
-function floorOf(last: Sighting | undefined, source: string, exchange: Exchange | null): number | null {
-  if (last === undefined) return Number.NEGATIVE_INFINITY
-  if (last.source === source) return last.floorMs
-  if (exchange === null || exchange.sent.sequence < last.sequence) return null
-  const { sent, askedAtMs } = exchange
-  return askedAtMs - Math.max(0, (sent.atMs - last.atMs) / DRIFT - STAMP_LEAD_MS)
 }

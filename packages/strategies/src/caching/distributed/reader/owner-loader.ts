@@ -3,8 +3,8 @@ import { isOverloaded, warnLimited } from '@troupe/core/internal'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'
-import { type Fetched, isUnanswered, POLL_MS } from '../messages.ts'
-import type { Sent } from './floors.ts'
+import { type Fetched, type FetchReply, isUnanswered, POLL_MS } from '../messages.ts'
+import type { Moment } from './floors.ts'
 import type { Owner, ReaderContext } from './owner.ts'
 import type { Owners } from './owners.ts'
 
@@ -18,8 +18,11 @@ interface Reading {
   readonly load: RunningLoad
 }
 
+/** The reason for asking an owner: it ranks first, those before it are unreachable, or it has kept keys that it cannot save. */
+type Role = 'first' | 'stand-in' | 'keeper'
+
 /** How many answers that are too old an owner may give before it counts as unreachable. */
-const MAX_TRIES = 3
+const MAX_TRIES = 4
 /** A read waits for a handover for this multiple of `timeoutMs`. */
 const HANDOVER_FACTOR = 4
 
@@ -55,7 +58,7 @@ export class OwnerLoader {
     }
     const parts = [...byOwner].map(async ([owner, some]) => {
       if (owner === undefined) return this.#withoutOwner(some, reading, passed)
-      const missing = await this.#fetchFrom(owner, some, reading, passed.length > 0)
+      const missing = await this.#fetchFrom(owner, some, reading, passed.length === 0 ? 'first' : 'stand-in')
       if (missing.length === 0) return
       if (this.#mayLoadHere) return this.#loadHere(missing, reading)
       return this.#fetchAll(missing, reading, [...passed, owner])
@@ -64,17 +67,13 @@ export class OwnerLoader {
   }
 
   /** @returns the keys without an answer that is new enough */
-  async #fetchFrom(
-    owner: Owner,
-    keys: readonly string[],
-    reading: Reading,
-    isFailover: boolean,
-  ): Promise<readonly string[]> {
+  async #fetchFrom(owner: Owner, keys: readonly string[], reading: Reading, role: Role): Promise<readonly string[]> {
     const { clock } = this.#ctx
     const { floors, terms } = this.#owners
     const patientUntilMs = clock.now() + HANDOVER_FACTOR * terms.timeoutMs
     let missing = keys
     let fresh: readonly string[] = []
+    let reply: FetchReply | undefined
     for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut; ) {
       const { abandoned, over, abort } = reading.load
       if (abandoned || over || this.#ctx.signal.aborted) throw abort.signal.reason
@@ -84,21 +83,25 @@ export class OwnerLoader {
       }
       const sent = floors.now()
       const { source } = owner
-      let fetched: Fetched | 'refused' | null
       try {
-        fetched = await owner.fetch({ keys: missing, fresh, isFailover }, terms.timeoutMs)
+        reply = await owner.fetch({ keys: missing, fresh, isFailover: role === 'stand-in', isRepeated: reply === null })
       } catch (error) {
         await this.#failed(owner, error, sent)
         break
       }
       fresh = []
-      if (fetched === 'refused') {
-        if (clock.now() >= patientUntilMs)
-          throw this.#owners.ranked(keys[0]!)[0]?.unreachable('get') ?? new NoCachesError()
+      if (reply === null) continue
+      if (reply === 'refused') {
+        if (clock.now() >= patientUntilMs) throw (this.#owners.ranked(keys[0]!)[0] ?? owner).unreachable('get')
         await this.#ctx.sleep(POLL_MS)
         this.#owners.update()
-      } else if (fetched !== null && source === owner.source) {
-        missing = this.#accept(owner, missing, fetched, sent, reading, isFailover)
+      } else if ('keptBy' in reply) {
+        const keeper = this.#owners.keeper(reply.keptBy)
+        if ((await this.#fetchFrom(keeper, reply.keys, reading, 'keeper')).length > 0) throw keeper.unreachable('get')
+        const kept = new Set(reply.keys)
+        missing = missing.filter((key) => !kept.has(key))
+      } else if (source === owner.source) {
+        missing = this.#accept(owner, missing, reply, sent, reading, role)
         fresh = missing
         tries++
       }
@@ -112,39 +115,34 @@ export class OwnerLoader {
   }
 
   /** @throws the error, unless the values may be found without this owner */
-  async #failed(owner: Owner, error: unknown, sent: Sent): Promise<void> {
+  async #failed(owner: Owner, error: unknown, sent: Moment): Promise<void> {
     // Another load would add to that overload.
     if (isUnanswered(error) && isOverloaded(error.cause)) throw error
     const isOverdue = this.#ctx.clock.now() >= sent.atMs + this.#owners.terms.timeoutMs
     if (!isUnanswered(error) || error.reason === 'link-lost' || (error.reason === 'timeout' && isOverdue))
       return owner.missed(error)
-    // The owner passes on the failed asks of its loader, and those look like its own silence.
-    if ((await owner.greet()) && !this.#mayLoadHere) throw error
+    // The owner passes on the failed asks of its loader, and those look like its own silence. A load that has timed out may still run.
+    if ((await owner.greet()) && (error.reason === 'timeout' || !this.#mayLoadHere)) throw error
   }
 
   /** @returns the keys whose value is too old */
-  #accept(
-    owner: Owner,
-    keys: readonly string[],
-    { found, askedAtMs }: Fetched,
-    sent: Sent,
-    reading: Reading,
-    isFailover: boolean,
-  ): string[] {
+  #accept(owner: Owner, keys: readonly string[], reply: Fetched, sent: Moment, reading: Reading, role: Role): string[] {
     const elapsedMs = this.#ctx.clock.now() - sent.atMs
     return keys.filter((key, i) => {
-      const { value, storedAtMs, ttlMs, tags } = found[i]!
+      const { value, storedAtMs, ttlMs, tags } = reply.found[i]!
       // A miss in a cache without a source has no age.
       if (value === undefined && owner.facts?.loads === false) {
-        if (isFailover) this.#missWithout(this.#owners.ranked(key)[0])
+        if (role === 'stand-in') this.#missWithout(this.#owners.ranked(key)[0])
         return false
       }
-      if (!this.#owners.floors.accepts(key, storedAtMs, owner.source, { sent, askedAtMs })) return true
-      const isHeld = owner.tag !== null && !isFailover && this.#hot.read(key) >= this.#options.nearAfter
-      const held = isHeld
-        ? { ttlMs: Math.max(0, ttlMs - elapsedMs), tags: [owner.tag!, ...(tags ?? [])] }
-        : { ttlMs: 0 }
-      reading.found.set(key, new Loaded(value, held))
+      // A keeper has the latest write. A floor would make the other keys of the slot load again.
+      if (role !== 'keeper') {
+        const floorMs = this.#owners.floors.answered(key, owner.source, sent, reply.askedAtMs)
+        if (floorMs === null || storedAtMs <= floorMs) return true
+      }
+      const isHeld = owner.tag !== null && role === 'first' && this.#hot.read(key) >= this.#options.nearAfter
+      const held = isHeld ? { ttlMs: Math.max(0, ttlMs - elapsedMs), tags: [owner.tag!, ...(tags ?? [])] } : null
+      reading.found.set(key, new Loaded(value, held ?? { ttlMs: 0 }))
       return false
     })
   }
@@ -167,7 +165,7 @@ export class OwnerLoader {
   async #loadHere(keys: readonly string[], { found, load }: Reading): Promise<void> {
     const loaded = await this.load(keys, load.abort.signal)
     for (const key of keys) {
-      this.#owners.floors.loaded(key)
+      this.#owners.floors.raise(key)
       found.set(key, new Loaded(loaded.get(key)?.value, { ttlMs: 0 }))
     }
   }

@@ -1,20 +1,9 @@
 import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
 import { ActorRef, retry, warnLimited, whenSilent } from '@troupe/core/internal'
-import type { Cache, CacheTimer } from '../../cache-protocol.ts'
+import type { Cache, CacheTimer, CacheWrite } from '../../cache-protocol.ts'
 import { Backlog } from '../backlog.ts'
-import {
-  type Borrowing,
-  DRIFT,
-  type Fetched,
-  hasEnded,
-  type Invalidation,
-  isUnanswered,
-  type Lease,
-  type Lender,
-  type OwnerFacts,
-  type Question,
-  RETRY_MS,
-} from '../messages.ts'
+import type { Borrowing, FetchReply, Invalidation, Lease, Lender, OwnerFacts, Question, SetReply } from '../messages.ts'
+import { DRIFT, hasEnded, isUnanswered, RETRY_MS } from '../messages.ts'
 import type { Owners } from './owners.ts'
 
 export interface ReaderMessages extends Borrowing, CacheTimer {
@@ -29,22 +18,29 @@ export type ReaderContext = Context<ReaderMessages>
  */
 const RECENT_MS = 100
 
+/** A cache of 0.2.0 reports no facts. It can be read, but not changed. */
+const OLD_FACTS: OwnerFacts = { nowMs: 0, writes: null, loads: true }
+
+/**
+ * - `answering`: no request has failed since its last answer.
+ * - `silent`: its last request got no answer. It is avoided for `awayTimeoutMs`, and then tried again.
+ * - `down`: its ref leads nowhere, but its node may only be cut off, and still save.
+ * - `stopped`: its actor is known not to run any more. This state is final.
+ */
+type OwnerState = 'answering' | 'silent' | 'down' | 'stopped'
+
 /** One owner, as a reader knows it: whether it answers, what it has missed, and the lease of its values. */
 export class Owner {
   readonly name: string
   readonly ref: Ref<Lender & Cache<unknown>>
-  /** Null before its first answer, and for a cache of 0.2.0. */
+  state: OwnerState = 'answering'
+  /** Both are null before its first answer. */
   facts: OwnerFacts | null = null
-  /** Its last lease; null before its first answer. */
   lease: Lease | null = null
   /** Identifies its present run. A new run may have found deleted entries on its disk. */
   source = ''
   /** The tag of the values held under the present lease. */
   tag: string | null = null
-  /** Its actor has stopped, or its node is down. */
-  hasEnded = false
-  /** Its actor is known not to run any more. A node that is down may only be cut off. */
-  hasStopped = false
   /** The duration of its last greeting. */
   roundTripMs = 0
   readonly #ctx: ReaderContext
@@ -55,8 +51,6 @@ export class Owner {
   #heardAtMs = Number.NEGATIVE_INFINITY
   /** The owner was silent, and is avoided until then. */
   #outUntilMs = 0
-  /** Its last request got no answer. */
-  #isSilent = false
   #lastError: AskError | null = null
   /** The version of the list of owners that it has acknowledged. */
   #rosterVersion: number | null = null
@@ -64,12 +58,21 @@ export class Owner {
   #probe: Promise<unknown> | null = null
   #isCatchingUp = false
 
-  constructor(ctx: ReaderContext, owners: Owners, name: string, ref: Ref<Cache<unknown>>) {
+  constructor(ctx: ReaderContext, owners: Owners, name: string, ref: Ref<Cache<unknown>> | Ref<Lender>) {
     this.#ctx = ctx
     this.#owners = owners
     this.name = name
     this.ref = ref as Ref<Lender & Cache<unknown>>
     if (ref instanceof ActorRef) ctx.watch(ref, '$ownerEnded')
+  }
+
+  get hasEnded(): boolean {
+    return this.state === 'down' || this.state === 'stopped'
+  }
+
+  /** Whether another owner could take its changes. */
+  get hasStandIn(): boolean {
+    return this.#owners.mayFailOver && this.#owners.all.some((other) => other !== this && !other.isOut)
   }
 
   get isOut(): boolean {
@@ -91,30 +94,12 @@ export class Owner {
     return isResponsive
   }
 
-  /** A time on the owner's clock that is not after `atMs` on the reader's. */
-  clockAt(atMs: number): number {
-    return this.facts!.nowMs + (atMs - this.#heardAtMs) / DRIFT
-  }
-
   /** Sends it the list of owners, and the invalidations that it has missed. @returns whether it has answered */
   greet(timeoutMs: number = this.#owners.terms.timeoutMs): Promise<boolean> {
     this.#greeting ??= this.#greet(timeoutMs).finally(() => {
       this.#greeting = null
     })
     return this.#greeting
-  }
-
-  /** Rejects unless the owner answers in time. All slow changes share one request. */
-  probe(timeoutMs: number): Promise<unknown> {
-    if (this.#probe !== null) return this.#probe
-    const asking =
-      this.facts === null
-        ? this.ref.ask('$lease', this.#ctx.self, { timeoutMs })
-        : this.ref.ask('$ping', undefined, { timeoutMs })
-    this.#probe = asking.finally(() => {
-      this.#probe = null
-    })
-    return this.#probe
   }
 
   /** Greets it in the background, until it is current or has ended. */
@@ -132,56 +117,85 @@ export class Owner {
   }
 
   async fetch(
-    {
-      keys,
-      fresh,
-      isFailover = false,
-      roster,
-      missed,
-    }: Pick<Question, 'keys' | 'fresh' | 'isFailover' | 'roster' | 'missed'>,
-    timeoutMs: number,
-  ): Promise<Fetched | 'refused' | null> {
+    { keys = [], fresh = [], isFailover = false, isRepeated = false, roster, missed }: Partial<Question>,
+    timeoutMs: number = this.#owners.terms.timeoutMs,
+  ): Promise<FetchReply> {
     const { terms, mayFailOver } = this.#owners
-    const sentAtMs = this.#ctx.clock.now()
-    const question = {
+    const { self, clock } = this.#ctx
+    const sentAtMs = clock.now()
+    // Half of the time, so that an owner that is busy loading does not count as silent.
+    const patienceMs = terms.timeoutMs / 2
+    const read = {
       keys,
       fresh,
       isFailover,
-      by: this.#ctx.self,
+      isRepeated,
+      by: self,
       loads: terms.loads,
-      // Half of the time, so that an owner that is busy loading does not count as silent.
-      patienceMs: terms.timeoutMs / 2,
+      patienceMs,
       isAlone: !mayFailOver,
     }
-    const fetched = await this.ref.ask('$fetch', missed === undefined ? question : { ...question, roster, missed }, {
-      timeoutMs,
-    })
+    const reply = await this.ref.ask('$fetch', missed === undefined ? read : { ...read, roster, missed }, { timeoutMs })
     this.#outUntilMs = 0
-    this.#isSilent = false
-    this.hasEnded = this.hasStopped
-    if (fetched === null || fetched === 'refused') return fetched
-    this.facts = fetched.owner ?? null
-    this.#heardAtMs = this.#ctx.clock.now()
-    this.#takeLease(fetched.lease, sentAtMs)
-    return fetched
+    if (this.state !== 'stopped') this.state = 'answering'
+    if (reply === null || reply === 'refused' || 'keptBy' in reply) return reply
+    this.facts = reply.owner ?? OLD_FACTS
+    this.#heardAtMs = clock.now()
+    this.#takeLease(reply.lease, sentAtMs)
+    return reply
   }
 
-  /** Sends an invalidation to a cache of 0.2.0. */
-  async invalidatePlainly({ keys = [], tags = [], all = false }: Invalidation, options: AskOptions): Promise<void> {
-    const asks = keys.map((key) => this.ref.ask('delete', key, options))
-    if (tags.length > 0) asks.push(this.ref.ask('invalidate', tags, options))
-    if (all) asks.push(this.ref.ask('clear', undefined, options))
-    await Promise.all(asks)
+  /** @param expiresAtMs by the reader's clock. The owner gets a time on its own clock that is not later */
+  set(write: CacheWrite<unknown>, expiresAtMs: number, isInDoubt: boolean, options: AskOptions): Promise<SetReply> {
+    const untilMs = this.facts!.nowMs + (expiresAtMs - this.#heardAtMs) / DRIFT
+    const { all, unknown } = this.#owners
+    const before = this.#owners.namesBefore(write.key, this)
+    const passed = before.filter((name) => all.find((owner) => owner.name === name)?.state !== 'stopped')
+    const { epoch } = this.lease!
+    const request = { write, epoch, untilMs, passed, unknown, isInDoubt, isStandIn: before.length > 0 }
+    return this.ref.ask('$set', request, options)
+  }
+
+  /**
+   * A change may take as long as a save or a lease, so a slow owner is asked whether it is there at all.
+   *
+   * @param onSilent called if it is not, while the wait continues. Default: the result rejects
+   */
+  whileAnswering<T>(asking: Promise<T>, onSilent?: () => void): Promise<T> {
+    if (!this.#owners.mayFailOver || this.#ctx.signal.aborted) return asking
+    const timeoutMs = this.#owners.terms.timeoutMs / 2
+    return new Promise((resolve, reject) => {
+      let isOver = false
+      const silent = (error: unknown): void => {
+        if (isOver || !isUnanswered(error) || !this.hasStandIn) return
+        this.missed(error)
+        if (onSilent !== undefined) onSilent()
+        else reject(new AskError(this.ref.path, error.messageName, 'unknown', 'timeout', 'the cache is silent'))
+      }
+      const probe = (): void => {
+        // All slow changes share one request.
+        this.#probe ??= this.ref.ask('$ping', undefined, { timeoutMs }).finally(() => {
+          this.#probe = null
+        })
+        this.#probe.then(() => {
+          if (!isOver && !this.#ctx.signal.aborted) timer = this.#ctx.after(timeoutMs, '$lapsed', probe)
+        }, silent)
+      }
+      let timer = this.#ctx.after(timeoutMs, '$lapsed', probe)
+      void asking.then(resolve, reject).then(() => {
+        isOver = true
+        timer.cancel()
+      })
+    })
   }
 
   /** Avoids the owner for a while. @throws the error, unless it means that the owner has not answered */
   missed(error: unknown): void {
     if (!isUnanswered(error)) throw relayed(error)
-    const isNews = !this.#isSilent && !this.hasStopped && error.reason !== 'stopping' && this.#owners.all.includes(this)
+    const isNews = this.state === 'answering' && error.reason !== 'stopping' && this.#owners.all.includes(this)
     if (isNews && !this.#ctx.signal.aborted) warnLimited(this.#ctx, `the cache "${this.name}" does not answer`, error)
-    this.#isSilent = true
+    if (!this.hasEnded) this.state = hasEnded(error) ? 'down' : 'silent'
     this.#lastError = error
-    this.hasEnded ||= hasEnded(error)
     this.#outUntilMs = this.#ctx.clock.now() + this.#owners.terms.awayTimeoutMs
     this.forgetClock()
   }
@@ -195,7 +209,7 @@ export class Owner {
   unreachable(message: string): AskError {
     const { all, former, unknown } = this.#owners
     const silent = [...all, ...former].filter(({ isOut }) => isOut).map(({ name }) => name)
-    const missing = this.#isSilent || this.hasEnded ? [this.name] : [...unknown, ...silent]
+    const missing = this.state === 'answering' ? [...unknown, ...silent] : [this.name]
     const cause =
       missing.length === 0
         ? `the cache "${this.name}" waits until another owner hands this key over, and its log names that owner`
@@ -222,9 +236,8 @@ export class Owner {
     const roster = this.#rosterVersion === version ? undefined : this.#owners.rosterFor(this)
     const sentAtMs = this.#ctx.clock.now()
     try {
-      await this.fetch({ keys: [], fresh: [], missed, roster }, timeoutMs)
+      await this.fetch({ missed, roster }, timeoutMs)
       this.roundTripMs = this.#ctx.clock.now() - sentAtMs
-      if (this.facts === null) await this.invalidatePlainly(missed, { timeoutMs })
     } catch (error) {
       this.missed(error)
       return false
@@ -238,9 +251,8 @@ export class Owner {
     // One request for each lease, for any number of reads.
     this.#renewAtMs = Number.POSITIVE_INFINITY
     await null
-    const lease = await this.ref
-      .ask('$lease', this.#ctx.self, { timeoutMs: this.#owners.terms.timeoutMs })
-      .catch(() => null)
+    const { timeoutMs } = this.#owners.terms
+    const lease = await this.ref.ask('$lease', this.#ctx.self, { timeoutMs }).catch(() => null)
     if (lease !== null) this.#takeLease(lease, nowMs)
   }
 

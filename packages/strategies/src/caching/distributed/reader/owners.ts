@@ -2,15 +2,12 @@ import type { Ref, Terminated } from '@troupe/core'
 import { ActorRef } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import type { Cache } from '../../cache-protocol.ts'
-import type { Invalidation, Roster } from '../messages.ts'
+import type { Invalidation, NamedOwner, Roster } from '../messages.ts'
 import { SLOTS, slotOf } from '../slots.ts'
 import { Floors } from './floors.ts'
 import { Owner, type ReaderContext } from './owner.ts'
 
-/**
- * The cache actors by name. The names must be the same for every reader. With undefined, the last actor of that name
- * keeps its keys.
- */
+/** The cache actors by name, which must be the same for every reader. With undefined, the last actor of a name keeps its keys. */
 export type Caches<V> = Readonly<Record<string, Ref<Cache<V>> | undefined>>
 
 /** The settings of a reader. */
@@ -76,12 +73,19 @@ export class Owners {
     return key === null || this.unknown.includes(this.#namesOf(slotOf(key))[0]!)
   }
 
-  /** The names that rank before an owner for a key, except those of stopped owners. */
+  /** The names that rank before an owner for a key. A former owner has none. */
   namesBefore(key: string, owner: Owner): readonly string[] {
     if (this.unknown.length === 0 && this.ranked(key)[0] === owner) return []
     const names = this.#namesOf(slotOf(key))
-    const stopped = this.all.filter(({ hasStopped }) => hasStopped).map(({ name }) => name)
-    return names.slice(0, names.indexOf(owner.name)).filter((name) => !stopped.includes(name))
+    return names.slice(0, Math.max(0, names.indexOf(owner.name)))
+  }
+
+  /** The owner that has kept a key. It may have left the list before this reader started. */
+  keeper({ name, ref }: NamedOwner): Owner {
+    const known = [...this.all, ...this.former].find((owner) => owner.ref.id === ref.id)
+    if (known !== undefined) return known
+    this.former = [...this.former, new Owner(this.#ctx, this, name, ref)]
+    return this.former.at(-1)!
   }
 
   rosterFor(owner: Owner): Roster {
@@ -92,11 +96,8 @@ export class Owners {
   }
 
   ended({ ref, reason }: Terminated): void {
-    for (const owner of [...this.all, ...this.former]) {
-      if (owner.ref.id !== ref.id) continue
-      owner.hasEnded = true
-      owner.hasStopped = reason !== 'node-down'
-    }
+    for (const owner of [...this.all, ...this.former])
+      if (owner.ref.id === ref.id) owner.state = reason === 'node-down' ? 'down' : 'stopped'
   }
 
   /** Reads the list of caches again. */
