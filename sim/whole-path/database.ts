@@ -23,6 +23,8 @@ export class Database {
   readonly rows: Map<string, number> = new Map()
   /** With `dropping`, a request takes effect and then fails. */
   state: 'up' | 'slow' | 'refusing' | 'dropping' = 'up'
+  /** The rows whose saves violate a constraint. */
+  refused: readonly string[] = []
   loads = 0
   readonly #ledger: Ledger
 
@@ -39,6 +41,7 @@ export class Database {
   save(node: SimulatedNode, key: string, id: number, signal: AbortSignal): Promise<void> {
     return this.#request(node, () => {
       signal.throwIfAborted()
+      if (this.refused.includes(key)) throw Object.assign(new Error('violates a check constraint'), { code: '23514' })
       this.commit(node, key, id)
     })
   }

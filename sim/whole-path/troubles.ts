@@ -1,6 +1,7 @@
 /** Troubles of the application and its servers, which happen amid the faults of the simulator. */
 import type { Random } from '@troupe/core'
 import type { SimulatedCluster } from '@troupe/testkit'
+import { KEYS } from './database.ts'
 import { FAILURES } from './service.ts'
 import type { Site } from './site.ts'
 import { DURATION_MS, NODES, pick, pickName, REPLICA_NODES } from './terms.ts'
@@ -24,7 +25,8 @@ export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   const table: Record<string, Trouble> = { ...COMMON, ...(site.terms.layout !== 'distributed' && OF_REDIS) }
   const troubles = Array.from({ length: draws.below(7) }, () => pickName(draws, table))
   if (site.terms.ownersChange) troubles.push('changeOfOwners', 'changeOfOwners')
-  table.changeOfOwners = changeOfOwners
+  if (site.terms.layout === 'distributed' && draws.below(2) === 0) troubles.push('refusedRows')
+  Object.assign(table, { changeOfOwners, refusedRows })
   const [reporter] = cluster.nodes.values()
   site.troubles = 0
   for (const [i, trouble] of cluster.shrinkable([...troubles.entries()])) {
@@ -97,6 +99,13 @@ async function badSource(scene: Scene): Promise<void> {
   scene.site.database.state = pick(scene.random, ['slow', 'refusing', 'dropping'])
   await aWhile(scene)
   scene.site.database.state = 'up'
+}
+
+/** Lasts long enough that other troubles move the keys of these rows. */
+async function refusedRows({ cluster, site, random }: Scene): Promise<void> {
+  site.database.refused = KEYS.filter(() => random.below(2) === 0)
+  await cluster.sleep(4_000)
+  site.database.refused = []
 }
 
 async function stopWithRefusingSource(scene: Scene, name: string): Promise<void> {
