@@ -74,3 +74,12 @@ function hasOpenWork(cell: Cell): boolean {
   if (isAwaited(cell.currentOrigin) || cell.incarnation?.owesReplies || cell.waiting?.stash?.isAwaited()) return true
   return threadLoadOf(cell.ref).hasOpenWork || cell.children.some(hasOpenWork)
 }
+
+/**
+ * Whether the node of a local actor is a member of a cluster, and so may be stopped on the losing side of a partition.
+ *
+ * @internal for the caches of `@troupe/strategies`
+ */
+export function mayBeDowned(ref: AnyRef): boolean {
+  return ref instanceof LocalRef && ref.target instanceof Cell && ref.target.host.members.length > 0
+}

@@ -22,6 +22,8 @@ export interface CellHost {
   readonly firstUid: string
   /** Where this node listens; an empty string when it does not. */
   readonly address: string
+  /** Empty without `membership`. */
+  readonly members: readonly unknown[]
   readonly runtime: Runtime
   readonly dispatcher: Dispatcher
   readonly overload: Overload

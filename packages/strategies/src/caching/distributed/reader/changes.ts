@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, relayed } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, mayBeDowned } from '@troupe/core/internal'
 import type { CacheWrite } from '../../cache-protocol.ts'
 import { NoCachesError } from '../../errors.ts'
 import { StopTimers } from '../../stop-timers.ts'
@@ -145,8 +145,12 @@ export class Changes {
     return null
   }
 
-  /** Waits for a full lease, because an owner that is alive again may lend values before this reader hears of it. */
   async #endFailover(invalidation: Invalidation, change: Change, taker: Owner, told: readonly Owner[]): Promise<void> {
+    // The smaller side of a partitioned cluster is stopped, with all backlogs that have this change. So it must not acknowledge.
+    change.mayHaveArrived = true
+    const confirm = async (): Promise<Owner | null> => ((await this.#owners.reachesHalf()) ? taker : null)
+    if (mayBeDowned(this.#ctx.self)) await this.#repeat(change, confirm, () => told)
+    // An owner that is alive again may lend values before this reader hears of it.
     if (taker.lease!.ms > 0) await this.#timers.sleep(taker.lease!.ms * DRIFT)
     this.#owners.update()
     // An owner that was restarted since may have loaded the old value before the change.
@@ -284,5 +288,5 @@ function failureOf({ write, mayHaveArrived }: Change, owner: Owner): AskError {
   // An invalidation stays in the backlog, and may yet take effect.
   if (!mayHaveArrived && (write !== null || owner.hasEnded)) return cause
   const { target, messageName } = cause
-  return relayed(new AskError(target, messageName, 'unknown', 'timeout', 'no owner has answered', { cause }))
+  return relayed(new AskError(target, messageName, 'unknown', 'timeout', 'too few owners have answered', { cause }))
 }

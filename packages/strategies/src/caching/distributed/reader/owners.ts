@@ -88,6 +88,16 @@ export class Owners {
     return this.former.at(-1)!
   }
 
+  /** Whether at least half of the nodes with a running owner answer. It does not wait for those that are known to be silent. */
+  async reachesHalf(): Promise<boolean> {
+    const running = this.all.filter(({ hasEnded }) => !hasEnded)
+    const answering = (): Owner[] => running.filter(({ state }) => state === 'answering')
+    const nodesOf = (owners: readonly Owner[]): number => new Set(owners.map(({ ref }) => ref.address)).size
+    for (const owner of running) if (owner.state === 'silent' && !owner.isOut) owner.greet().catch(() => {})
+    await Promise.all(answering().map((owner) => owner.isResponsive || owner.greet()))
+    return 2 * nodesOf(answering()) >= nodesOf(running)
+  }
+
   rosterFor(owner: Owner): Roster {
     const peers = [...this.former, ...this.all].filter(
       (each) => each !== owner && !each.hasEnded && each.ref instanceof ActorRef,
