@@ -227,7 +227,7 @@ test('ttlMs ends a value if all nodes that knew of its delete are lost', async (
   t.deepEqual(await other.read(), all(2))
 })
 
-test('Grace serves the keys of the other owners after one is lost (C5)', async (t) => {
+test('Grace serves the keys of the other owners after one is lost (C6)', async (t) => {
   let isDown = false
   const loaderOf = (name) => () => (isDown ? Promise.reject(new Error('down')) : name)
   const options = { load: loaderOf('green'), ttlMs: 1_000, reads: new Grace({ graceMs: 600_000 }) }
@@ -240,7 +240,7 @@ test('Grace serves the keys of the other owners after one is lost (C5)', async (
   t.deepEqual(await front.read(), expected)
 })
 
-test('an invalidation costs an owner that its reader has not found yet only the tagged values (C2, C5)', async (t) => {
+test('an invalidation costs an owner that its reader has not found yet only the tagged values (C2, C6)', async (t) => {
   const { runtime, done, reader, update } = await stage()
   const front = await reader('front')
   const [blue] = front.system.findAll(protocol('blue'))
@@ -391,7 +391,7 @@ test('a new owner learns from its peers that a listed owner has stopped', async 
   t.deepEqual(await (await reader('second', {}, OWNERS)).write(2), all('ok'))
 })
 
-slowTest('write-behind refuses only the keys of a listed owner that is unknown, and names it (C1, C5)', async (t) => {
+slowTest('write-behind refuses only the keys of a listed owner that is unknown, and names it (C1, C6)', async (t) => {
   const { done, reader } = await stage(behind)
   const { ref, write, names } = await reader('front', {}, ['red', 'misspelled'])
   t.deepEqual(new Set(await write(2)), new Set(['not-sent', 'ok']))
@@ -439,7 +439,7 @@ test('an invalidation reaches the successor of an owner, which the writer does n
   t.deepEqual(await done(local.ask('getMany', KEYS)), all(2))
 })
 
-test('a majority of the owners keeps writing behind while one is absent (C5)', async (t) => {
+test('a majority of the owners keeps writing behind while one is absent (C6)', async (t) => {
   const { reader, rows } = await stage(behind)
   const { write } = await reader('front', {}, ['red', 'green', 'absent'])
   t.true((await write(2)).includes('ok'))
@@ -476,7 +476,7 @@ for (const [what, names] of [
   ['joins', OWNERS],
   ['leaves', ['green']],
 ])
-  test(`a refused row stays readable and correctable, and its slot moves, when an owner ${what} (C5)`, async (t) => {
+  test(`a refused row stays readable and correctable, and its slot moves, when an owner ${what} (C6)`, async (t) => {
     const { runtime, done, reader, rows, source } = await stage({ writes: new WriteBehind(), lendMs: 100 })
     const neighbours = KEYS.map(neighbourOf)
     await (await reader('before')).write('invalid')
