@@ -530,3 +530,15 @@ test.serial('only the side that survives a partition acknowledges a failover (C2
   await world.advance(40_000)
   t.deepEqual(new Set(await world.during(readers.red.ask('getMany', deleted))), new Set([2]))
 })
+
+test('a third owner passes a delete on if neither the writer nor the stand-in reaches the first (C2)', async (t) => {
+  const { runtime, reader, cut, update } = await stage()
+  const writer = await reader('writer', {}, OWNERS)
+  const other = await reader('other', {}, OWNERS)
+  cut('red', 'writer', 'green')
+  cut('other', 'green')
+  update(2)
+  await writer.each((key) => writer.ref.ask('delete', key))
+  await runtime.advance(2_000)
+  t.deepEqual(await other.read(), all(2))
+})

@@ -48,7 +48,11 @@ export class Changes {
         throw error
       })
       for (const owner of tried) if (owner !== taker) owner.catchUp({ keys: [key] })
-      if (tried.size > 1) await this.#endFailover({ keys: [key] }, change, taker, [...tried])
+      if (tried.size === 1) return
+      // Without a source, a late invalidation could destroy the only copy of a newer value.
+      const needsWitnesses = taker.facts!.loads && [...tried].some(({ state }) => state === 'silent')
+      const witnesses = needsWitnesses ? this.#owners.all.filter(({ state }) => state === 'answering') : []
+      await this.#endFailover({ keys: [key] }, change, taker, [...tried], witnesses)
     })
   }
 
@@ -79,10 +83,7 @@ export class Changes {
       }
       for (const owner of former) owner.catchUp(invalidation)
       const taker = await this.#repeat(change, offerToAll, unreached)
-      if (reached.length === all.length) return
-      // These owners tell the others, even if this reader stops first.
-      await Promise.all(reached.map((owner) => this.#invalidate(owner, invalidation, change, reached, true)))
-      await this.#endFailover(invalidation, change, taker, all)
+      if (reached.length < all.length) await this.#endFailover(invalidation, change, taker, all, reached)
     })
   }
 
@@ -145,7 +146,15 @@ export class Changes {
     return null
   }
 
-  async #endFailover(invalidation: Invalidation, change: Change, taker: Owner, told: readonly Owner[]): Promise<void> {
+  async #endFailover(
+    invalidation: Invalidation,
+    change: Change,
+    taker: Owner,
+    told: readonly Owner[],
+    witnesses: readonly Owner[],
+  ): Promise<void> {
+    // The witnesses tell the other owners, even if this reader stops first.
+    await Promise.allSettled(witnesses.map((owner) => this.#invalidate(owner, invalidation, change, witnesses, true)))
     // The smaller side of a partitioned cluster is stopped, with all backlogs that have this change. So it must not acknowledge.
     change.mayHaveArrived = true
     const confirm = async (): Promise<Owner | null> => ((await this.#owners.reachesHalf()) ? taker : null)
@@ -220,7 +229,8 @@ export class Changes {
     try {
       const reply = await owner.whileAnswering(owner.ref.ask('$invalidate', request, this.#within(change)))
       // After a failover the backlog tells the first owner, which so keeps the other keys of the slot.
-      if (key !== undefined && this.#owners.ranked(key).indexOf(owner) <= 0) this.#taken(key, owner, sent, reply)
+      if (key !== undefined && !isApplied && this.#owners.ranked(key).indexOf(owner) <= 0)
+        this.#taken(key, owner, sent, reply)
       return 'taken'
     } catch (error) {
       if (isUnanswered(error)) owner.catchUp(invalidation)
