@@ -1,5 +1,6 @@
 /** A list of ids in a `replicaGroup` on all nodes, and the check that it is linearizable. */
 import type { Ref } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import { type ReplicaGroup, replicaGroup } from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
@@ -25,19 +26,33 @@ export class GroupList {
   /** `minLength` follows from the requests that had ended before this one began. */
   readonly #answers: (Seen & { readonly minLength: number })[] = []
   #length = 0
-  /** The processes that have started without the data of the one before. */
-  #losses = 0
+  /** The nodes that have applied each id. */
+  readonly #appliedOn = new Map<number, Set<string>>()
+  /** By node: whether its process has started without its earlier data, and is not ready yet. */
+  readonly #lacksData = new Map<string, () => boolean>()
+  /** Whether two nodes have lacked their data at the same time. No strategy promises anything then. */
+  #hasLostTwo = false
 
   constructor(terms: Terms, violate: Violate) {
     this.#terms = terms
     this.#violate = violate
   }
 
-  join({ name, system, disk, incarnation }: SimulatedNode): void {
+  async join({ name, system, disk, incarnation, mistake }: SimulatedNode): Promise<void> {
     const { groupStrategy, hasGroupDisks } = this.#terms
-    if (incarnation > 1) this.#losses++
+    const files = hasGroupDisks ? disk.list().catch(() => null) : []
     const options = { strategy: GROUP_STRATEGIES[groupStrategy](), ...(hasGroupDisks && { disk }) }
-    this.#groups.set(name, replicaGroup(system, 'list', list, options))
+    const applied = (id: number): unknown =>
+      this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
+    this.#groups.set(
+      name,
+      replicaGroup(system, 'list', () => list(applied), options),
+    )
+    const isLoss = mistake !== null || this.#lacksData.get(name)?.() === true || (await files)?.length === 0
+    if (incarnation === 1 || !isLoss) return
+    this.#hasLostTwo ||= [...this.#lacksData].some(([other, lacks]) => other !== name && lacks())
+    const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
+    this.#lacksData.set(name, () => part.whyNotReady!(part.read()) !== null)
   }
 
   /** Appends an id, or reads the end of the list. */
@@ -54,22 +69,27 @@ export class GroupList {
   /** Judges the group after all faults. */
   async audit(cluster: SimulatedCluster): Promise<void> {
     const problem = await this.#awaitHealing(cluster)
-    // The manual leaves two cases to an operator, and both need the loss of a majority of the replicas.
-    const mayLose = this.#losses >= 2
     if (problem !== null) {
-      if (!(mayLose && /started twice/.test(problem))) this.#violate('group-never-heals', problem)
+      if (!(this.#hasLostTwo && /started twice/.test(problem))) this.#violate('group-never-heals', problem)
       return
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
     const { ids = [], first } = await this.#groups.values().next().value!.ask('query', 'all')
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
     const hasStartedAgain = this.hasRecovered || this.#answers.some((seen) => (seen.first ?? first) !== first)
-    if (this.#terms.groupStrategy === 'asynchronous' || (mayLose && hasStartedAgain)) return
+    if (this.#hasLostTwo && hasStartedAgain) return
+    if (this.#terms.groupStrategy === 'asynchronous') return this.#auditReplicated(ids)
     // The final list is the only possible order of the writes, so no search is needed.
     const wrong = this.#answers.find(
       ({ last, length, minLength }) => length < minLength || (ids[length - 1] ?? null) !== last,
     )
     if (wrong !== undefined) this.#violate('group-not-linearizable', `${JSON.stringify(wrong)}, but the list is ${ids}`)
+  }
+
+  /** An asynchronous group may lose only the writes that had not reached its backups. */
+  #auditReplicated(ids: readonly number[]): void {
+    const lost = [...this.#appliedOn].find(([id, nodes]) => nodes.size >= 3 && !ids.includes(id))
+    if (lost !== undefined) this.#violate('group-loses-replicated-write', `${[...lost[1]]} had ${lost[0]}`)
   }
 
   /** @returns null once each node sees three current replicas; otherwise what they see */
@@ -85,12 +105,13 @@ export class GroupList {
   }
 }
 
-function list() {
+function list(applied: (id: number) => void) {
   let ids: number[] = []
   const seen = (): Seen => ({ first: ids[0] ?? null, last: ids.at(-1) ?? null, length: ids.length })
   return {
     apply(id: number): Seen {
       ids.push(id)
+      applied(id)
       return seen()
     },
     query: (part: 'end' | 'all'): Seen & { readonly ids?: readonly number[] } =>

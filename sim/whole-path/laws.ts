@@ -35,6 +35,7 @@ const VIOLATIONS = [
   // The replica group
   'group-not-linearizable',
   'group-answers-other-write',
+  'group-loses-replicated-write',
   'group-never-heals',
   // The balancer
   'failing-node-not-ejected',

@@ -45,7 +45,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     { cluster, seeds: node.others, disconnectGraceMs: 600_000, log },
     { ...DIALECT, messageBytes: MESSAGE_BYTES },
   )
-  site.list.join(node)
+  void site.list.join(node)
   site.fronts.set(node.name, startCaches(node, site))
   if (REPLICA_NODES.includes(node.name)) site.journal.startReplica(node)
   system.register(Service, system.spawn(hosted(serviceOf(node, site)), { name: 'service' }))

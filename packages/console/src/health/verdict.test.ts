@@ -5,6 +5,7 @@ import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import { queue, workflow, workflows } from '@troupe/workflows'
 import test from 'ava'
+import { replicaGroup } from '../../../strategies/src/index.ts'
 import { faultsOf } from '../cluster-view.ts'
 import { appearInConsole } from '../console.ts'
 import { dataMetrics } from '../data-metrics.ts'
@@ -52,6 +53,19 @@ test('a whole cluster has no fault, and a lost node is named until it is back', 
   await world.during(world.boot('c'))
   await world.advance(10_000)
   t.deepEqual(await faults('a'), [])
+})
+
+test('a replica group is a warning without one replica, and critical without two', async (t) => {
+  const open = (system) => replicaGroup(system, 'board', () => ({ apply() {}, snapshot: () => null, restore() {} }))
+  const { world, faults } = await start([...'abc'], open, { hasDisks: false })
+  const ofGroup = async () => kindsOf((await faults('a')).filter(({ subject }) => subject === 'board'))
+  t.deepEqual(await faults('a'), [])
+  world.crash('c')
+  await world.advance(10_000)
+  t.deepEqual(await ofGroup(), ['warning replicas-missing'])
+  world.crash('b')
+  await world.advance(4_000)
+  t.deepEqual(await ofGroup(), ['critical no-quorum'])
 })
 
 test('a loss of acknowledged writes is a critical fault until it is cleared', async (t) => {

@@ -25,15 +25,12 @@ const ELECTION_MS = 1_000
 /** A majority of the view fails to elect a primary if the last one was lost during a change of the members. */
 const STUCK_MS = 10_000
 
-/**
- * @param reports those of all known nodes, beginning with its own
- * @param isAlone whether this node expects no others
- */
-export function bootstrapStep(reports: readonly Report[], settings: Settings, isAlone: boolean): BootstrapStep | null {
+/** @param reports those of all known nodes, beginning with its own */
+export function bootstrapStep(reports: readonly Report[], settings: Settings): BootstrapStep | null {
   const own = reports[0]!
   const { view } = own
   if (reports.some((report) => !isSameView(report.view, view))) return null
-  if (view === null || isAbandoned(view, reports)) return emptyStart(reports, settings, isAlone)
+  if (view === null || isAbandoned(view, reports)) return emptyStart(reports, settings)
   if (primaryOf(view, reports) !== undefined) return null
   const survivors = reports.filter(({ id }) => view.members.some((member) => member.id === id))
   const voters = view.members.filter(({ isVoter }) => isVoter)
@@ -47,7 +44,7 @@ export function bootstrapStep(reports: readonly Report[], settings: Settings, is
   const logs = survivors.flatMap(({ id, replica }) => (replica.phase === 'frozen' ? [{ id, ...replica.last }] : []))
   if (logs.length < survivors.length) return null
   const [latest] = logs.sort(latestFirst)
-  if (latest === undefined || latest.index === 0) return emptyStart(reports, settings, isAlone)
+  if (latest === undefined || latest.index === 0) return emptyStart(reports, settings)
   return latest.id === own.id ? { action: 'continue', afterMs: 0 } : null
 }
 
@@ -61,11 +58,11 @@ function isAbandoned(view: View, reports: readonly Report[]): boolean {
 }
 
 /** Of a majority of nodes, the one with the lowest id starts. */
-function emptyStart(reports: readonly Report[], { terms, majority }: Settings, isAlone: boolean): BootstrapStep | null {
+function emptyStart(reports: readonly Report[], { terms, majority }: Settings): BootstrapStep | null {
   if (reports.some(({ replica }) => replica.phase === 'loading')) return null
   const ids = reports.filter((one) => one.isEligible && areCompatible(one.terms, terms)).map(({ id }) => id)
   if (ids.sort()[0] !== reports[0]!.id) return null
-  if (isAlone) return { action: 'start-empty', afterMs: 0 }
+  if (reports[0]!.address === '') return { action: 'start-empty', afterMs: 0 }
   if (ids.length < majority) return null
   return { action: 'start-empty', afterMs: ids.length >= Math.max(terms.copies, 2) ? CONNECT_MS : MISSING_NODES_MS }
 }

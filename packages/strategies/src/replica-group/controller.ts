@@ -7,12 +7,14 @@ import type { RunningMember } from '../consensus/raft/raft.ts'
 import type { Settings } from './options.ts'
 import { type Placed, type PlacementStep, placementStep } from './placement.ts'
 import type { HostMessages } from './roster.ts'
-import { areCompatible, hasEnded, idOf, type Report, type View, type ViewMember } from './view.ts'
+import { hasEnded, idOf, type Report, type View, type ViewMember } from './view.ts'
 
 /** A new primary hears of each running replica within this time. */
 const SILENT_MS = 100
 /** A spare replaces a replica that is unreachable for this long. */
 const ABSENT_MS = 5_000
+/** The same for one that answers but stores nothing, as with a stalled disk. */
+const STALLED_MS = 15_000
 /** A current replica has the entries that were committed this long ago. */
 const LAG_MS = 1_000
 
@@ -25,6 +27,8 @@ export class Controller {
   readonly #ref: MemberRef
   /** Since when a replica has not answered, by id. */
   readonly #silentSinceMs = new Map<string, number>()
+  /** The last entry of each voter that lags, and since when it has stored no other one. */
+  readonly #lags = new Map<string, { readonly match: number; readonly sinceMs: number }>()
   /** Two samples of the commit index, `LAG_MS` apart. */
   #commits: { readonly earlier: number; readonly later: number; readonly atMs: number }
   #isChanging = false
@@ -39,16 +43,14 @@ export class Controller {
   }
 
   /** @returns the next view, or the same one if nothing has changed */
-  tick(view: View, reports: readonly Report[], isAlone: boolean): View {
+  tick(view: View, reports: readonly Report[]): View {
     const { core, machine } = this.#member
     const { terms, majority } = this.#settings
     this.#sample()
     const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
     if (!this.#isChanging) this.#place(placed, view, reports)
 
-    let { phase } = view
-    if (core.configuration.voters.length >= majority) phase = 'serving'
-    else if (phase === 'forming' && isAlone) phase = 'alone'
+    const phase = core.configuration.voters.length >= majority ? 'serving' : view.phase
     const members = placed.map((one) => ({ ...idOf(one), isVoter: one.isVoter, state: one.state }))
     const next = { ...view, term: core.term, phase, terms, members, hasWrites: machine.isUsed }
     return JSON.stringify(next) === JSON.stringify(view) ? view : { ...next, version: view.version + 1 }
@@ -61,10 +63,18 @@ export class Controller {
     if (nowMs - this.#commits.atMs >= LAG_MS + 2 * core.lagMs(null))
       this.#commits = { earlier: this.#commits.later, later: core.log.committed, atMs: nowMs }
     for (const id of this.#silentSinceMs.keys()) if (!progress.has(id)) this.#silentSinceMs.delete(id)
-    for (const [id, { isActive, wasActive, isAbsent }] of progress) {
+    for (const id of this.#lags.keys()) if (!progress.has(id)) this.#lags.delete(id)
+    for (const [id, { isActive, wasActive, isAbsent, match, state }] of progress) {
+      if (match >= this.#commits.earlier || state === 'snapshot' || !isVoter(core.configuration, id))
+        this.#lags.delete(id)
+      else if (this.#lags.get(id)?.match !== match) this.#lags.set(id, { match, sinceMs: nowMs })
       if ((isActive || wasActive) && !isAbsent) this.#silentSinceMs.delete(id)
       else if (!this.#silentSinceMs.has(id)) this.#silentSinceMs.set(id, nowMs)
     }
+  }
+
+  #isStalled(id: string): boolean {
+    return this.#ctx.clock.now() - (this.#lags.get(id)?.sinceMs ?? Number.POSITIVE_INFINITY) >= STALLED_MS
   }
 
   #placed(id: string, view: View, reports: readonly Report[]): Placed {
@@ -73,12 +83,14 @@ export class Controller {
     const known = view.members.find((one) => one.id === id)
     const votes = isVoter(core.configuration, id)
     const silentMs = this.#ctx.clock.now() - (this.#silentSinceMs.get(id) ?? Number.POSITIVE_INFINITY)
-    // A learner must be closer than a voter, so that no replica alternates between the two.
-    const isBehind = this.leadership.progress.get(id)!.match < (votes ? this.#commits.earlier : this.#commits.later)
+    // A replica must come closer to be current than to stay so. Otherwise it could alternate between the two states.
+    const wasCurrent = votes && known?.state === 'current'
+    const isBehind =
+      this.leadership.progress.get(id)!.match < (wasCurrent ? this.#commits.earlier : this.#commits.later)
 
     let state: ViewMember['state'] = isBehind ? 'catching-up' : 'current'
     if (silentMs >= SILENT_MS + 2 * core.lagMs(id)) state = 'unreachable'
-    let loss: Placed['loss'] = silentMs >= ABSENT_MS ? 'absent' : 'none'
+    let loss: Placed['loss'] = silentMs >= ABSENT_MS || this.#isStalled(id) ? 'absent' : 'none'
     const isGone = state === 'unreachable' && known !== undefined && hasEnded(known, view, reports)
     if (isGone || report?.replica.phase === 'failed') loss = 'ended'
     const identity = idOf(report ?? known ?? { id, node: id, address: '', isDurable: true })
@@ -95,7 +107,6 @@ export class Controller {
         one.isEligible &&
         one.replica.phase === 'spare' &&
         one.view?.history === view.history &&
-        areCompatible(one.terms, this.#settings.terms) &&
         !this.leadership.progress.has(one.id),
     )
     const step = placementStep(primary, others, spare?.id, this.#settings)

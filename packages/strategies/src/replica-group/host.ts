@@ -1,7 +1,8 @@
-import { type ActorSystem, type Context, type Deferred, type Handlers, type Protocol, protocol } from '@troupe/core'
+import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { type BootstrapStep, bootstrapStep, firstView } from './bootstrap.ts'
 import { Controller } from './controller.ts'
+import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
 import type { Settings } from './options.ts'
 import { type HostMessages, Roster } from './roster.ts'
@@ -21,12 +22,6 @@ const TICK_MS = 100
 const IDLE_TICK_MS = 500
 /** A start or a failover takes less time, and is not logged. */
 const PROBLEM_MS = 4_000
-/** A stop waits this long for a replacement. The manual gives a stop 75 s. */
-const REPLACEMENT_MS = 55_000
-/** A stop waits this long for an election, and for the removal of its replica. */
-const ELECTION_MS = 3_000
-/** The stop of the only current replica in memory waits this long for a copy. */
-const LAST_COPY_MS = 600_000
 
 export function hostProtocol(name: string): Protocol<HostMessages> {
   return protocol<HostMessages>(`replica-group/${name}`)
@@ -48,8 +43,7 @@ export class Host {
   #wasReady = false
   /** When the group last had a primary, or was about to recover. */
   #aliveMs = Number.NEGATIVE_INFINITY
-  /** Set once the node stops. `reply` is null after the answer. */
-  #leaving: { reply: Deferred<void> | null } | null = null
+  #departure: Departure | null = null
 
   constructor(ctx: Context<HostMessages>, system: ActorSystem, settings: Settings, onRoute: (route: Route) => void) {
     this.#ctx = ctx
@@ -82,7 +76,8 @@ export class Host {
       },
       $leave: () => {
         const reply = this.#ctx.reply<void>()
-        this.#leaving = { reply }
+        this.#replica.catchUp()
+        this.#departure = new Departure(this.#system, this.#settings, () => reply.resolve())
         this.#ctx.self.tell('$tick')
         return reply
       },
@@ -100,11 +95,8 @@ export class Host {
     this.#roster.publish(reports[0]!)
     this.#route(reports)
     if (primaryOf(replica.view, reports) !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
-    if (this.#leaving?.reply != null && this.#mayStop(reports)) {
-      this.#leaving.reply.resolve()
-      this.#leaving.reply = null
-    }
-    const isIdle = replica.isIdle && this.#problem.text === null && this.#leaving === null
+    this.#departure?.tick(reports, this.#aliveMs)
+    const isIdle = replica.isIdle && this.#problem.text === null && this.#departure === null
     this.#ctx.timer('tick').after(isIdle ? IDLE_TICK_MS : TICK_MS, '$tick')
   }
 
@@ -118,15 +110,8 @@ export class Host {
     const { name: node, address } = this.#system
     const isEligible = holdsCopies && error === null && !this.#hasOtherStrategy && !internalsOf(this.#system).isStopping
     // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
-    let stop: Report['stop'] = holdsCopies ? 'none' : 'waiting'
-    if (this.#leaving !== null) stop = this.#stoppingMs < REPLACEMENT_MS ? 'waiting' : 'overdue'
+    const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
     return { id, node, address, isDurable: disk !== null, view, terms, replica, hasWrites, isEligible, stop }
-  }
-
-  /** Whether this node expects no others: it has no transport, or is a cluster of its own without other seeds. */
-  get #isAlone(): boolean {
-    const { address, members } = this.#system
-    return address === '' || (members.length === 1 && !internalsOf(this.#system).missesSeeds)
   }
 
   /** Whether every node that may know of the group has reported. */
@@ -137,7 +122,7 @@ export class Host {
   }
 
   #bootstrap(): void {
-    const step = bootstrapStep(this.#reports, this.#settings, this.#isAlone)
+    const step = bootstrapStep(this.#reports, this.#settings)
     if (step === null || this.#hasOtherStrategy || !this.#hasAllReports) {
       this.#pending = null
       return
@@ -167,7 +152,7 @@ export class Host {
     const { leading, view } = this.#replica
     if (leading?.member.core.leadership !== this.#controller?.leadership)
       this.#controller = leading && new Controller(this.#ctx, this.#settings, leading.member, leading.ref)
-    if (this.#controller !== null) this.#replica.view = this.#controller.tick(view!, this.#reports, this.#isAlone)
+    if (this.#controller !== null) this.#replica.view = this.#controller.tick(view!, this.#reports)
   }
 
   #route(reports: readonly Report[]): void {
@@ -177,7 +162,7 @@ export class Host {
     const failure = error && failureOf(this.#settings.name, error)
     const whyNotReady = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
     this.#wasReady ||= whyNotReady === null
-    const history = view?.phase === 'serving' || view?.phase === 'alone' ? view.history : null
+    const history = view?.phase === 'serving' ? view.history : null
     const problem = status.problem && (conflict ?? failure ?? status.problem)
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
@@ -189,31 +174,6 @@ export class Host {
     if (text === null || nowMs < this.#problem.logAtMs) return
     this.#problem = { text, logAtMs: Number.POSITIVE_INFINITY }
     this.#ctx.log.warn(text)
-  }
-
-  // A graceful stop
-
-  get #stoppingMs(): number {
-    return this.#ctx.clock.now() - internalsOf(this.#system).stopPhases.startedMs
-  }
-
-  /** A node stops when the primary has removed its replica, or when waiting would make the state no safer. */
-  #mayStop(reports: readonly Report[]): boolean {
-    const { id, view, isDurable, replica } = reports[0]!
-    const member = view?.members.find((one) => one.id === id)
-    if (view === null || member === undefined || this.#hasOtherStrategy) return true
-    const staying = reports.filter((one) => one.isEligible && (one.view?.history ?? view.history) === view.history)
-    const voters = view.members.filter(({ isVoter }) => isVoter)
-    const isPrimary = replica.phase === 'primary'
-    if (staying.length === 0 && (isDurable || voters.length === 1))
-      return true
-    if (this.#ctx.clock.now() - this.#aliveMs >= ELECTION_MS) return true
-    const isCurrent = (one: Report): boolean =>
-      one.replica.phase !== 'catching-up' && voters.some((voter) => voter.id === one.id)
-    if (isDurable && !isPrimary && (!member.isVoter || staying.every(isCurrent))) return true
-    if (this.#stoppingMs < (isPrimary && !isDurable ? LAST_COPY_MS : REPLACEMENT_MS + ELECTION_MS)) return false
-    this.#ctx.log.warn(`stopping before another node has copied the state of replica group "${this.#settings.name}"`)
-    return true
   }
 
   /** The last replica in memory ends. Nodes without a replica would otherwise wait for its return. */

@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { logRetry, PART_BYTES, toError } from '@troupe/core/internal'
+import { logRetry, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
@@ -147,6 +147,14 @@ export class LocalReplica {
     })
   }
 
+  /** The replica counts as catching up until it has all that the primary has now. */
+  catchUp(): void {
+    const started = this.#started
+    if (started?.phase !== 'current') return
+    started.phase = 'catching-up'
+    this.#ctx.task(() => this.#awaitCatchUp(started))
+  }
+
   /** The member has failed, and is not restarted. */
   failed(error: Error): void {
     if (this.#held !== null) this.#held.failure = error
@@ -176,15 +184,16 @@ export class LocalReplica {
 
   async #load(): Promise<void> {
     const record = await this.#files.load()
+    if (record?.replica != null) {
+      const { id, history } = record.replica
+      const storage = this.#files.open(id)
+      // The view may be older than the first write.
+      const hasWrites = record.view.hasWrites || (await mayHaveWrites(storage))
+      this.id = id
+      this.#held = { history, storage, hasWrites, failure: null }
+    }
     this.#saved = record?.view ?? null
-    if (record === null) return
-    const { view, replica } = record
-    this.view = view
-    if (replica === null) return
-    this.id = replica.id
-    // The view may be older than the first write.
-    const hasWrites = view.phase !== 'forming'
-    this.#held = { history: replica.history, storage: this.#files.open(replica.id), hasWrites, failure: null }
+    this.view = this.#saved ?? this.view
   }
 
   async #save(view: View, id: string, held: Held | null): Promise<void> {
@@ -222,10 +231,9 @@ export class LocalReplica {
     const host: MemberHost = {
       rule: {
         commitsAlone: terms.acks === 0 && terms.copies > 1,
-        needed: (backups) => (this.view?.phase === 'alone' ? 0 : acknowledgements(backups)),
+        // A strategy that waits for all backups continues without those that the view shows to lag.
+        needed: (backups) => acknowledgements(backups - laggingVoters(this.view!, id)),
       },
-      // A new replica's node serves requests, and their answers wait behind the first append on a link that is not measured yet.
-      maxAppendBytes: PART_BYTES,
       loaded: (member) => {
         started.member = member
       },
@@ -258,5 +266,22 @@ export class LocalReplica {
         if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot reach the primary' })
       }
     }
+  }
+}
+
+function laggingVoters({ members }: View, primary: string): number {
+  let count = 0
+  for (const { id, isVoter, state } of members) if (isVoter && state !== 'current' && id !== primary) count++
+  return count
+}
+
+async function mayHaveWrites(storage: RaftStorage): Promise<boolean> {
+  try {
+    const stored = await storage.load()
+    await storage.close()
+    return stored !== null && (stored.snapshot.index > 1 || stored.entries.some(({ data }) => data.length > 0))
+  } catch {
+    // The member fails with the same error, and reports it.
+    return true
   }
 }

@@ -7,7 +7,7 @@ import type { Terms } from './view.ts'
 export interface ReplicaGroupOptions {
   /** Decides how many backups must have a write. The same on all nodes that may hold a replica. Default `new Majority()`. */
   readonly strategy?: ReplicationStrategy
-  /** The number of replicas, from 1 to 9. Further nodes are spares. Default 3. */
+  /** The number of replicas, from 1 to 9. Further nodes are spares. Default 3. A system without a transport has 1. */
   readonly copies?: number
   /** Stores this node's replica, as `nodeDisk(folder)` does. Default: the replica is in memory. */
   readonly disk?: Disk
@@ -33,8 +33,13 @@ export interface Settings {
   acknowledgements(backups: number): number
 }
 
-/** @throws {InvalidOptionError | UnknownOptionError} */
-export function settingsOf(name: string, machine: () => AnyMachine, options: ReplicaGroupOptions): Settings {
+/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError} */
+export function settingsOf(
+  name: string,
+  machine: () => AnyMachine,
+  options: ReplicaGroupOptions,
+  isAlone: boolean,
+): Settings {
   if (typeof name !== 'string' || !/^[\w-]{1,32}$/.test(name))
     throw new InvalidOptionError('replicaGroup', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   if ('guarantee' in Object(options))
@@ -50,7 +55,8 @@ export function settingsOf(name: string, machine: () => AnyMachine, options: Rep
     disk: is.objectWith('a disk, such as nodeDisk(folder)', 'open', 'list'),
     holdsCopies: is.boolean,
   })
-  const { strategy = new Majority(), copies = 3, disk = null, holdsCopies = true } = options
+  const { strategy = new Majority(), disk = null, holdsCopies = true } = options
+  const copies = isAlone ? 1 : (options.copies ?? 3)
   checkStrategy('replicaGroup', strategy)
   checkMachine(machine)
   const majority = (copies >> 1) + 1

@@ -4,7 +4,7 @@ import type { Report, ViewMember } from './view.ts'
 
 /** A replica, as its primary sees it. */
 export interface Placed extends ViewMember {
-  /** `absent`: unreachable for so long that a spare replaces it. `ended`: it cannot return. */
+  /** `absent`: unreachable or stalled for so long that a spare replaces it. `ended`: it cannot return. */
   readonly loss: 'none' | 'absent' | 'ended'
   readonly stop: Report['stop']
 }
@@ -22,24 +22,18 @@ export function placementStep(
   primary: Placed,
   others: readonly Placed[],
   spare: string | undefined,
-  { terms, majority, acknowledgements }: Settings,
+  { terms, majority }: Settings,
 ): PlacementStep | null {
   const backups = others.filter(({ isVoter }) => isVoter)
   const learners = others.filter(({ isVoter }) => !isVoter)
   const kept = [primary, ...backups].filter(stays)
   const arriving = learners.filter(stays)
-  const lagging = backups.find((one) => !isCurrent(one))
 
   const heir = kept.find(isCurrent)
   if (primary.stop !== 'none' && heir !== undefined) return { id: heir.id, to: 'primary' }
 
   const ended = others.find(({ loss }) => loss === 'ended')
   if (ended !== undefined) return { id: ended.id, to: 'removed' }
-
-  // A strategy that waits for all backups continues without one that lags.
-  const needed = acknowledgements(backups.length)
-  const isBlocked = backups.filter(isCurrent).length < needed && acknowledgements(backups.length - 1) < needed
-  if (isBlocked && lagging !== undefined) return { id: lagging.id, to: 'learner' }
 
   const caughtUp = arriving.find(isCurrent)
   if (kept.length < terms.copies && caughtUp !== undefined) return { id: caughtUp.id, to: 'voter' }

@@ -9,12 +9,17 @@ const bothBackups = { name: 'both', guarantee: new Synchronous().guarantee, ackn
 
 // Starting
 
-for (const [where, system] of [
+for (const [where, system, copies] of [
   ['without a transport', { transport: undefined, seeds: undefined, membership: undefined }],
-  ['that is a cluster of its own', { seeds: [] }],
+  ['with copies: 1', { seeds: [] }, 1],
 ])
   test(`a replica group works on one node ${where}, and keeps its state on a disk`, async (t) => {
-    const site = await started('a', { system, hasDisk: true, strategy: new PrimaryBackup() })
+    const site = await started('a', {
+      system,
+      hasDisk: true,
+      strategy: new PrimaryBackup(),
+      optionsOf: () => ({ copies }),
+    })
     await site.write('a', 'x')
     await site.restart('a')
 
@@ -146,6 +151,51 @@ test('a restarted node is ready only when it has copied the state', async (t) =>
   t.true(await site.isReady(backup))
 })
 
+test('the node of a new replica gets its answers while the copy fills a narrow link', async (t) => {
+  const site = await started('abc')
+  const [primary, backup] = await site.roles()
+  for (let i = 0; i < 15; i++) await site.write(primary, new Uint8Array(1_000_000))
+  await site.world.during(site.world.stop(backup))
+  site.world.shapeLink(primary, backup, { bytesPerSecond: 125_000 })
+  await site.boot(backup)
+  const writing = site.writeSteadily(backup, 200)
+  await site.world.advance(5_000)
+
+  t.true((await writing.end()).longestMs < 2_000)
+})
+
+test('a spare replaces a replica whose disk has stalled', async (t) => {
+  const site = await started('abcd', { hasDisk: true, strategy: new Synchronous() })
+  const [primary, backup] = await site.roles()
+  site.world.setDisk(backup, { isStalled: true })
+  await site.write(primary, 'x')
+  await site.world.advance(20_000)
+
+  t.deepEqual(await site.current(primary), [...'abcd'.replace(backup, '')])
+})
+
+test('synchronous: any two of three disks start the group again', async (t) => {
+  const site = await started('abc', { hasDisk: true, strategy: new Synchronous() })
+  await site.world.during(site.world.stop('a'))
+  await site.write('b', 'x')
+  for (const name of 'bc') site.world.crash(name)
+  await site.boot('a', 'b')
+  await site.world.advance(8_000)
+
+  t.deepEqual(await site.read('a'), ['x'])
+})
+
+test('asynchronous: a stop of all nodes waits for the disks of the backups', async (t) => {
+  const site = await started('abc', { hasDisk: true, strategy: new Asynchronous(), system: { membership: undefined } })
+  const [primary, ...backups] = await site.roles()
+  for (const name of backups) site.world.shapeLink(primary, name, { bytesPerSecond: 300_000 })
+  for (let i = 0; i < 10; i++) await site.write(primary, new Uint8Array(200_000))
+  await site.world.during(Promise.all([...'abc'].map((name) => site.world.stop(name))))
+  await site.boot(...backups)
+
+  t.is((await site.read(backups[0])).length, 10)
+})
+
 // An empty replica never erases one with data
 
 for (const hasDisk of [false, true])
@@ -154,13 +204,38 @@ for (const hasDisk of [false, true])
     const [primary, backup, survivor] = await site.roles()
     await site.write('a', 'x')
     for (const name of [primary, backup]) site.world.wipe(name)
+    const waiting = site.groups[survivor].ask('query', undefined, { timeoutMs: 30_000 })
     await site.boot(primary, backup)
-    await site.world.advance(20_000)
+    t.deepEqual(await site.world.during(waiting), ['x'])
+    await site.world.advance(15_000)
 
     t.is(await site.write(primary, 'y'), 2)
     t.deepEqual(await site.read(survivor), ['x', 'y'])
     t.regex(site.logs.join(), /has lost its quorum/)
   })
+
+test('a restarted seed node does not start a group of its own', async (t) => {
+  const site = await started('abc', { system: { seeds: ['sim://a'] } })
+  await site.write('b', 'x')
+  await site.world.during(site.world.stop('a'))
+  await site.boot('a')
+
+  t.deepEqual(await site.read('a'), ['x'])
+})
+
+test('a rolling update to another strategy keeps a state in memory, even if it ignores readiness', async (t) => {
+  let strategy = new Majority()
+  const site = await started('abc', { optionsOf: () => ({ strategy }) })
+  await site.write('a', 'x')
+  strategy = new Synchronous()
+  for (const name of 'abc') {
+    await site.world.during(site.world.stop(name))
+    await site.boot(name)
+    await site.world.advance(2_000)
+  }
+
+  t.deepEqual(await site.read('c'), ['x'])
+})
 
 test('a group waits for a silent replica that may have the latest write', async (t) => {
   const site = await started('abc', { system: { membership: undefined, disconnectGraceMs: 60_000 } })
@@ -291,8 +366,8 @@ function list(mustFail = () => false) {
     query: () => [...items],
     snapshot: () => [...items],
     restore: (saved) => {
- items = saved
-},
+      items = saved
+    },
   }
 }
 
@@ -304,7 +379,7 @@ async function started(names, options) {
 }
 
 function newSite(names, { strategy, hasDisk, system, optionsOf } = {}) {
-  const world = new World({ seed: Number(process.env.SEED ?? 1) })
+  const world = new World({ seed: 1 })
   const site = {
     world,
     groups: {},

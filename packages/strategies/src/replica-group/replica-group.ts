@@ -1,32 +1,8 @@
-import {
-  type Actor,
-  type ActorSystem,
-  actor,
-  alwaysResume,
-  type Forwarded,
-  InvalidOptionError,
-  protocol,
-  type Ref,
-} from '@troupe/core'
+import { type ActorSystem, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
 import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
-import { type RaftClient, raftClient } from '../consensus/raft/client.ts'
-import { GroupConflictError } from './errors.ts'
+import { type AnyReplicaGroup, frontOf, type ReplicaGroup } from './front.ts'
 import { Host, hostProtocol, type Route } from './host.ts'
 import { type AnyMachine, type GroupMachine, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
-import type { ReplicaGroupStatus } from './status.ts'
-import { protocolOf } from './view.ts'
-
-/** The messages of a replica group. `O` is an operation, `R` its result, `Q` a query and `A` its answer. All are plain data. */
-export interface ReplicaGroup<O, R, Q, A> {
-  /** Applies an operation once, also through a failover. After a timeout it may have been applied, or may be later. */
-  write: (operation: O) => R
-  /** Answers from the primary's state, which has every acknowledged write that the strategy has not lost. */
-  query: (query: Q) => A
-  status: () => ReplicaGroupStatus
-}
-
-type AnyReplicaGroup = ReplicaGroup<unknown, unknown, unknown, unknown>
-type Front = AnyReplicaGroup & { $routed: () => void }
 
 /**
  * Replicates a state machine. Call it on every node. The group starts with a majority of its replicas, elects a primary, and replaces
@@ -55,7 +31,7 @@ export function replicaGroup(
   options: ReplicaGroupOptions = {},
 ): Ref<AnyReplicaGroup> {
   checkSystem('replicaGroup', system)
-  const settings = settingsOf(name, machine, options)
+  const settings = settingsOf(name, machine, options, system.address === '')
   if (internalsOf(system).isOutsider) {
     const expected = 'a node that listens; for a client, register the ref of the group on a node, and expose it'
     throw new InvalidOptionError('replicaGroup', 'system', expected, system.name)
@@ -100,39 +76,4 @@ function join(system: ActorSystem, settings: Settings): Ref<AnyReplicaGroup> {
     .extension(statusParts)
     .add({ kind: 'replicas', name, read: () => route.status, whyNotReady: () => route.status.whyNotReady })
   return front
-}
-
-/** Passes requests to the client of the current history, and holds them while there is none. */
-function frontOf(name: string, routeNow: () => Route): Actor<Front> {
-  return actor(
-    protocol<Front>('replica-group'),
-    (ctx) => {
-      let client: {
-        readonly history: string
-        readonly ref: Ref<RaftClient<unknown, unknown, unknown, unknown>>
-      } | null = null
-      /** Changes with `$routed`, so that no request overtakes the stashed ones. */
-      let route = routeNow()
-      const pass = (message: 'write' | 'read', payload: unknown): Forwarded => {
-        const { history, conflict } = route
-        if (conflict !== null) return ctx.replyError(new GroupConflictError(conflict))
-        if (history === null) return ctx.stash()
-        if (client?.history !== history) {
-          if (client !== null) ctx.stop(client.ref)
-          client = { history, ref: ctx.spawn(raftClient(protocolOf(name, history))) }
-        }
-        return ctx.forward(client.ref, message, payload)
-      }
-      return {
-        write: (operation) => pass('write', operation),
-        query: (query) => pass('read', query),
-        status: () => routeNow().status,
-        $routed: () => {
-          route = routeNow()
-          ctx.unstash()
-        },
-      }
-    },
-    { stashCapacity: 100_000 },
-  )
 }

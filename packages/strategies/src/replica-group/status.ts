@@ -27,7 +27,7 @@ export function statusOf(reports: readonly Report[], settings: Settings): Omit<R
   })
   return {
     strategy,
-    copies: view?.phase === 'alone' ? 1 : copies,
+    copies,
     primary,
     replicas: replicas.sort((a, b) => (a.node < b.node ? -1 : 1)),
     problem: conflictOf(reports, settings) ?? delayOf(reports, settings),
@@ -70,6 +70,9 @@ function delayOf(
   const title = `replica group "${name}"`
   const { view } = reports[0]!
   if (view === null || view.phase === 'forming' || view.members.length === 0) {
+    const loading = namesOf(reports.filter(({ replica }) => replica.phase === 'loading'))
+    if (loading !== '')
+      return `${title} has not started, because an unread disk may have its state; check the disk of ${loading}`
     const nodes = reports.map(
       ({ node, terms, isEligible }) => `${node} (${isEligible ? terms.strategy : 'no replica'})`,
     )
@@ -80,13 +83,17 @@ function delayOf(
   }
   const voters = view.members.filter(({ isVoter }) => isVoter)
   if (primaryOf(view, reports) === undefined) {
-    const missing = namesOf(voters.filter(({ id }) => !reports.some((one) => one.id === id)))
+    const missing = voters
+      .filter(({ id }) => !reports.some((one) => one.id === id))
+      .map(({ node, address }) => `${node} (${address})`)
+      .sort()
+      .join(', ')
     if (missing === '') return `${title} has no primary; check the links and the logs of ${namesOf(voters)}`
-    return `${title} has no primary; start ${missing} again under the same name, even if the data is lost`
+    return `${title} has no primary; start ${missing} again, even if the data is lost`
   }
   const backups = voters.filter(({ state }) => state !== 'unreachable').length - 1
   // A node without replicas need not know the strategy.
-  if (view.phase === 'alone' || !holdsCopies || backups >= acknowledgements(voters.length - 1)) return null
+  if (!holdsCopies || backups >= acknowledgements(backups)) return null
   return `${title} has too few backups to acknowledge writes; start more nodes, and wait until they are ready`
 }
 

@@ -45,11 +45,10 @@ interface Ancestor extends ViewId {
 export interface View extends ViewId {
   /**
    * - `forming`: takes no requests, because it has never had a majority of its replicas.
-   * - `alone`: the same, but takes requests, because it began on a node that expects no others.
    * - `serving`: has had a majority.
    * - `recovering`: its replicas stop, so that the most advanced one can continue it.
    */
-  readonly phase: 'forming' | 'alone' | 'serving' | 'recovering'
+  readonly phase: 'forming' | 'serving' | 'recovering'
   readonly terms: Terms
   readonly members: readonly ViewMember[]
   readonly hasWrites: boolean
@@ -72,7 +71,7 @@ export interface Report extends ReplicaId {
   readonly hasWrites: boolean
   /** Whether it may be given a replica, or keep one. */
   readonly isEligible: boolean
-  /** `overdue`: its stop can wait no longer for a replacement. */
+  /** `waiting`: it stops, or is to hold no replica. `overdue`: its stop can wait no longer for a replacement. */
   readonly stop: 'none' | 'waiting' | 'overdue'
 }
 

@@ -10,8 +10,9 @@ export {
   type View,
 } from '../released.ts'
 export { GroupConflictError } from '../replica-group/errors.ts'
+export type { ReplicaGroup } from '../replica-group/front.ts'
 export type { ReplicaGroupOptions } from '../replica-group/options.ts'
-export { type ReplicaGroup, replicaGroup } from '../replica-group/replica-group.ts'
+export { replicaGroup } from '../replica-group/replica-group.ts'
 export type { ReplicaGroupStatus } from '../replica-group/status.ts'
 export { type Appointment, type AppointOptions, appoint } from './appoint.ts'
 export { diskEntries } from './disk-entries.ts'

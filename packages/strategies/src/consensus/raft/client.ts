@@ -12,6 +12,7 @@ import {
   ReplyError,
 } from '@troupe/core'
 import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal'
+import { SessionExpiredError } from './errors.ts'
 import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
 import { type Part, type PartResult, Uploader } from './uploads.ts'
@@ -30,11 +31,20 @@ export interface RaftClient<O, R, Q, A> {
   status: () => RaftGroupStatus
 }
 
-interface Inner extends RaftClient<unknown, unknown, unknown, unknown>, LeaderListener {
+interface Inner extends RaftClient<unknown, unknown, unknown, unknown>, ClientMessages {
   $members: (refs: readonly MemberRef[]) => void
+}
+
+/** The messages that the actor of a {@link Client} must pass to it. */
+export interface ClientMessages extends LeaderListener {
   $again: (number: number) => void
   $check: () => void
 }
+
+type ClientContext = Pick<
+  Context<ClientMessages>,
+  'self' | 'clock' | 'log' | 'signal' | 'remainingMs' | 'reply' | 'after'
+>
 
 /** One ask to a member. It stays open until the deadline of its request, so that an answer counts however long it takes. */
 interface Attempt {
@@ -133,8 +143,8 @@ export function raftClient(
   )
 }
 
-class Client {
-  readonly #ctx: Context<Inner>
+export class Client {
+  readonly #ctx: ClientContext
   readonly #group: string
   #uploader: Uploader | null = null
   /** The members that can be reached; all, if none can. */
@@ -169,7 +179,7 @@ class Client {
   #silentSinceMs: number | null = null
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(ctx: Context<Inner>, group: string) {
+  constructor(ctx: ClientContext, group: string) {
     this.#ctx = ctx
     this.#group = group
   }
@@ -187,6 +197,20 @@ class Client {
     for (const id of this.#avoided.keys()) if (!refs.some((ref) => ref.id === id)) this.#avoided.delete(id)
     if (!refs.some(({ id }) => id === this.#leader?.member.id)) this.#leader = null
     for (const ref of refs) if (!known.has(ref.id)) ref.tell('$follow', this.#ctx.self)
+  }
+
+  /** Another group takes the place of this one. It lacks the session, so operations that were sent fail. All other requests continue. */
+  startAgain(): void {
+    const requests = [...this.#requests.values()]
+    this.#requests.clear()
+    this.#forgetSession()
+    this.#opening = null
+    this.#openingName = null
+    this.update([])
+    for (const request of requests) {
+      if (request.place === null) this.#start({ ...request, attempt: null, overdue: NONE })
+      else request.reply.reject(new SessionExpiredError(request.place.session))
+    }
   }
 
   /** A member leads. Sends it the requests that may have been lost with the leader before. */
@@ -377,7 +401,7 @@ class Client {
     patiently(member, this.withLags(ATTEMPT_MS), (options) => member.ask('$open', name, options)).then(
       (session) => {
         // An earlier attempt may have been answered meanwhile, or this client may have stopped since the reply.
-        if (this.#session !== null || this.#ctx.signal.aborted) return
+        if (this.#openingName !== name || this.#ctx.signal.aborted) return
         this.#session = session
         this.#openingName = null
         this.#opening = null

@@ -27,6 +27,9 @@ interface Proof {
 /** A leader's heartbeat names the last entry in its storage. Members of 0.1.0 send none, and ignore it. */
 export type ProvingMessage = RaftMessage & { readonly stored?: number }
 
+/** More would overflow the send queue, which then floods a narrow link, and delays all other messages on it. */
+const MAX_UNSENT_BYTES = 2 * 1024 * 1024
+
 const NO_PROOF: Proof = { term: 0, lastIndex: 0 }
 
 /** The other members by their ids: those that are registered and have introduced themselves. */
@@ -43,6 +46,8 @@ export class Peers implements Links {
   readonly #replacements = new Set<string>()
   /** By member. */
   readonly #proofs = new Map<string, Proof>()
+  /** By member: the size of the appends that the core has made in this turn. The send queue does not know them yet. */
+  readonly #unsentBytes = new Map<string, number>()
 
   /** @param met called when another member can be reached */
   constructor(ctx: Context<Inner>, ownId: string, met: (other: Introduction) => void) {
@@ -60,7 +65,11 @@ export class Peers implements Links {
   }
 
   hasRoom(id: string, entries: readonly Entry[]): boolean {
-    return hasRoomFor(this.#refs.get(id), bytesOf(entries))
+    const bytes = bytesOf(entries)
+    const unsentBytes = this.#unsentBytes.get(id) ?? 0
+    if (unsentBytes >= MAX_UNSENT_BYTES || !hasRoomFor(this.#refs.get(id), bytes)) return false
+    this.#unsentBytes.set(id, unsentBytes + bytes)
+    return true
   }
 
   /** When the link to a member last made progress with large messages. */
@@ -74,6 +83,7 @@ export class Peers implements Links {
    * @returns false when the member cannot be reached now
    */
   send(message: ProvingMessage): boolean {
+    if (message.kind === 'append') this.#unsentBytes.delete(message.to)
     const ref = this.#refs.get(message.to)
     if (ref === undefined) return false
     return (message.kind !== 'append' && tellAhead(ref, '$step', message)) || ref.tell('$step', message)

@@ -188,7 +188,6 @@ export function raft(
 /** A part of this package that runs a member on its own node. */
 export interface MemberHost {
   readonly rule: AcknowledgementRule
-  readonly maxAppendBytes: number
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
 }
@@ -229,7 +228,7 @@ export function raftMember(
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
   const rule = host?.rule ?? null
-  const ofHost = host && { commitsAlone: host.rule.commitsAlone, maxAppendBytes: host.maxAppendBytes }
+  const commitsAlone = rule?.commitsAlone ?? false
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(
@@ -241,7 +240,7 @@ export function raftMember(
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
         const core = new RaftCore(
-          { ...LIMITS, ...settings, random, links, ...ofHost, ...rules },
+          { ...LIMITS, ...settings, random, links, commitsAlone, ...rules },
           stored,
           ctx.clock.now(),
         )
