@@ -243,6 +243,13 @@ slowTest('the bench of connections compares idle and new connections with bare s
   t.true(ours.allMs > 0 && bare.allMs > 0 && timesBare > 0)
 })
 
+slowTest('the bench of failover writes after the kill of a primary [real time]', async (t) => {
+  const { status, out, err } = await called('failover', '--quick', '--rounds=1', '--json')
+
+  t.is(status, 0, err)
+  t.regex(out, /majority: ms/)
+})
+
 slowTest('the bench of replicas measures a lost backup and a distant one [real time]', async (t) => {
   const { status, out, err } = await called('replicas', '--quick', '--rounds=1', '--json')
 

@@ -19,6 +19,7 @@ import { hops, path } from './path/path.ts'
 import { postgresBench } from './postgres/postgres.ts'
 import { remote } from './remote/remote.ts'
 import { backup } from './replication/backup.ts'
+import { failover } from './replication/failover.ts'
 import { keyspace } from './replication/keyspace.ts'
 import { keyspaceChanges } from './replication/keyspace-changes.ts'
 import { replicas } from './replication/replicas.ts'
@@ -49,6 +50,7 @@ const benches: readonly Bench[] = [
   fileCosts,
   replication,
   replicas,
+  failover,
   slowReceiver,
   soak,
   outages,
