@@ -28,7 +28,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exi
 
 install()
 await check('one process', start('main.ts'))
-await check('several processes', start('main.ts', ['--on', 'processes', '--kill', 'oldest']))
+await check('several processes', start('main.ts', ['--on', 'processes']))
 await checkHosts()
 console.log('\n# AVA')
 run('npx', 'ava', `${EXAMPLE}/cluster.test.ts`)
