@@ -1,7 +1,7 @@
-import { hash32, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { hash32, is, type Runtime, realRuntime, requireOptions } from '@troupe/core'
 import { exactKey, keyOf } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
-import { COMMIT, READ, type ScriptLease } from './redis/scripts.ts'
+import { COMMIT, PROBE, PROLONG, READ, type ScriptLease } from './redis/scripts.ts'
 import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
 import { ENTRY, type ValueServer, type Values, VERSION, type Walk } from './shared/server-client.ts'
 import { GENERATION, LEASE_MS, type Lease, nameOfKey, nameOfLock, type Seen, subjectOf } from './shared/versions.ts'
@@ -11,11 +11,6 @@ export type { RedisClient }
 export interface RedisStoreOptions extends ServerStoreOptions {
   /** A client of ioredis, iovalkey or `redis`, for one server or a Redis Cluster. You connect and close it. */
   readonly client: RedisClient | NodeCluster
-  /**
-   * Whether the store tries Lua scripts, which save a round trip for each miss and a key for each entry. Default true. Set it to false
-   * behind a proxy that shards keys, and sends a script to the server of its first key.
-   */
-  readonly scripts?: boolean
   /**
    * The prefix of all keys. Caches with different values need different ones, which may begin alike. Default `cache:`.
    */
@@ -34,6 +29,8 @@ const NULL = 0xf6
 const MAX_SCRIPT_KEYS = 4_000
 /** The number of reads without a script after the server has refused one. */
 const PLAIN_READS = 1_000
+/** A proxy with two equal shards puts all these keys on one of them with a chance of 2^-99. */
+const PROBE_KEYS = 100
 /** The length of a hash tag that the store adds: five hexadecimal digits in braces. */
 const TAG_LENGTH = 7
 
@@ -48,8 +45,7 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
       is.objectWith('', 'callBuffer')(value) === null || is.objectWith('', 'sendCommand')(value) === null
         ? null
         : 'an ioredis, iovalkey or redis client'
-    const optional = { ...serverStoreChecks, namespace: is.string, scripts: is.boolean }
-    requireOptions('RedisStore', options, { client: isClient }, optional)
+    requireOptions('RedisStore', options, { client: isClient }, { ...serverStoreChecks, namespace: is.string })
     super('redis', new RedisServer(options), options)
   }
 }
@@ -63,36 +59,42 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
  */
 class RedisServer implements ValueServer {
   readonly isOrdered = true
-  readonly isSharded: boolean
   canCommit = false
   readonly #connection: Connection
+  readonly #ids: Runtime['ids']
+  readonly #addsHashTags: boolean
   readonly #namespace: string
   readonly #prefix: string
   readonly #versionPrefix: string
   /** The number of reads until a script is tried again. */
-  #plainReads: number
+  #plainReads = 0
+  /** Whether a script sees all its keys. A proxy that shards keys sends it to the server of the first one, without an error. */
+  #routing: 'unproved' | 'probing' | 'proved'
   /** Whether a read has found an entry of preview 1. */
   #hasOld = false
-  /** PEXPIRE has the option GT since Redis 7. */
-  #knowsGt = true
+  /** PEXPIRE has the option GT since Redis 7. The script comes first, because Twemproxy closes the connection at that option. */
+  #prolongsBy: 'script' | 'gt' | 'pttl' = 'script'
   #longestMs = 0
 
-  constructor({ client, namespace = 'cache:', scripts = true }: RedisStoreOptions) {
+  constructor({ client, namespace = 'cache:', runtime = realRuntime() }: RedisStoreOptions) {
     this.#connection = new Connection(client)
-    this.#plainReads = scripts ? 0 : Number.POSITIVE_INFINITY
+    this.#ids = runtime.ids
+    this.#routing = this.#connection.isCluster ? 'proved' : 'unproved'
     this.#namespace = namespace
     // Escape zeros, because the first one ends the namespace.
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
     this.#prefix = `${namespace.replace(/[\0\x01]/g, (sign) => (sign === '\0' ? '\x01\x02' : '\x01\x01'))}\0`
     this.#versionPrefix = `${this.#prefix.slice(0, -1)}\x01\x03`
-    const start = this.#connection.keyPrefix + namespace
-    this.isSharded = this.#connection.isCluster && !/^[^{]*\{[^}]+\}/.test(start)
-    if (this.isSharded && start.includes('{'))
-      throw new InvalidOptionError('RedisStore', 'namespace', 'free of "{", or have a hash tag such as "{app}"', start)
+    // After a brace, an added hash tag would not count.
+    this.#addsHashTags = this.#connection.isCluster && !(this.#connection.keyPrefix + namespace).includes('{')
+  }
+
+  get isSharded(): boolean {
+    return this.#addsHashTags || this.#routing !== 'proved'
   }
 
   async get(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
-    if (!this.isSharded) return this.#getInSlot(names, leases)
+    if (!this.#addsHashTags) return this.#getInSlot(names, leases)
     const leasesByTag = groupBy(leases, ({ key }) => hashTagOf(ENTRY + key))
     const found = new Map<string, Uint8Array | null>()
     const reads = Array.from(groupBy(names, hashTagOf), async ([tag, group]) => {
@@ -107,7 +109,7 @@ class RedisServer implements ValueServer {
     const [version, generation] = versions
     const names = [ENTRY + key, VERSION + nameOfLock(key, version!), VERSION + nameOfKey(key)]
     // Readers compare the generation too, except those of 0.3.0, which cannot use a cluster.
-    if (!this.isSharded) names.push(VERSION + GENERATION)
+    if (!this.#addsHashTags) names.push(VERSION + GENERATION)
     const keys = names.map((name) => this.#nameOf(name))
     const value = bytes === null ? [] : [Buffer.concat([Buffer.of(FORMAT), bytes]), ...expiryOf(ttlMs)]
     const [reply] = await Promise.all([
@@ -135,11 +137,16 @@ class RedisServer implements ValueServer {
 
   async prolong(name: string, ttlMs: number | null): Promise<void> {
     if (!canExpire(ttlMs)) return void (await this.#connection.send('PERSIST', this.#nameOf(name)))
+    if (this.#prolongsBy === 'script') {
+      if (await this.#prolongByScript(name, ttlMs)) return
+      this.#prolongsBy = 'gt'
+    }
     try {
-      if (this.#knowsGt) return void (await this.#connection.send('PEXPIRE', this.#nameOf(name), `${ttlMs}`, 'GT'))
+      if (this.#prolongsBy === 'gt')
+        return void (await this.#connection.send('PEXPIRE', this.#nameOf(name), `${ttlMs}`, 'GT'))
     } catch (error) {
       if (!/wrong number of arguments/i.test(String(error))) throw error
-      this.#knowsGt = false
+      this.#prolongsBy = 'pttl'
     }
     // Two commands are not atomic, so concurrent calls all use the longest life. PTTL is negative without a key or an expiry.
     this.#longestMs = Math.max(this.#longestMs, ttlMs)
@@ -180,9 +187,19 @@ class RedisServer implements ValueServer {
     return String(error).includes('TRYAGAIN')
   }
 
+  /** @returns false if scripts are refused: one has failed both before and after a plain command that has worked */
+  async #prolongByScript(name: string, ttlMs: number): Promise<boolean> {
+    const key = this.#nameOf(name)
+    const run = async (): Promise<boolean> =>
+      Number(await this.#connection.run(PROLONG, [key], [`${ttlMs}`]).catch(() => 0)) === 1
+    if (await run()) return true
+    await this.#connection.send('MGET', key)
+    return run()
+  }
+
   async #getInSlot(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
     const keys = [...names.map((name) => this.#nameOf(name)), ...this.#oldNames(names)]
-    const found = await this.#read(keys, scriptLeasesOf(leases, names))
+    const found = await this.#read(keys, scriptLeasesOf(leases, names), names.indexOf(VERSION + GENERATION))
     let nextOld = names.length
     return names.map((name, i) => {
       const value = found[i] ?? null
@@ -194,19 +211,32 @@ class RedisServer implements ValueServer {
     })
   }
 
-  /** Servers, ACLs and clients refuse scripts with different errors, so a refusal is any failure that `MGET` does not share. */
-  async #read(keys: readonly Word[], leases: readonly ScriptLease[]): Promise<Values> {
-    if ((leases.length === 0 && !this.#connection.readsReplicas) || keys.length > MAX_SCRIPT_KEYS)
-      return this.#readPlainly(keys)
+  /** @param generationAt the index of the namespace's version among the keys, which a read with leases includes */
+  async #read(keys: readonly Word[], leases: readonly ScriptLease[], generationAt: number): Promise<Values> {
     if (this.#plainReads > 0) {
       this.#plainReads--
       return this.#readPlainly(keys)
     }
+    const needsScript = leases.length > 0 || this.#connection.readsReplicas
+    if (needsScript && this.#routing === 'proved' && keys.length <= MAX_SCRIPT_KEYS) {
+      const found = await this.#readByScript(keys, leases)
+      if (this.#connection.isCluster || found[generationAt]) return found
+      // Either the namespace was cleared, or a proxy has gained a shard.
+      if (this.#routing === 'proved') this.#routing = 'unproved'
+      this.canCommit = false
+    }
+    const found = await this.#readPlainly(keys)
+    if (this.#routing === 'unproved' && this.#plainReads === 0 && found[generationAt]) void this.#probe()
+    return found
+  }
+
+  /** Servers, ACLs and clients refuse scripts with different errors, so a refusal is any failure that `MGET` does not share. */
+  async #readByScript(keys: readonly Word[], leases: readonly ScriptLease[]): Promise<Values> {
     const reply = await this.#connection
       .runByHash(READ, keys, [`${LEASE_MS}`, JSON.stringify(leases)])
       .catch((error: unknown) => error)
     if (Array.isArray(reply)) {
-      this.canCommit = true
+      this.canCommit = this.#routing === 'proved'
       return reply
     }
     const found = await this.#readPlainly(keys)
@@ -214,6 +244,23 @@ class RedisServer implements ValueServer {
     this.canCommit = false
     this.#plainReads = PLAIN_READS
     return found
+  }
+
+  /** Tests whether `DEL` finds all keys that a script has set. `INFO` cannot tell, because Twemproxy closes the connection at it. */
+  async #probe(): Promise<void> {
+    this.#routing = 'probing'
+    const id = this.#ids.next()
+    // The hash functions of proxies put similar names on one shard.
+    const keys = Array.from({ length: PROBE_KEYS }, (_, i) =>
+      this.#nameOf(`${VERSION}${hash32(`${i} ${id}`)}probe${i}`),
+    )
+    const [, deleted] = await Promise.all([
+      this.#connection.run(PROBE, keys, [`${LEASE_MS}`]),
+      this.#remove('DEL', keys),
+    ]).catch(() => [])
+    this.canCommit = deleted === PROBE_KEYS
+    this.#routing = this.canCommit ? 'proved' : 'unproved'
+    if (!this.canCommit) this.#plainReads = PLAIN_READS
   }
 
   async #readPlainly(keys: readonly Word[]): Promise<Values> {
@@ -228,7 +275,7 @@ class RedisServer implements ValueServer {
 
   /** @returns the number of keys that existed */
   async #remove(command: 'DEL' | 'UNLINK', keys: readonly Word[]): Promise<number> {
-    const groups = this.isSharded ? keys.map((key) => [key]) : [keys]
+    const groups = this.#addsHashTags ? keys.map((key) => [key]) : [keys]
     const counts = await Promise.all(groups.map((group) => this.#connection.send(command, ...group)))
     return counts.reduce<number>((sum, count) => sum + Number(count), 0)
   }
@@ -242,7 +289,7 @@ class RedisServer implements ValueServer {
     const prefix = Buffer.from(this.#prefix)
     const versionPrefix = Buffer.from(this.#versionPrefix)
     const oldPrefix = Buffer.from(this.#namespace)
-    const tagLength = this.isSharded ? TAG_LENGTH : 0
+    const tagLength = this.#addsHashTags ? TAG_LENGTH : 0
     for await (const found of this.#scan(pattern)) {
       const names = found.map((name) => name.subarray(keyPrefix))
       const others = names.filter(
@@ -280,11 +327,11 @@ class RedisServer implements ValueServer {
 
   #nameOf(name: string): Word {
     const prefix = name.startsWith(ENTRY) ? this.#prefix : this.#versionPrefix
-    return nameOf(this.isSharded ? prefix + hashTagOf(name) : prefix, name.slice(1))
+    return nameOf(this.#addsHashTags ? prefix + hashTagOf(name) : prefix, name.slice(1))
   }
 
   #oldNames(names: readonly string[]): Word[] {
-    if (this.isSharded) return []
+    if (this.#addsHashTags) return []
     return names.filter((name) => name.startsWith(ENTRY)).map((name) => nameOf(this.#namespace, name.slice(1)))
   }
 

@@ -116,15 +116,17 @@ function valueIn<V>(bytes: Uint8Array | null | undefined, nowMs: number): V | un
 function versionsOn(
   client: ServerClient,
   breaker: CircuitBreaker,
-  { isOrdered = false, isSharded = false, commit }: ValueServer,
+  server: ValueServer,
   { ids, scheduler }: Runtime,
   listeners: Set<FailureListener>,
 ): Versions {
   const decoder = new TextDecoder()
   return {
-    isOrdered,
-    isSharded,
-    hasCommits: commit !== undefined,
+    isOrdered: server.isOrdered ?? false,
+    get isSharded() {
+      return server.isSharded ?? false
+    },
+    hasCommits: server.commit !== undefined,
     isAway: () => breaker.isAway,
     unique: () => ids.next(),
     async get(names, lease) {

@@ -199,15 +199,16 @@ for (const [title, rule] of Object.entries(sharedCacheRules)) {
   })
 }
 
-for (const knowsGt of [true, false])
-  redisTest(`versions outlive their entries, and expire too, ${knowsGt ? 'with' : 'without'} PEXPIRE GT`, async (t) => {
+for (const way of ['a script', 'PEXPIRE GT', 'PTTL'])
+  redisTest(`versions outlive their entries, and expire too, with ${way}`, async (t) => {
     const client = await redis()
-    const callBuffer = (...words) =>
-      words.at(-1) === 'GT' && !knowsGt ? client.callBuffer('PEXPIRE') : client.callBuffer(...words)
+    const callBuffer = async (...words) => {
+      const isAllowed = way === 'a script' && words[1].includes('-- prolong')
+      if (words[0] === 'EVAL' && !isAllowed) throw new Error('unknown command')
+      return words.at(-1) === 'GT' && way === 'PTTL' ? client.callBuffer('PEXPIRE') : client.callBuffer(...words)
+    }
     const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
-    const ref = system.spawn(
-      cache(new RedisStore({ client: { callBuffer }, scripts: false, ...patient }), { save: () => {} }),
-    )
+    const ref = system.spawn(cache(new RedisStore({ client: { callBuffer }, ...patient }), { save: () => {} }))
     const lives = Object.entries({ long: 86_400_000, short: 600_000 })
     await Promise.all(lives.map(([key, ttlMs]) => ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })))
     await ref.ask('set', { key: 'forever', value: 1 })

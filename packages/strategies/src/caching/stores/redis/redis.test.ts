@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSystem, hash32, InvalidOptionError } from '@troupe/core'
+import { createSystem, hash32 } from '@troupe/core'
 import { hasRedis, startRedis, startRedisCluster } from '@troupe/test-tools/redis-server'
 import { releasedProgram } from '@troupe/test-tools/released-program'
 import test from 'ava'
@@ -108,8 +108,8 @@ const bytesIn = (info) => Number(/used_memory:(\d+)/.exec(info)[1])
 redisTest('a loaded or saved value of 100 bytes takes one key, and at most 400 bytes', async (t) => {
   const client = await emptyServer()
   const ref = await open(t, { client }, { ...hundredBytes, save() {} })
-  await ref.ask('set', { key: 'saved', value: 1 })
   await ref.ask('getMany', keysTo(600))
+  await ref.ask('set', { key: 'saved', value: 1 })
   t.is(await client.dbsize(), 601 + ['generation', 'invalidations'].length)
   // Within one transaction, the buffers of the clients stay the same.
   const [[, full], , [, empty]] = await client.multi().info('memory').flushall('SYNC').info('memory').exec()
@@ -119,16 +119,20 @@ redisTest('a loaded or saved value of 100 bytes takes one key, and at most 400 b
 })
 
 for (const scripts of [true, false])
-  redisTest(`versions end soon after short entries and failed loads, with scripts: ${scripts}`, async (t) => {
-    const client = await emptyServer()
-    const load = (key) => (key === 'bad' ? Promise.reject(new Error('failed')) : new Loaded(1, { tags: [key] }))
-    const ref = await open(t, { client, scripts }, { load, ttlMs: 1_000 })
-    await ref.ask('getMany', keysTo(5))
-    await t.throwsAsync(ref.ask('get', 'bad'))
-    await ref.ask('set', { key: 'set', value: 1, tags: ['t'] })
-    const lives = await Promise.all((await client.keys('cache:*:*')).map((key) => client.pttl(key)))
-    t.true(lives.length > 0 && lives.every((ms) => ms !== -1 && ms <= 15_000), `${lives}`)
-  })
+  redisTest(
+    `versions end soon after short entries and failed loads, ${scripts ? 'with' : 'without'} scripts`,
+    async (t) => {
+      const client = await emptyServer()
+      const load = (key) => (key === 'bad' ? Promise.reject(new Error('failed')) : new Loaded(1, { tags: [key] }))
+      const callBuffer = async (...words) => (scripts || words[0] !== 'EVAL' ? client.callBuffer(...words) : null)
+      const ref = await open(t, { client: { callBuffer } }, { load, ttlMs: 1_000 })
+      await ref.ask('getMany', keysTo(5))
+      await t.throwsAsync(ref.ask('get', 'bad'))
+      await ref.ask('set', { key: 'set', value: 1, tags: ['t'] })
+      const lives = await Promise.all((await client.keys('cache:*:*')).map((key) => client.pttl(key)))
+      t.true(lives.length > 0 && lives.every((ms) => ms !== -1 && ms <= 15_000), `${lives}`)
+    },
+  )
 
 // Scripts
 
@@ -192,6 +196,40 @@ redisTest('a server that needs a password says so, and keeps the connection', as
   await (await open(t, { client, onError: (error) => errors.push(error) }, { load: () => 1 })).ask('get', 'k')
   t.regex(errors[0].message, /NOAUTH/)
 })
+
+// Proxies
+
+/** As Twemproxy and Envoy do, splits `MGET` and `DEL`, and sends a script to the server of its first key. */
+function proxyTo(t, shards) {
+  const shardOf = (key) => shards[(hash32(`${key}`) >>> 8) % shards.length]
+  const callBuffer = async (command, ...args) => {
+    if (args.at(-1) === 'GT') t.fail('Twemproxy closes the connection at PEXPIRE GT')
+    if (command !== 'MGET' && command !== 'DEL')
+      return shardOf(args[command.startsWith('EVAL') ? 2 : 0]).callBuffer(command, ...args)
+    const replies = await Promise.all(args.map((key) => shardOf(key).callBuffer(command, key)))
+    return command === 'MGET' ? replies.flat() : replies.reduce((sum, count) => sum + count)
+  }
+  return { callBuffer }
+}
+
+for (const isAddedLater of [false, true])
+  redisTest(
+    `a cache hits and sees changes behind a proxy that ${isAddedLater ? 'gains a shard' : 'shards'} (C3)`,
+    async (t) => {
+      const shards = [await emptyServer()]
+      let value = 1
+      const ref = await open(t, { client: proxyTo(t, shards) }, { load: () => value, ttlMs: 600_000 })
+      if (isAddedLater) for (const key of ['a', 'b', 'c']) await ref.ask('get', key)
+      shards.push(closedLater(new Redis({ ...addressOf(server), db: 1 })))
+      const keys = keysTo(20)
+      for (const key of keys) await ref.ask('get', key)
+      value = 2
+      for (const key of keys) await ref.ask('delete', key)
+      for (const key of keys) t.is(await ref.ask('get', key), 2)
+      value = 3
+      t.deepEqual(await ref.ask('getMany', keys), Array(20).fill(2))
+    },
+  )
 
 // Redis Cluster
 
@@ -263,11 +301,19 @@ for (const options of [{ scaleReads: 'slave' }, { enableAutoPipelining: true }])
     t.like(await ref.ask('stats'), { loads: 20, entries: 20, storeFailures: 0 })
   })
 
-redisTest('a namespace with a hash tag keeps the names of one server, and an unclosed brace is rejected', async (t) => {
+redisTest('a namespace with a hash tag keeps the names of one server', async (t) => {
   const client = clusterClients.ioredis()
   await (await open(t, { client, namespace: '{shop}' }, { load: () => 1 })).ask('get', 'k')
   t.is(await client.exists('{shop}\0k'), 1)
-  t.throws(() => new RedisStore({ client, namespace: '{shop' }), { instanceOf: InvalidOptionError })
+})
+
+redisTest('a cache in a cluster answers from its source if a brace of its namespace is no hash tag', async (t) => {
+  for (const namespace of ['{shop', '{}shop']) {
+    const errors = []
+    const options = { client: clusterClients.ioredis(), namespace, onError: (error) => errors.push(error) }
+    t.is(await (await open(t, options, { load: () => 1 })).ask('get', 'k'), 1)
+    t.regex(errors[0].message, /CROSSSLOT/)
+  }
 })
 
 // Earlier releases

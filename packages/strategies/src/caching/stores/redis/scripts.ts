@@ -37,3 +37,14 @@ end
 if ARGV[3] then redis.call('SET', KEYS[1], unpack(ARGV, 3)) else redis.call('DEL', KEYS[1]) end
 redis.call('DEL', KEYS[2], KEYS[3])
 return 1`
+
+/** Sets all its keys. Argument: their life in ms. */
+export const PROBE = `-- probe
+for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', ARGV[1]) end
+return 1`
+
+/** `PEXPIRE` with the option `GT`, for one key. Returns 1, also on a read-only server. */
+export const PROLONG = `-- prolong
+local leftMs = redis.call('PTTL', KEYS[1])
+if leftMs >= 0 and leftMs < tonumber(ARGV[1]) then redis.pcall('PEXPIRE', KEYS[1], ARGV[1]) end
+return 1`

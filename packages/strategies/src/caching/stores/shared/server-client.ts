@@ -10,7 +10,7 @@ export const VERSION = 'v'
 export interface ValueServer {
   /** Whether calls for different names take effect in order too. */
   readonly isOrdered?: boolean
-  /** Whether that order holds only among the names of one key. */
+  /** Whether that order may hold only among the names of one key. */
   readonly isSharded?: boolean
   /** Whether `commit` is known to work. */
   readonly canCommit?: boolean

@@ -7,7 +7,7 @@ import { hash32 } from '@troupe/core'
 export interface Versions {
   /** Whether calls for different names take effect in order too. */
   readonly isOrdered: boolean
-  /** Whether that order holds only among the entry, version and locks of one key. */
+  /** Whether that order may hold only among the entry, version and locks of one key. */
   readonly isSharded: boolean
   /** Whether caches on this kind of server may commit entries. */
   readonly hasCommits: boolean
