@@ -11,7 +11,7 @@ export { afterWait, dueAskOf, inScopeOf, type Overload } from './actor/ask/overl
 export type { Refusals } from './actor/ask/overload-log.ts'
 export type { PendingAsk } from './actor/ask/pending-ask.ts'
 export { asDeclined, asReplied, isDeclined, isReplied, markReplied } from './actor/ask/replied.ts'
-export { relay } from './actor/cell/incarnation.ts'
+export { askTimeoutOf, relay } from './actor/cell/incarnation.ts'
 export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
 export { abortSignalOf } from './actor/cell/resources.ts'
 export { isInternal, type TracedMessage, type WorkSpan } from './actor/cell/tracing.ts'

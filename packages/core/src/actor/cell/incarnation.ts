@@ -384,6 +384,11 @@ bindOnAccess(
   Object.getOwnPropertyNames(Incarnation.prototype).filter((name) => !INTERNAL.has(name)),
 )
 
+/** The `askTimeoutMs` of a running actor's system. Null if the actor does not run in this node's runtime. */
+export function askTimeoutOf({ self }: { readonly self: AnyRef }): number | null {
+  return self instanceof LocalRef ? self.target.host.askTimeoutMs : null
+}
+
 /** `ctx.forward` for a router that does nothing else with the message. An ask that its target refuses stays `not-sent`. */
 export function relay(ctx: { readonly self: AnyRef }, to: AnyRef, name?: string, payload?: unknown): Forwarded {
   const { target } = ctx.self as LocalRef<never>

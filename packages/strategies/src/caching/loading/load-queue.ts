@@ -7,7 +7,7 @@ import type { CacheTimer } from '../cache-protocol.ts'
 export interface QueuedLoad {
   readonly keys: readonly string[]
   /** Calls the loader. Report its end, in a later microtask, with {@link LoadQueue.ended}. */
-  start(): void
+  start(nowMs: number): void
   /** Whether another load of the key would only repeat this running one. */
   covers(key: string): boolean
   /** The load counts as hung, and blocks no others any more. It may still end. */
@@ -73,8 +73,8 @@ export class LoadQueue {
   }
 
   /** Starts a load now, or when its keys and a slot are free. */
-  add(load: QueuedLoad): void {
-    this.#admit(load)
+  add(load: QueuedLoad, nowMs: number = this.#ctx.clock.now()): void {
+    this.#admit(load, nowMs)
     if (this.#waiting.has(load)) this.#check(load)
   }
 
@@ -106,31 +106,40 @@ export class LoadQueue {
     }
   }
 
-  #admit(load: QueuedLoad): void {
+  #admit(load: QueuedLoad, nowMs: number): void {
     const busyKey = load.keys.find((key) => this.isBusy(key))
-    if (busyKey === undefined && this.#running.size < this.#slots) return void this.#start(load)
+    if (busyKey === undefined && this.#running.size < this.#slots) return void this.#start(load, nowMs)
     this.#waiting.add(load)
     if (busyKey === undefined) this.#awaitingSlot.add(load)
     else this.#awaitingKey.set(busyKey, (this.#awaitingKey.get(busyKey) ?? new Set<QueuedLoad>()).add(load))
   }
 
-  #start(load: QueuedLoad): void {
-    this.#waiting.delete(load)
-    this.#running.set(load, this.#ctx.clock.now())
-    for (const key of load.keys) this.#runningByKey.set(key, [...(this.#runningByKey.get(key) ?? []), load])
-    load.start()
+  #start(load: QueuedLoad, nowMs: number): void {
+    this.#running.set(load, nowMs)
+    for (const key of load.keys) this.#runningByKey.set(key, this.#runningByKey.get(key)?.concat(load) ?? [load])
+    load.start(nowMs)
   }
 
   #release(load: QueuedLoad): void {
     this.#running.delete(load)
     for (const key of load.keys) {
-      const others = this.#runningByKey.get(key)?.filter((other) => other !== load) ?? []
-      if (others.length === 0) this.#runningByKey.delete(key)
-      else this.#runningByKey.set(key, others)
-      for (const next of this.#awaitingKey.get(key) ?? []) this.#awaitingSlot.add(next)
+      const running = this.#runningByKey.get(key) ?? []
+      if (running.every((other) => other === load)) this.#runningByKey.delete(key)
+      else
+        this.#runningByKey.set(
+          key,
+          running.filter((other) => other !== load),
+        )
+      const awaiting = this.#awaitingKey.get(key)
+      if (awaiting === undefined) continue
+      for (const next of awaiting) this.#awaitingSlot.add(next)
       this.#awaitingKey.delete(key)
     }
-    while (this.#running.size < this.#slots && this.#awaitingSlot.size > 0) this.#admit(this.#awaitingSlot.take())
+    while (this.#running.size < this.#slots && this.#awaitingSlot.size > 0) {
+      const next = this.#awaitingSlot.take()
+      this.#waiting.delete(next)
+      this.#admit(next, this.#ctx.clock.now())
+    }
   }
 
   /** Checks whether a load waits for hung ones, and repeats that while any load waits. */
@@ -141,8 +150,8 @@ export class LoadQueue {
     this.#isCheckScheduled = true
     this.#ctx.after(this.timeoutMs / CHECKS_PER_TIMEOUT, '$lapsed', () => {
       this.#isCheckScheduled = false
-      const [oldest] = this.#waiting
-      if (oldest !== undefined) this.#check(oldest)
+      const waiting = this.#longestBlocked()
+      if (waiting !== undefined) this.#check(waiting)
     })
   }
 
@@ -154,11 +163,26 @@ export class LoadQueue {
     const [oldest] = this.#running.keys()
     const blockers = busyKeys.length === 0 ? [oldest!] : busyKeys.flatMap((key) => this.#runningByKey.get(key)!)
     if (!blockers.every((load) => this.#isSuspect(load))) return
+    // A key that always hangs must not take every probe, so keys with older loads get one more timeout to come first.
+    if (!blockers.includes(oldest!) && nowMs < this.#probedAtMs + this.#hungMs + this.timeoutMs) return
     this.#probedAtMs = nowMs
     for (const load of new Set(blockers)) {
       load.hung?.()
       this.#release(load)
     }
+  }
+
+  /** The load that waits for the oldest suspect one, or else the oldest waiting load. */
+  #longestBlocked(): QueuedLoad | undefined {
+    for (const running of this.#running.keys()) {
+      if (!this.#isSuspect(running)) break
+      for (const key of running.keys) {
+        const [waiting] = this.#awaitingKey.get(key) ?? []
+        if (waiting !== undefined) return waiting
+      }
+    }
+    const [oldest] = this.#waiting
+    return oldest
   }
 
   /** Whether a running load is old enough to be hung, and the source is not working through a backlog ahead of it. */

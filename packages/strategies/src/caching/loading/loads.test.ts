@@ -1,4 +1,4 @@
-import { createSystem, SeededRandom } from '@troupe/core'
+import { actor, createSystem, SeededRandom } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
@@ -17,7 +17,7 @@ const KINDS = {
   distributed: (system, options) => system.spawn(distributedCache({ caches: { a: KINDS.local(system, options) } })),
   borrowing: (system, { load, ...options }) =>
     system.spawn(distributedCache({ caches: { a: KINDS.local(system, options) }, load, ...options })),
-  shared(system, options, runtime) {
+  shared(system, { prolong = async () => {}, ...options }, runtime) {
     const items = new Map()
     const server = {
       isOrdered: true,
@@ -28,7 +28,7 @@ const KINDS = {
       async *clear() {
         yield items.clear()
       },
-      prolong: async () => {},
+      prolong,
       increment: null,
     }
     return system.spawn(cache(new ServerStore('model', server, { runtime }), options))
@@ -36,9 +36,9 @@ const KINDS = {
 }
 
 /** A cache before a source that ignores aborts. A load returns the value from its start, after `tookMs(number of the load)`. */
-async function stage(tookMs, options = {}, kind = KINDS.local) {
+async function stage(tookMs, options = {}, kind = KINDS.local, systemOptions = {}) {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'a', runtime, log: false })
+  const system = await createSystem({ name: 'a', runtime, log: false, ...systemOptions })
   const source = { value: 1, loads: 0, running: 0, maxRunning: 0 }
   const load = async () => {
     const { value } = source
@@ -158,6 +158,58 @@ test('grace serves while loads are overdue or queued, and hung ones are repeated
   await poll(keysOf(2), 1)
   for (let i = 0; i < 4; i++) t.deepEqual(await poll(keysOf(2), 1), [0, 0], `round ${i}`)
   t.deepEqual(await poll(keysOf(2), 4), [1, 1])
+})
+
+for (const name of ['local', 'distributed', 'shared'])
+  test(`grace answers before a get of a ${name} cache times out, and waits for a load that is in time`, async (t) => {
+    for (const askTimeoutMs of [2_000, 5_000]) {
+      const tookMs = (n) => [1, 0.8 * askTimeoutMs][n - 1] ?? NEVER
+      const options = { reads: new Grace({ graceMs: 1e6 }), ttlMs: 100 }
+      const { source, poll } = await stage(tookMs, options, KINDS[name], { askTimeoutMs })
+      await poll(['k'], 1)
+      source.value = 2
+      for (let i = 0; i < 9; i++) t.deepEqual(await poll(['k'], 1), [2], `round ${i} of ${askTimeoutMs} ms`)
+    }
+  })
+
+test('grace waits longer for a get with a longer timeout', async (t) => {
+  const { runtime, ref } = await stage(() => 8_000, { reads: new Grace({ graceMs: 1e6 }) })
+  ref.tell('set', { key: 'k', value: 0, ttlMs: 1 })
+  await runtime.advance(5)
+  const asking = ref.ask('get', 'k', { timeoutMs: 30_000 })
+  await runtime.advance(9_000)
+  t.is(await asking, 1)
+})
+
+test('a key whose loads always hang does not block a key that has hung once (C5)', async (t) => {
+  const poisoned = (system, { load }) =>
+    KINDS.local(system, { load: (key) => (key === 'bad' ? new Promise(() => {}) : load(key)) })
+  const { poll } = await stage((n) => (n === 1 ? NEVER : 10), {}, poisoned)
+  t.deepEqual(await poll(['bad', 'k'], 13), ['failed', 1])
+})
+
+test('a cache stops renewing the versions of hung loads whose keys are not read again', async (t) => {
+  const renewed = []
+  const prolong = async (name) => void renewed.push(name)
+  const { runtime, poll } = await stage((n) => (n === 1 ? NEVER : 10), { prolong }, KINDS.shared)
+  for (const key of keysOf(7)) {
+    await poll([key], 1)
+    await runtime.advance(60_000)
+  }
+  renewed.length = 0
+  await runtime.advance(60_000)
+  t.deepEqual(renewed, [])
+})
+
+test('a loader whose ask times out gets a warning that names the limits', async (t) => {
+  const lines = []
+  const asking = (system, { load }) => {
+    const rows = system.spawn(actor('rows', () => ({ load }), { interleave: ['load'] }))
+    return KINDS.local(system, { load: (key) => rows.ask('load', key) })
+  }
+  const { poll } = await stage(() => 7_000, {}, asking, { log: (_level, _path, line) => lines.push(line) })
+  await poll(['k'], 1)
+  t.regex(lines.join(), /maxLoadsInFlight/)
 })
 
 test('preloads wait for a slot beyond loadTimeoutMs', async (t) => {

@@ -1,5 +1,5 @@
-import { type Cancellable, type Context, InvalidOptionError, is } from '@troupe/core'
-import { RenewedMap, RenewedSet, warnLimited } from '@troupe/core/internal'
+import { AskError, type Cancellable, type Context, InvalidOptionError, is } from '@troupe/core'
+import { askTimeoutOf, RenewedMap, RenewedSet, warnLimited } from '@troupe/core/internal'
 import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
@@ -18,6 +18,8 @@ export interface LoadCall extends RunningLoad, QueuedLoad {
   flights: readonly Flight[]
   readonly loader: Loader
   readonly createdMs: number
+  /** From then on, a fallback is the better answer. */
+  readonly impatientAtMs: number
   /** Null while it waits in the queue. */
   startedMs: number | null
   timer: Cancellable | null
@@ -27,6 +29,11 @@ export interface LoadCall extends RunningLoad, QueuedLoad {
 
 /** Maximum number of hung calls whose result would still be stored. */
 const MAX_HUNG = 1_000
+/** The result of a hung call is not awaited beyond this multiple of `loadTimeoutMs`, because a shared store renews its version. */
+const FORGET_FACTOR = 30
+/** The default patience, as a part of a get's timeout. The rest is for the way of the answer. */
+const PATIENT_PART = 0.9
+const POOL_ADVICE = 'if loads queue in a connection pool, set maxLoadsInFlight to its size'
 
 /**
  * The pending value of each key, and the calls that load it. A call is aborted when it takes too long, when all its gets have timed
@@ -38,19 +45,22 @@ export class Loads {
   readonly #finder: Finder
   readonly #queue: LoadQueue
   readonly #patienceMs: number
+  readonly #askTimeoutMs: number
   readonly #flights = new RenewedMap<string, Flight>()
   /** The flights whose first call is queued. No change of their key can outdate them yet. */
   readonly #unstarted = new RenewedMap<string, Flight>()
   /** The calls that are not over. */
   readonly #calls = new RenewedSet<LoadCall>()
   readonly #hung = new RenewedSet<LoadCall>()
+  #sweepAtMs = 0
 
-  /** @param patienceMs the time after which a fallback is the better answer */
+  /** @param patienceMs the time after which a fallback is the better answer; infinite for the default */
   constructor(ctx: Context<LoadTimer>, finder: Finder, limits: LoadLimits, patienceMs: number) {
     this.#ctx = ctx
     this.#finder = finder
     this.#queue = new LoadQueue(ctx, limits)
-    this.#patienceMs = Math.min(patienceMs, this.#queue.timeoutMs)
+    this.#patienceMs = patienceMs
+    this.#askTimeoutMs = askTimeoutOf(ctx) ?? 5_000
     ctx.signal.addEventListener('abort', () => {
       for (const { abort } of this.#calls) abort.abort()
     })
@@ -95,11 +105,11 @@ export class Loads {
 
   /** Loads the flights that have no call yet, with several in one call if the loader can. */
   load(wanted: readonly Flight[], loader: Loader): void {
-    const flights = wanted.filter(({ call }) => call === null)
     if (loader.request === undefined && loader.loadMany === undefined) {
-      for (const flight of flights) this.#call([flight], loader)
+      for (const flight of wanted) if (flight.call === null) this.#call([flight], loader)
       return
     }
+    const flights = wanted.filter(({ call }) => call === null)
     // Free keys must not wait for the earlier loads of others.
     const busy = flights.filter(({ key }) => this.#queue.isBusy(key))
     const free = flights.filter(({ key }) => !this.#queue.isBusy(key))
@@ -111,26 +121,28 @@ export class Loads {
     if (call.over) return
     const nowMs = this.#ctx.clock.now()
     if (nowMs >= this.#timeoutAtMs(call)) return void this.#timeOut(call)
-    if (nowMs >= call.createdMs + this.#patienceMs) {
+    if (nowMs >= call.impatientAtMs) {
       for (const flight of servedBy(call)) if (isPatient(flight)) this.#finder.impatient(flight)
     }
     if (nowMs >= abandonAtMs(call)) this.#abandon(call)
-    if (!call.over) this.#arm(call)
+    if (!call.over) this.#arm(call, nowMs)
   }
 
   #call(flights: readonly Flight[], loader: Loader): void {
     let byKey: ReadonlyMap<string, Flight> | undefined
+    const nowMs = this.#ctx.clock.now()
     const call: LoadCall = {
       flights,
       keys: flights.map(({ key }) => key),
       loader,
       abort: new AbortController(),
-      createdMs: this.#ctx.clock.now(),
+      createdMs: nowMs,
+      impatientAtMs: nowMs + Math.min(this.#patienceFor(flights, nowMs), this.#queue.timeoutMs),
       startedMs: null,
       timer: null,
       abandoned: false,
       over: false,
-      start: () => this.#start(call),
+      start: (startedMs) => this.#start(call, startedMs),
       hung: () => this.#rememberHung(call),
       covers: (key) => {
         byKey ??= new Map(call.flights.map((flight) => [flight.key, flight]))
@@ -140,10 +152,19 @@ export class Loads {
     for (const flight of flights) flight.call = call
     this.#calls.add(call)
     // A reader's request goes to an owner, which protects the source itself.
-    if (loader.request === undefined) this.#queue.add(call)
-    else this.#start(call)
+    if (loader.request === undefined) this.#queue.add(call, nowMs)
+    else this.#start(call, nowMs)
     if (call.startedMs === null) for (const flight of flights) this.#queued(flight)
-    this.#arm(call)
+    this.#arm(call, nowMs)
+    if (nowMs >= this.#sweepAtMs) this.#sweepHung(nowMs)
+  }
+
+  /** A shorter timeout does not count, because the readers of a distributed cache poll with short ones. */
+  #patienceFor(flights: readonly Flight[], nowMs: number): number {
+    if (Number.isFinite(this.#patienceMs)) return this.#patienceMs
+    let timeoutMs = this.#askTimeoutMs
+    for (const { untilMs } of flights) if (Number.isFinite(untilMs)) timeoutMs = Math.max(timeoutMs, untilMs - nowMs)
+    return PATIENT_PART * timeoutMs
   }
 
   #queued(flight: Flight): void {
@@ -151,9 +172,9 @@ export class Loads {
     if (isPatient(flight) && this.#queue.hasOverdue) this.#finder.impatient(flight)
   }
 
-  #start(call: LoadCall): void {
+  #start(call: LoadCall, nowMs: number): void {
     const hasWaited = call.timer !== null
-    call.startedMs = hasWaited ? this.#ctx.clock.now() : call.createdMs
+    call.startedMs = nowMs
     call.flights = servedBy(call)
     for (const flight of call.flights) {
       flight.loaders++
@@ -181,8 +202,8 @@ export class Loads {
       error = thrown
     }
     if (this.#ctx.signal.aborted || (call.over && call.loader.request !== undefined)) return
+    if (call.over) this.#hung.delete(call)
     this.#end(call)
-    this.#hung.delete(call)
     for (const flight of call.flights) flight.loaders--
     if (values === null) this.#failed(call, error)
     else this.#finder.loaded(call, values)
@@ -191,6 +212,12 @@ export class Loads {
 
   /** The error of an aborted loader reaches no get. */
   #failed(call: LoadCall, error: unknown): void {
+    const mayStillRun = error instanceof AskError && error.outcome === 'unknown' && error.reason === 'timeout'
+    if (mayStillRun && call.loader.request === undefined)
+      warnLimited(
+        this.#ctx,
+        `the ask of a load has timed out, so its result is lost; raise its timeoutMs, and ${POOL_ADVICE}`,
+      )
     for (const flight of servedBy(call)) {
       this.#finder.failed(flight, error)
       this.#detach(flight)
@@ -216,8 +243,7 @@ export class Loads {
       flight.isOverdue = true
       if (flight.waiting > 0 && isPatient(flight)) this.#finder.impatient(flight)
     }
-    const advice = 'if loads queue in a connection pool, set maxLoadsInFlight to its size'
-    warnLimited(this.#ctx, `a load takes longer than ${timeoutMs} ms (loadTimeoutMs); ${advice}`)
+    warnLimited(this.#ctx, `a load takes longer than ${timeoutMs} ms (loadTimeoutMs); ${POOL_ADVICE}`)
     this.#queue.releaseHung()
   }
 
@@ -248,8 +274,20 @@ export class Loads {
     this.#hung.add(call)
     if (this.#hung.size <= MAX_HUNG) return
     const [oldest] = this.#hung
-    this.#hung.delete(oldest!)
-    for (const flight of oldest!.flights) if (flight.abandoned) this.land(flight)
+    this.#forgetHung(oldest!)
+  }
+
+  /** Frees the hung calls whose keys are not read again. */
+  #sweepHung(nowMs: number): void {
+    const { timeoutMs } = this.#queue
+    this.#sweepAtMs = nowMs + timeoutMs
+    this.#queue.releaseHung()
+    for (const call of this.#hung) if (nowMs >= call.startedMs! + FORGET_FACTOR * timeoutMs) this.#forgetHung(call)
+  }
+
+  #forgetHung(call: LoadCall): void {
+    this.#hung.delete(call)
+    for (const flight of call.flights) if (flight.abandoned) this.land(flight)
   }
 
   #timeoutAtMs({ startedMs, createdMs, flights }: LoadCall): number {
@@ -260,10 +298,10 @@ export class Loads {
     return Math.max(createdMs, answeredAtMs) + timeoutMs
   }
 
-  #arm(call: LoadCall): void {
+  #arm(call: LoadCall, nowMs: number): void {
     let atMs = Math.min(this.#timeoutAtMs(call), abandonAtMs(call))
-    if (servedBy(call).some(isPatient)) atMs = Math.min(atMs, call.createdMs + this.#patienceMs)
-    call.timer = this.#ctx.after(Math.max(0, atMs - this.#ctx.clock.now()), '$check', call)
+    if (servedBy(call).some(isPatient)) atMs = Math.min(atMs, call.impatientAtMs)
+    call.timer = this.#ctx.after(Math.max(0, atMs - nowMs), '$check', call)
   }
 
   #end(call: LoadCall): void {
@@ -276,7 +314,8 @@ export class Loads {
 
 /** The flights whose gets wait for this call. */
 function servedBy(call: LoadCall): readonly Flight[] {
-  return call.flights.filter((flight) => flight.call === call && !flight.isLoaded)
+  const isServed = (flight: Flight): boolean => flight.call === call && !flight.isLoaded
+  return call.flights.every(isServed) ? call.flights : call.flights.filter(isServed)
 }
 
 /** When the last get of a call times out. A queued call with a fallback stays, so that later gets receive that fallback. */

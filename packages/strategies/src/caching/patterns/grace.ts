@@ -8,7 +8,10 @@ export interface GraceOptions {
   readonly graceMs: number
   /** How long a key is not loaded again after a failure, in ms. Default 10,000. */
   readonly backoffMs?: number
-  /** How long a load may take before the expired value is returned, in ms. It continues. Default: `loadTimeoutMs`. */
+  /**
+   * How long a load may take before the expired value is returned, in ms. The load continues. Default: 90 % of the system's
+   * `askTimeoutMs`, or of a longer timeout of the get that starts the load. At most `loadTimeoutMs`.
+   */
   readonly patienceMs?: number
 }
 
