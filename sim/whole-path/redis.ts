@@ -115,7 +115,10 @@ export class Redis {
     const keys = words.splice(0, Number(count))
     if (script.startsWith('-- read\n')) return this.#read(keys, words)
     if (script.startsWith('-- commit\n')) return this.#commit(keys, words)
-    return this.#unknown(`EVAL ${script}`)
+    if (script.startsWith('-- probe\n')) for (const key of keys) this.#set(key, ['', 'PX', words[0]!])
+    else if (script.startsWith('-- prolong\n')) this.#run('PEXPIRE', [keys[0]!, words[0]!, 'GT'])
+    else this.#unknown(`EVAL ${script}`)
+    return 1
   }
 
   #read(keys: readonly string[], [leaseMs, leases]: readonly string[]): unknown {
