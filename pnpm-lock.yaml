@@ -410,6 +410,9 @@ importers:
         specifier: ^15.1.3
         version: 15.1.3
     devDependencies:
+      '@troupe/strategies':
+        specifier: workspace:^
+        version: link:../strategies
       '@troupe/test-tools':
         specifier: workspace:^
         version: link:../test-tools

@@ -67,6 +67,6 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
   await Promise.all([...site.fronts.values()].map((front) => front.ask('flush', undefined, { timeoutMs: 30_000 })))
   site.ledger.audit(site.database.rows, nodes, healedAtMs)
   await site.list.audit(cluster)
-  const areReplicasEqual = await site.journal.audit(cluster, nodes[0]!.system)
+  const areReplicasEqual = await site.journal.audit(cluster, cluster.nodes.get(nodes[0]!.name)!.system)
   await drill({ cluster, site, random }, areReplicasEqual)
 }

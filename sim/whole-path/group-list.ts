@@ -18,8 +18,6 @@ type Group = Ref<ReplicaGroup<number, Seen, 'end' | 'all', Seen & { readonly ids
 const HEAL_MS = 40_000
 
 export class GroupList {
-  /** Whether a node has logged that the group continues after the loss of its quorum. */
-  hasRecovered = false
   readonly #terms: Terms
   readonly #violate: Violate
   readonly #groups = new Map<string, Group>()
@@ -32,6 +30,10 @@ export class GroupList {
   readonly #lacksData = new Map<string, () => boolean>()
   /** Whether two nodes have lacked their data at the same time. No strategy promises anything then. */
   #hasLostTwo = false
+  /** Whether a node has logged that the group continues after the loss of its quorum. */
+  #hasRecovered = false
+  /** The nodes that have logged that their replica is corrupt or has diverged. */
+  readonly #failed = new Set<string>()
 
   constructor(terms: Terms, violate: Violate) {
     this.#terms = terms
@@ -55,6 +57,11 @@ export class GroupList {
     this.#lacksData.set(name, () => part.whyNotReady!(part.read()) !== null)
   }
 
+  logged(node: string, line: string): void {
+    this.#hasRecovered ||= line.includes('has lost its quorum')
+    if (/the Raft file|the replica file|is missing or empty|entries that it/.test(line)) this.#failed.add(node)
+  }
+
   /** Appends an id, or reads the end of the list. */
   async use(node: string, id: number | null): Promise<void> {
     const group = this.#groups.get(node)!
@@ -68,7 +75,12 @@ export class GroupList {
 
   /** Judges the group after all faults. */
   async audit(cluster: SimulatedCluster): Promise<void> {
-    const problem = await this.#awaitHealing(cluster)
+    let problem = await this.#awaitHealing(cluster)
+    const isDoubleFault = new Set([...this.#failed, ...this.#lacksData.keys()]).size >= 2
+    if (problem !== null && isDoubleFault && (await this.#wipeCorruptNodes(cluster))) {
+      this.#hasLostTwo = true
+      problem = await this.#awaitHealing(cluster)
+    }
     if (problem !== null) {
       if (!(this.#hasLostTwo && /started twice/.test(problem))) this.#violate('group-never-heals', problem)
       return
@@ -76,7 +88,7 @@ export class GroupList {
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
     const { ids = [], first } = await this.#groups.values().next().value!.ask('query', 'all')
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
-    const hasStartedAgain = this.hasRecovered || this.#answers.some((seen) => (seen.first ?? first) !== first)
+    const hasStartedAgain = this.#hasRecovered || this.#answers.some((seen) => (seen.first ?? first) !== first)
     if (this.#hasLostTwo && hasStartedAgain) return
     if (this.#terms.groupStrategy === 'asynchronous') return this.#auditReplicated(ids)
     // The final list is the only possible order of the writes, so no search is needed.
@@ -84,6 +96,19 @@ export class GroupList {
       ({ last, length, minLength }) => length < minLength || (ids[length - 1] ?? null) !== last,
     )
     if (wrong !== undefined) this.#violate('group-not-linearizable', `${JSON.stringify(wrong)}, but the list is ${ids}`)
+  }
+
+  /** A group without a quorum deletes no corrupt files. It asks an operator to. @returns whether a node has asked */
+  async #wipeCorruptNodes({ world }: SimulatedCluster): Promise<boolean> {
+    let hasAsked = false
+    for (const name of this.#failed) {
+      const { problem, whyNotReady } = await this.#groups.get(name)!.ask('status')
+      if (!`${problem} ${whyNotReady}`.includes('delete the files')) continue
+      hasAsked = true
+      world.wipe(name)
+      await world.boot(name)
+    }
+    return hasAsked
   }
 
   /** An asynchronous group may lose only the writes that had not reached its backups. */
@@ -100,7 +125,7 @@ export class GroupList {
         ({ problem, replicas }) => problem === null && replicas.filter(({ state }) => state === 'current').length === 3,
       )
       if (isWhole) return null
-      if (cluster.nowMs >= untilMs) return JSON.stringify(all)
+      if (cluster.nowMs >= untilMs) return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }
   }
 }

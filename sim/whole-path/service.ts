@@ -36,7 +36,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const site = siteOf(node)
   const log: LogSink = (level, path, message) => {
     if (level !== 'warn' && level !== 'error') return
-    site.list.hasRecovered ||= message.includes('has lost its quorum')
+    site.list.logged(node.name, message)
     site.warnings.push({ node: node.name, path })
     node.note('log', `${path} ${message}`)
   }
