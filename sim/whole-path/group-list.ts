@@ -1,7 +1,7 @@
 /** A list of ids in a `replicaGroup` on all nodes, and the check that it is linearizable. */
 import type { Ref } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
-import { type ReplicaGroup, replicaGroup } from '@troupe/strategies/replication'
+import { type ReplicaGroup, type ReplicaGroupStatus, replicaGroup } from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
 import { GROUP_STRATEGIES, type Terms } from './terms.ts'
@@ -30,6 +30,8 @@ export class GroupList {
   readonly #lacksData = new Map<string, () => boolean>()
   /** Whether two nodes have lacked their data at the same time. No strategy promises anything then. */
   #hasLostTwo = false
+  /** Until the group has had three replicas, the loss of one costs its quorum. */
+  #wasWhole = false
   /** Whether a node has logged that the group continues after the loss of its quorum. */
   #hasRecovered = false
   /** The nodes that have logged that their replica is corrupt or has diverged. */
@@ -71,13 +73,14 @@ export class GroupList {
       this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
     this.#answers.push({ ...seen, minLength })
     this.#length = Math.max(this.#length, seen.length)
+    if (!this.#wasWhole && isWhole(await group.ask('status'))) this.#wasWhole = true
   }
 
   /** Judges the group after all faults. */
   async audit(cluster: SimulatedCluster): Promise<void> {
     let problem = await this.#awaitHealing(cluster)
-    const isDoubleFault = new Set([...this.#failed, ...this.#lacksData.keys()]).size >= 2
-    if (problem !== null && isDoubleFault && (await this.#wipeCorruptNodes(cluster))) {
+    const mayLackQuorum = !this.#wasWhole || new Set([...this.#failed, ...this.#lacksData.keys()]).size >= 2
+    if (problem !== null && mayLackQuorum && (await this.#wipeCorruptNodes(cluster))) {
       this.#hasLostTwo = true
       problem = await this.#awaitHealing(cluster)
     }
@@ -121,13 +124,14 @@ export class GroupList {
   async #awaitHealing(cluster: SimulatedCluster): Promise<string | null> {
     for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
       const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
-      const isWhole = all.every(
-        ({ problem, replicas }) => problem === null && replicas.filter(({ state }) => state === 'current').length === 3,
-      )
-      if (isWhole) return null
+      if (all.every(isWhole)) return null
       if (cluster.nowMs >= untilMs) return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }
   }
+}
+
+function isWhole({ problem, replicas }: ReplicaGroupStatus): boolean {
+  return problem === null && replicas.filter(({ state }) => state === 'current').length === 3
 }
 
 function list(applied: (id: number) => void) {
