@@ -125,7 +125,8 @@ export class GroupList {
     for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
       const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
       if (all.every(isWhole)) return null
-      if (cluster.nowMs >= untilMs) return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
+      if (cluster.nowMs >= untilMs)
+        return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }
   }
 }

@@ -74,6 +74,7 @@ export function firstView(first: ReplicaId, { terms }: Settings, previous: View 
     history: first.id,
     term: 0,
     version: 0,
+    index: 0,
     phase: isContinued ? 'serving' : 'forming',
     terms,
     members: [{ ...first, isVoter: true, state: 'current' }],

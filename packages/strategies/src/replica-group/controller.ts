@@ -53,7 +53,9 @@ export class Controller {
     const phase = core.configuration.voters.length >= majority ? 'serving' : view.phase
     const members = placed.map((one) => ({ ...idOf(one), isVoter: one.isVoter, state: one.state }))
     const next = { ...view, term: core.term, phase, terms, members, hasWrites: machine.isUsed }
-    return JSON.stringify(next) === JSON.stringify(view) ? view : { ...next, version: view.version + 1 }
+    return JSON.stringify(next) === JSON.stringify(view)
+      ? view
+      : { ...next, version: view.version + 1, index: core.log.applied }
   }
 
   #sample(): void {

@@ -87,6 +87,8 @@ export class Host {
   #tick(): void {
     const replica = this.#replica
     replica.view = chooseView(this.#reports)
+    replica.isViewConfirmed ||=
+      this.#reports.filter((one) => one.replica.phase !== 'loading').length >= this.#settings.majority
     this.#hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
     this.#bootstrap()
     replica.tick(!this.#hasOtherStrategy)

@@ -37,6 +37,8 @@ export class LocalReplica {
   /** The id of the replica; on a spare, that of the next one. */
   id: string
   view: View | null = null
+  /** Whether a majority of nodes has reported. Until then, `view` may be as outdated as the disk that it came from. */
+  isViewConfirmed = false
   readonly #ctx: Context<HostMessages>
   readonly #settings: Settings
   readonly #newId: () => string
@@ -136,6 +138,8 @@ export class LocalReplica {
       } catch (error) {
         await this.#files.remove(id)
         throw error
+      } finally {
+        if (isContinued) await this.#held!.storage.close()
       }
       await this.#save(view, id, held)
       this.#stop()
@@ -234,6 +238,9 @@ export class LocalReplica {
         // A strategy that waits for all backups continues without those that the view shows to lag.
         needed: (backups) => acknowledgements(backups - laggingVoters(this.view!, id)),
       },
+      // A log from the time when it was the only voter would replace the logs of all later replicas.
+      mayLeadAlone: ({ term, index }) =>
+        this.isViewConfirmed && (term - this.view!.term || index - this.view!.index) >= 0,
       loaded: (member) => {
         started.member = member
       },

@@ -212,7 +212,21 @@ for (const hasDisk of [false, true])
     t.is(await site.write(primary, 'y'), 2)
     t.deepEqual(await site.read(survivor), ['x', 'y'])
     t.regex(site.logs.join(), /has lost its quorum/)
+    t.notRegex(site.logs.join(), /cannot use/)
   })
+
+test('the first replica does not elect itself after the loss of its log', async (t) => {
+  const site = await started('abc', { hasDisk: true })
+  const [first, backup] = await site.roles()
+  await site.write(first, 'x')
+  site.world.crash(first)
+  site.world.setFiles(first, new Map([...site.world.files(first)].filter(([name]) => !name.includes('.log.'))))
+  await site.boot(first)
+  await site.world.advance(15_000)
+
+  t.deepEqual(await site.read(backup), ['x'])
+  t.deepEqual(await site.current(backup), [...'abc'])
+})
 
 test('a restarted seed node does not start a group of its own', async (t) => {
   const site = await started('abc', { system: { seeds: ['sim://a'] } })

@@ -49,6 +49,8 @@ export interface View extends ViewId {
    * - `recovering`: its replicas stop, so that the most advanced one can continue it.
    */
   readonly phase: 'forming' | 'serving' | 'recovering'
+  /** The last entry that the primary had applied when it published this view. */
+  readonly index: number
   readonly terms: Terms
   readonly members: readonly ViewMember[]
   readonly hasWrites: boolean

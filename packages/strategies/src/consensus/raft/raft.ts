@@ -17,7 +17,7 @@ import type { StateMachine } from '../../replication/state-machine.ts'
 import type { AcknowledgementRule } from './acknowledgements.ts'
 import { replayArchive } from './archived-entries.ts'
 import { reopen } from './checkpoints.ts'
-import { type Links, RaftCore } from './core/raft-core.ts'
+import { type Links, RaftCore, type RaftCoreOptions } from './core/raft-core.ts'
 import { beginning } from './core/ready.ts'
 import { EventReporter, type RaftEvent } from './events.ts'
 import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group.ts'
@@ -186,7 +186,7 @@ export function raft(
 }
 
 /** A part of this package that runs a member on its own node. */
-export interface MemberHost {
+export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone'>> {
   readonly rule: AcknowledgementRule
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
@@ -228,7 +228,7 @@ export function raftMember(
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
   const rule = host?.rule ?? null
-  const commitsAlone = rule?.commitsAlone ?? false
+  const ofHost = host && { commitsAlone: host.rule.commitsAlone, mayLeadAlone: host.mayLeadAlone }
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(
@@ -240,7 +240,7 @@ export function raftMember(
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
         const core = new RaftCore(
-          { ...LIMITS, ...settings, random, links, commitsAlone, ...rules },
+          { ...LIMITS, ...settings, random, links, ...ofHost, ...rules },
           stored,
           ctx.clock.now(),
         )

@@ -152,6 +152,8 @@ export class Voter {
     const { id: from, log, configuration } = this.#core
     // With an unapplied change it may not know the voters.
     if (!this.#mayLead || log.hasUnappliedChange) return
+    const isAlone = voteResult(configuration, (id) => id === from) === 'won'
+    if (isAlone && this.#options.mayLeadAlone?.(log.last) === false) return
     if (!isPre) {
       this.#enter(term)
       this.#watch.waitAnew(nowMs)

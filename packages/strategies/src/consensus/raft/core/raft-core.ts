@@ -65,6 +65,8 @@ export interface RaftCoreOptions {
    * elections stay safe. The next leader may lack the other entries, and a member that has them then fails. Default false.
    */
   readonly commitsAlone?: boolean
+  /** Asked before the only voter elects itself. No other member could tell that its storage is an old copy. Default: it may. */
+  readonly mayLeadAlone?: (last: EntryId) => boolean
   /** The links to the other members. Default: all are fast. */
   readonly links?: Links
 }
