@@ -504,32 +504,36 @@ test('a delete reaches the owner that has kept a refused row (C2)', async (t) =>
   t.deepEqual(await read(), all(3))
 })
 
-test.serial('only the side that survives a partition acknowledges a failover (C2)', async (t) => {
-  const world = new World({ seed: 1 })
-  const readers = {}
-  let version = 1
-  for (const name of OWNERS)
-    world.add(name, async (node) => {
-      const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 }, log: false })
-      system.register(protocol(name), system.spawn(cache(new MemoryStore(), { load: () => version })))
-      const caches = () => Object.fromEntries(OWNERS.map((each) => [each, system.findAll(protocol(each))[0]]))
-      readers[name] = system.spawn(distributedCache({ caches }))
-    })
-  await world.start()
-  await world.advance(5_000)
-  for (const name of OWNERS) await world.during(readers[name].ask('getMany', KEYS))
-  for (const other of ['red', 'green']) {
-    world.network.cut('blue', other)
-    world.network.cut(other, 'blue')
-  }
-  version = 2
-  const deleted = []
-  for (const key of KEYS)
-    void Promise.allSettled([readers.blue.ask('delete', key, { timeoutMs: 40_000 }).then(() => deleted.push(key))])
-  await world.during(readers.red.ask('invalidate', ['others']))
-  await world.advance(40_000)
-  t.deepEqual(new Set(await world.during(readers.red.ask('getMany', deleted))), new Set([2]))
-})
+for (const names of [OWNERS, ['red', 'blue']])
+  test.serial(
+    `an acknowledged delete outlasts the losing side of a partition, with ${names.length} owners (C2)`,
+    async (t) => {
+      const world = new World({ seed: 1 })
+      const readers = {}
+      let version = 1
+      for (const name of OWNERS)
+        world.add(name, async (node) => {
+          const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 }, log: false })
+          system.register(protocol(name), system.spawn(cache(new MemoryStore(), { load: () => version })))
+          const caches = () => Object.fromEntries(names.map((each) => [each, system.findAll(protocol(each))[0]]))
+          readers[name] = system.spawn(distributedCache({ caches }))
+        })
+      await world.start()
+      await world.advance(5_000)
+      for (const name of OWNERS) await world.during(readers[name].ask('getMany', KEYS))
+      for (const other of ['red', 'green']) {
+        world.network.cut('blue', other)
+        world.network.cut(other, 'blue')
+      }
+      version = 2
+      const deleted = []
+      for (const key of KEYS)
+        void Promise.allSettled([readers.blue.ask('delete', key, { timeoutMs: 40_000 }).then(() => deleted.push(key))])
+      await world.during(readers.red.ask('invalidate', ['others']))
+      await world.advance(40_000)
+      t.deepEqual(new Set(await world.during(readers.red.ask('getMany', deleted))), new Set([2]))
+    },
+  )
 
 test('a third owner passes a delete on if neither the writer nor the stand-in reaches the first (C2)', async (t) => {
   const { runtime, reader, cut, update } = await stage()

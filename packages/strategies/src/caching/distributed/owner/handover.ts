@@ -1,5 +1,5 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
-import { nodeOf, warnLimited } from '@troupe/core/internal'
+import { mayBeDowned, nodeOf, warnLimited } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
 import { canLoad } from '../../loading/finder.ts'
 import type { LocalCache } from '../../local-cache.ts'
@@ -48,6 +48,8 @@ export class Handover {
   patienceMs = 250
   /** Whether this cache or one of its readers loads values, so that a missing entry says nothing about the key. */
   loads: boolean
+  /** Whether some reader sends changes to another owner while this one is unreachable. */
+  mayBeBypassed = false
   /** Called when a peer has answered, fallen silent or ended. */
   readonly onChange: () => void
   /** The slots that this owner has ever used, and those of them that may have entries now. */
@@ -58,6 +60,8 @@ export class Handover {
   /** By the id of their ref. */
   readonly #peers = new Map<string, Peer>()
   readonly #ended = new Map<string, TerminationReason>()
+  /** The addresses of the peers that were marked as down, until they return or all entries are dropped. */
+  readonly #downNodes = new Set<string>()
   /** The names without a peer. */
   readonly #absent = new Map<string, Presence>()
   /** By absent name, the invalidations for its next owner, which may run and load before it is known here. */
@@ -249,7 +253,7 @@ export class Handover {
     else this.ended(ref, reason)
   }
 
-  /** The backlog of the peer is lost with it. The readers that made those changes repeat them too, so no other entry is dropped. */
+  /** The backlog of the peer is lost with it. The readers that made those changes repeat them too, if they survive. */
   ended(ref: AnyRef, reason: TerminationReason): void {
     const peer = this.#peers.get(ref.id)
     if (peer === undefined || this.#ctx.signal.aborted) return
@@ -266,6 +270,16 @@ export class Handover {
     if (successors.length === 0) this.#legacyOf(peer.name, MAX_LEGACIES).add(missed)
     // The peer may have taken changes in these slots beside this owner.
     this.drop(peer.bypassed)
+    if (reason === 'node-down' && this.mayBeBypassed && mayBeDowned(this.#ctx.self)) this.#lostNode(ref.address)
+  }
+
+  /** Half of the owners' nodes can acknowledge a change, and then lose a partition together with its reader. */
+  #lostNode(address: string): void {
+    this.#downNodes.add(address)
+    const running = new Set([this.#ctx.self.address, ...Array.from(this.#peers.values(), ({ ref }) => ref.address)])
+    if (this.#downNodes.size < running.size) return
+    this.#downNodes.clear()
+    this.drop([...this.#filled])
   }
 
   /** A key with a refused write needs no permit, because each grant has excepted it. A later write may correct it. */
@@ -301,6 +315,7 @@ export class Handover {
       peer = new Peer(this.#ctx, this, owner)
       this.#peers.set(owner.ref.id, peer)
       this.#absent.delete(owner.name)
+      this.#downNodes.delete(owner.ref.address)
       this.#ctx.watch(owner.ref, '$peerEnded')
       const legacy = this.#legacies.get(owner.name)
       this.#legacies.delete(owner.name)

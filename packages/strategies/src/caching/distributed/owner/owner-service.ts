@@ -35,6 +35,7 @@ export class OwnerService {
     const { handover } = this
     this.#cache.finder.keepReadsMonotonic()
     handover.loads ||= question.loads
+    handover.mayBeBypassed ||= !isAlone
     if (!isAlone) this.#cache.entries.dropEarlier()
     if (roster !== undefined && !this.#introduced.has(roster)) {
       this.#introduced.add(roster)
