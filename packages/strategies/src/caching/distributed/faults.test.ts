@@ -5,7 +5,7 @@ import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { cache, distributedCache, Grace, Loaded, MemoryStore, WriteBehind } from '../index.ts'
+import { cache, distributedCache, Grace, Loaded, MemoryStore, StaleWhileRevalidate, WriteBehind } from '../index.ts'
 import { slotOf } from './slots.ts'
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `order ${i}`)
@@ -546,3 +546,21 @@ test('a third owner passes a delete on if neither the writer nor the stand-in re
   await runtime.advance(2_000)
   t.deepEqual(await other.read(), all(2))
 })
+
+for (const [name, reads] of [
+  ['Grace', new Grace({ graceMs: 60_000 })],
+  ['StaleWhileRevalidate', new StaleWhileRevalidate({ staleMs: 60_000 })],
+])
+  test(`${name} of an owner applies to the loader of a reader`, async (t) => {
+    const { runtime, reader } = await stage({ load: undefined, ttlMs: 1_000, reads })
+    let version = 1
+    const { read } = await reader('front', { load: () => version ?? Promise.reject(new Error('down')) })
+    version = null
+    await runtime.advance(2_000)
+    t.deepEqual(await read(), all(1))
+    version = 2
+    await runtime.advance(11_000)
+    await read()
+    await runtime.advance(200)
+    t.deepEqual(await read(), all(2))
+  })

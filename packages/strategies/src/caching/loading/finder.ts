@@ -150,7 +150,7 @@ export class Finder {
   }
 
   #judged(key: string, cached: Cached | undefined, loader: Loader, askers = 1): Cached | Flight {
-    if (cached !== undefined && this.#isGood(key, cached, askers)) return cached
+    if (cached !== undefined && this.#isGood(key, cached, loader, askers)) return cached
     // Without a usable value, wait for the load that was started in the background.
     const under = this.#loads.under(key)
     if (under !== null) return under
@@ -158,9 +158,9 @@ export class Finder {
   }
 
   /** Whether a value is the answer. A newer one may still be loaded in the background. */
-  #isGood(key: string, cached: Cached, askers: number): boolean {
+  #isGood(key: string, cached: Cached, loader: Loader, askers: number): boolean {
     const now = this.#entries.now()
-    const verdict = this.#verdict(cached, now)
+    const verdict = this.#verdict(cached, loader, now)
     const isFresh = now < cached.freshUntilMs
     if (verdict === null && !isFresh) return false
     if (verdict !== null && this.#backoffs.of(key, now) === null && !this.#loads.under(key)?.behind) {
@@ -176,8 +176,8 @@ export class Finder {
     return true
   }
 
-  #verdict(cached: Cached, now: number): ReadVerdict | null {
-    if (cached.value === undefined || !canLoad(this.#options)) return null
+  #verdict(cached: Cached, loader: Loader, now: number): ReadVerdict | null {
+    if (cached.value === undefined || !canLoad(loader)) return null
     try {
       for (const strategy of this.#reads) {
         const verdict = strategy.judge(cached, now)
@@ -197,7 +197,7 @@ export class Finder {
     if (known === null && canLoad(loader)) {
       const flight = this.#loads.begin(key, startedAtMs)
       flight.previous = cached ?? null
-      flight.fallback = cached !== undefined && this.#verdict(cached, now) !== null ? cached : null
+      flight.fallback = cached !== undefined && this.#verdict(cached, loader, now) !== null ? cached : null
       this.#wanted.push(flight)
       return flight
     }
