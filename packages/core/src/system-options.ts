@@ -170,7 +170,7 @@ export interface CreateSystemOptions {
   readonly stopPhaseTimeoutMs?: number
   /**
    * Stops the system at SIGTERM and SIGINT, or at the given signals, and then ends the process. The status is 0 if all ended in
-   * order, and 1 if an actor was killed or a task failed. A second signal ends the process at once with status 1. With several
+   * order, and 1 if an actor was killed or a task failed. Another signal after half a second ends the process immediately with status 1. With several
    * such systems the process ends after all have stopped. Default false.
    */
   readonly stopOnSignals?: boolean | readonly string[]

@@ -1,9 +1,14 @@
+import type { Clock } from './runtime.ts'
+
+/** One Ctrl-C arrives twice within this time under a parent that passes signals on, such as `npm start` or `node --watch`. */
+const ECHO_MS = 500
+
 /** Signals by which the operating system asks the process to end. */
 export interface Signals {
   /**
    * Runs `end` once, at the first of the signals `names`, and then ends the process with the status that it returns. If
-   * several functions wait for a signal, the process ends after all of them, with the highest status. A second signal ends
-   * the process at once with status 1.
+   * several functions wait for a signal, the process ends after all of them, with the highest status. Another signal, at least
+   * half a second later, ends the process immediately with status 1.
    *
    * @param end must not reject
    * @returns removes `end`
@@ -26,15 +31,18 @@ export interface SignalledProcess {
 /** The signals of one process, shared by all its systems: none may end the process before the others have stopped. */
 export class ProcessSignals implements Signals {
   readonly #process: SignalledProcess
+  readonly #clock: Pick<Clock, 'now'>
   /** The functions to run, by the name of the signal, in the order they were added. */
   readonly #waiting = new Map<string, Set<(name: string) => Promise<number>>>()
   /** One listener per signal: with several, each would take the first signal for another one. */
   readonly #listeners = new Map<string, () => void>()
   #ending = false
-  #wasSignalled = false
+  /** The time of the first signal. */
+  #signalledMs: number | null = null
 
-  constructor(process: SignalledProcess) {
+  constructor(process: SignalledProcess, clock: Pick<Clock, 'now'>) {
     this.#process = process
+    this.#clock = clock
   }
 
   onSignal(names: readonly string[], end: (name: string) => Promise<number>): () => void {
@@ -70,9 +78,9 @@ export class ProcessSignals implements Signals {
   }
 
   #signalled(name: string): void {
-    const isSecond = this.#wasSignalled
-    this.#wasSignalled = true
-    if (isSecond) this.#process.exit(1)
+    const nowMs = this.#clock.now()
+    this.#signalledMs ??= nowMs
+    if (nowMs - this.#signalledMs >= ECHO_MS) this.#process.exit(1)
     // After `exit` the process is ending in order already.
     else if (!this.#ending) this.#end(Array.from(this.#waiting.get(name) ?? [], (end) => end(name)))
   }
@@ -89,6 +97,6 @@ let ofThisProcess: ProcessSignals | null = null
 export function hostSignals(): Signals | null {
   const process = (globalThis as { process?: Partial<SignalledProcess> }).process
   if (process === undefined || typeof process.on !== 'function' || typeof process.exit !== 'function') return null
-  ofThisProcess ??= new ProcessSignals(process as SignalledProcess)
+  ofThisProcess ??= new ProcessSignals(process as SignalledProcess, globalThis.performance)
   return ofThisProcess
 }

@@ -206,9 +206,14 @@ class FakeProcess implements SignalledProcess {
   }
 }
 
+function runtimeOf(process) {
+  const runtime = manualRuntime()
+  return { ...runtime, signals: new ProcessSignals(process, runtime.clock) }
+}
+
 async function signalled(options: Partial<CreateSystemOptions> = {}) {
   const process = new FakeProcess()
-  const runtime = { ...manualRuntime(), signals: new ProcessSignals(process) }
+  const runtime = runtimeOf(process)
   return { ...(await start({ runtime, stopOnSignals: true, ...options })), process, runtime }
 }
 
@@ -227,14 +232,17 @@ test('the first signal stops the system, and the process ends with status 0 if a
   t.deepEqual(process.statuses, [0])
 })
 
-test('a second signal ends the process at once with status 1', async (t) => {
+test('a second signal ends the process with status 1, unless a parent has only passed on the first', async (t) => {
   const { process, runtime, system } = await signalled()
   system.onStop('before-stop', 'hang', () => new Promise<void>(() => {}))
 
   process.signal('SIGTERM')
-  await runtime.settle()
+  await runtime.advance(20)
   process.signal('SIGTERM')
+  t.deepEqual(process.statuses, [])
 
+  await runtime.advance(500)
+  process.signal('SIGTERM')
   t.deepEqual(process.statuses, [1])
 })
 
@@ -257,7 +265,7 @@ test('the process ends with status 1 if an actor was killed or a task failed', a
 
 test('a process with several systems ends after all of them have stopped', async (t) => {
   const process = new FakeProcess()
-  const runtime = { ...manualRuntime(), signals: new ProcessSignals(process) }
+  const runtime = runtimeOf(process)
   await createSystem({ name: 'a', runtime, log: false, stopOnSignals: true })
   const b = await createSystem({ name: 'b', runtime, log: false, stopOnSignals: ['SIGTERM'] })
   b.onStop('before-stop', 'slow', () => new Promise((resolve) => void runtime.scheduler.after(1_000, resolve)))
@@ -272,7 +280,7 @@ test('a process with several systems ends after all of them have stopped', async
 
 test('a system that ends the process by itself waits for those with stopOnSignals, and the status is the highest', async (t) => {
   const process = new FakeProcess()
-  const runtime = { ...manualRuntime(), signals: new ProcessSignals(process) }
+  const runtime = runtimeOf(process)
   const other = await createSystem({ name: 'a', runtime, log: false, stopOnSignals: true })
   other.onStop('before-stop', 'slow', () => new Promise((resolve) => void runtime.scheduler.after(1_000, resolve)))
 
