@@ -514,8 +514,16 @@ slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a p
   }
 })
 
-test('a space after a comma is part of a secret, as in released versions', (t) => {
-  t.deepEqual(secretOf('the new long secret, the old long secret'), ['the new long secret', ' the old long secret'])
+test('a node accepts its secrets with and without their spaces, and names a space in the one that it presents', (t) => {
+  const [first, second] = ['the new long secret', 'the old long secret']
+  const settingsOf = (TROUPE_SECRET) => new Settings('startNode', { TROUPE_SECRET })
+
+  t.deepEqual(settingsOf(`${first}, ${second}`).secret(), [first, ` ${second}`, second])
+  t.deepEqual(settingsOf(`${first}, ${second}`).warnings(), [])
+  t.regex(settingsOf(`${first} ,${second}`).warnings().join(), /space before the first comma of TROUPE_SECRET/)
+  // A node and `troupe node` each accept the secret that the other one presents.
+  t.deepEqual(settingsOf(`${first}\n`).secret(), [first, `${first}\n`])
+  t.deepEqual(secretOf(`${first}\n`), [`${first}\n`, first])
 })
 
 test('the error for a secret with a comma names the comma, and does not show the secret', (t) => {

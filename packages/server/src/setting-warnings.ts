@@ -38,7 +38,7 @@ const CHECKS = {
   KEEP_RELEASE: none,
   ROW_MEMORY_MIB: none,
   SEEDS: none,
-  TROUPE_SECRET: none,
+  TROUPE_SECRET: secrets,
   TROUPE_TLS_CA: none,
   TROUPE_TLS_CERT: none,
   TROUPE_TLS_KEY: none,
@@ -124,6 +124,12 @@ function origins(value: string, setting: string): string | null {
   const pattern = value.split(/[\s,]+/).find((address) => address.includes('*'))
   if (pattern === undefined) return null
   return `${shown(setting, pattern)} matches no page, because * is no wildcard; list each origin, separated by commas`
+}
+
+/** Other nodes accept the later secrets without their spaces, but this node presents the first one as it is written. */
+function secrets(value: string, setting: string): string | null {
+  if (!/^[^,]*\s,/.test(value)) return null
+  return `the space before the first comma of ${setting} counts as part of the secret; write ${setting}=FIRST,SECOND`
 }
 
 function shown(setting: string, value: string): string {

@@ -188,9 +188,12 @@ export class Settings {
 
   secret(): string[] | undefined {
     const secret = secretOf(this.#read('TROUPE_SECRET'))
-    if (secret?.some((one) => Buffer.byteLength(one) < MIN_SECRET_BYTES))
+    if (secret === undefined) return undefined
+    if (secret.some(isShort))
       throw this.invalid('TROUPE_SECRET', `at least ${MIN_SECRET_BYTES} bytes; ${GENERATE}`, 'a shorter secret')
-    return secret
+    // `troupe node` and programs that read the variable themselves present it with the white space at its ends.
+    const [untrimmed] = this.#env.TROUPE_SECRET!.split(',')
+    return [...new Set([...secret, untrimmed!])]
   }
 
   missingSecret(portSetting: string): InvalidOptionError {
@@ -227,9 +230,8 @@ export class Settings {
     return new InvalidOptionError(this.#where, setting, expected, found)
   }
 
-  /** A setting that is empty counts as absent, because Compose passes unset variables that way. */
   #read(setting: string): string | undefined {
-    return this.#env[setting]?.trim() || undefined
+    return settingOf(this.#env, setting)
   }
 
   #checkAddress(setting: string, address: string, portSetting: string): void {
@@ -251,21 +253,28 @@ export function membershipOf(seeds: readonly string[]): { readonly minMembers: n
   return { minMembers: Math.floor(seeds.length / 2) + 1 }
 }
 
+/** Reads a setting without the white space at its ends. An empty one counts as absent, because Compose passes unset variables that way. */
+export function settingOf(env: Environment, setting: string): string | undefined {
+  return env[setting]?.trim() || undefined
+}
+
 /** Splits at commas and white space. */
 export function listOf(text: string | undefined): string[] {
   return text?.match(/[^\s,]+/g) ?? []
 }
 
 /**
- * Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. A space is part of a secret.
+ * Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all, with and without the white space at their
+ * ends.
  *
  * @throws {InvalidOptionError} if a comma leaves a part that is too short
  */
 export function secretOf(text: string | undefined): string[] | undefined {
-  const secrets = text ? text.split(',') : undefined
-  if (secrets === undefined || secrets.length === 1) return secrets
-  const short = secrets.findIndex((one) => Buffer.byteLength(one) < MIN_SECRET_BYTES)
-  if (short === -1) return secrets
+  if (!text) return undefined
+  const secrets = text.split(',')
+  const trimmed = secrets.map((one) => one.trim()).filter((one) => !isShort(one))
+  const short = secrets.findIndex(isShort)
+  if (short === -1 || secrets.length === 1) return [...new Set([...secrets, ...trimmed])]
   const expected = `secrets of at least ${MIN_SECRET_BYTES} bytes, which contain no comma because commas separate them; ${GENERATE}`
   throw new InvalidOptionError(
     'environment',
@@ -273,6 +282,10 @@ export function secretOf(text: string | undefined): string[] | undefined {
     expected,
     `a shorter secret in part ${short + 1} of ${secrets.length}`,
   )
+}
+
+function isShort(secret: string): boolean {
+  return Buffer.byteLength(secret) < MIN_SECRET_BYTES
 }
 
 /** Names the setting in an error of `listen`. Returns other errors unchanged. */

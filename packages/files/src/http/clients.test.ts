@@ -96,6 +96,10 @@ test('each request needs the password, and gets 401 before it sends a body', asy
   socket.destroy()
 })
 
+test('the command may read the password with the line break of its file', async (t) => {
+  t.is((await command(['ls'], { FILES_PASSWORD: `${password}\n` })).status, 0)
+})
+
 test('the command takes a password from the URL, reports a wrong one once, and never prints it', async (t) => {
   const urlWith = (secret: string) => gateway.url.replace('//', `//me:${encodeURIComponent(secret)}@`)
   t.is((await command(['ls', '--gateway', urlWith(password)], { FILES_PASSWORD: 'other' })).status, 0)
