@@ -18,7 +18,7 @@ export const QUOTING_PAGES: ReadonlyMap<string, string> = new Map([
 export const TEACHING_PAGES: readonly string[] = [
   'docs/tutorial.md',
   ...readdirSync(join(root, 'docs', 'guides')).map((name) => `docs/guides/${name}`),
-].filter((page) => !QUOTING_PAGES.has(page))
+].filter((page) => !QUOTING_PAGES.has(page) && !readFileSync(join(root, page), 'utf8').startsWith('# Moved'))
 
 /** Source texts by file name. */
 export type Files = Readonly<Record<string, string>>

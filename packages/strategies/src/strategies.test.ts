@@ -501,6 +501,7 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
   exposed: (odd) => core.createSystem({ name: 'b', expose: [core.exposed(core.protocol('some'), odd)] }),
   quorumRegister: strategies.quorumRegister,
   registerReplica: strategies.registerReplica,
+  replicaGroup: (odd) => strategies.replicaGroup(system, 'group', () => ({}) as never, odd),
   replica: (odd) => strategies.replica(new strategies.Synchronous(), () => ({}) as never, odd),
 }
 
@@ -537,7 +538,7 @@ const others = `
   HashBalancing JumpHash LeastConnections LeastLoaded RoundRobin TwoChoices balanced keyOfPayload
   Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease Asynchronous Synchronous compareStamps
+  Fence lease Asynchronous Majority Synchronous compareStamps
   ColumnSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 
