@@ -2,6 +2,7 @@ import { isSupervision } from './actor/actor.ts'
 import type { FieldLogger, LogSink } from './actor/logger.ts'
 import type { Discovery } from './cluster/discovery/discovery.ts'
 import {
+  BY_MAJORITY_OF_SEEDS,
   checkMembershipOptions,
   type MembershipSettings,
   majorityOfSeeds,
@@ -300,7 +301,8 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   if (clientRate) requireOptions('clientRate', clientRate, { perSecond: is.number(0.001), burst: is.integer(1) })
   const { supervise, clientErrors, minMembers } = defaultsOf(options.defaults)
   const listed = 'lookup' in seeds ? [] : seeds
-  const seedMajority = minMembers === 'majority-of-seeds' && listed.length > 0 ? majorityOfSeeds(listed) : null
+  const needsMajority = minMembers === 'majority-of-seeds' || BY_MAJORITY_OF_SEEDS in Object(membership)
+  const seedMajority = needsMajority && listed.length > 0 ? majorityOfSeeds(listed) : null
   return {
     ...(supervise !== undefined && { supervise }),
     ...(clientErrors !== undefined && { clientErrors }),

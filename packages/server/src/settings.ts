@@ -1,5 +1,6 @@
 import { isIP, isIPv6 } from 'node:net'
-import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
+import { AddressInUseError, InvalidOptionError, ListenError, type MembershipOptions } from '@troupe/core'
+import { BY_MAJORITY_OF_SEEDS } from '@troupe/core/internal'
 import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
@@ -248,10 +249,8 @@ function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1')
 }
 
-/** Only a majority of the seeds may bootstrap, so that there is only one cluster. */
-export function membershipOf(seeds: readonly string[]): { readonly minMembers: number } {
-  return { minMembers: Math.floor(seeds.length / 2) + 1 }
-}
+/** Only a majority of a node's seeds may bootstrap, so that there is only one cluster. Members need not have the same seeds. */
+export const MEMBERSHIP_BY_SEEDS = { [BY_MAJORITY_OF_SEEDS]: true } as MembershipOptions
 
 /** Reads a setting without the white space at its ends. An empty one counts as absent, because Compose passes unset variables that way. */
 export function settingOf(env: Environment, setting: string): string | undefined {

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os'
 import type { CreateSystemOptions } from '@troupe/core'
+import { majorityOfSeeds } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import type { WebSocketTransport } from '@troupe/transport-ws'
@@ -7,7 +8,7 @@ import { startBackups } from './backups.ts'
 import { warnOfFormerFolders } from './former-folders.ts'
 import type { LaunchPlan } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
-import { type Endpoint, listenError, membershipOf, type Settings } from './settings.ts'
+import { type Endpoint, listenError, MEMBERSHIP_BY_SEEDS, type Settings } from './settings.ts'
 import { followTlsFiles, type NodeTls } from './tls-files.ts'
 
 /** The values in which the nodes of `startServer` and `startNode` differ. */
@@ -42,7 +43,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       name: settings.name(`${hostname()}-${port}`),
       transport,
       ...(engine !== undefined && { membership: engine.membership }),
-      ...(seeds.length > 0 && { seeds, membership: membershipOf(seeds) }),
+      ...(seeds.length > 0 && { seeds, membership: MEMBERSHIP_BY_SEEDS }),
       ...(secret !== undefined && { secret }),
       ...options,
       ...settings.development(),
@@ -81,7 +82,7 @@ function membershipWarnings({ engine, seeds, options }: StoredNode): readonly st
     return [
       `${replaces} the member list of the engine, so this node finds no others; begin it with { ...engine.membership }`,
     ]
-  const { minMembers } = membershipOf(seeds)
+  const minMembers = majorityOfSeeds(seeds)
   // `defaults` gives a member the majority of its seeds.
   if (minMembers === 1 || 'minMembers' in given || (membership !== undefined && defaults !== undefined)) return []
   return [

@@ -100,6 +100,11 @@ export class Remoting implements RemotingContext {
     this.#seeds.followFormer(addresses.filter((address) => address !== '' && address !== this.node.address))
   }
 
+  /** The seeds that are connected, or whose first dial has not ended. */
+  get unfailedSeeds(): readonly string[] {
+    return this.#seeds.unfailed
+  }
+
   /** Whether `address` leads to this node. */
   isSelf(address: string): boolean {
     return address === this.node.address || this.#seeds.isSelf(address)

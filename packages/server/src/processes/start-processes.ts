@@ -9,8 +9,9 @@ import {
   InvalidOptionError,
   is,
 } from '@troupe/core'
+import { majorityOfSeeds } from '@troupe/core/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { type Environment, membershipOf, secretOf } from '../settings.ts'
+import { type Environment, secretOf } from '../settings.ts'
 import { addressOf, type ClusterProcess, type Identity, ManagedProcess, type Program } from './cluster-process.ts'
 import { ProcessError } from './errors.ts'
 import { freePort } from './free-port.ts'
@@ -189,7 +190,7 @@ class Cluster implements ProcessCluster {
       seeds: { name: WHERE, lookup: async () => this.#processes.map(({ address }) => address) },
       ...(secret !== undefined && { secret }),
       ...options,
-      ...(options.membership === true && { membership: membershipOf(this.#seeds) }),
+      ...(options.membership === true && { membership: { minMembers: majorityOfSeeds(this.#seeds) } }),
     })
     this.#systems.push(starting)
     return starting

@@ -51,6 +51,9 @@ export interface TableMembershipOptions extends MembershipOptions {
   readonly idleLinkMs?: number
 }
 
+/** The key of an internal option of `membership`: a majority of the seeds bootstraps the cluster, also without `defaults`. */
+export const BY_MAJORITY_OF_SEEDS: unique symbol = Symbol.for('troupe.byMajorityOfSeeds')
+
 /** The options with all defaults. */
 export interface MembershipSettings extends Required<Omit<TableMembershipOptions, 'foundAfterMs' | 'table'>> {
   readonly table?: MemberTable
@@ -63,6 +66,8 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
   readonly foundAfterMs: number | null
   /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */
   readonly overdueMs?: (uid: string, sinceMs: number, waitMs: number) => number
+  /** Whether a seed, which may belong to a cluster, has neither answered nor failed yet. */
+  readonly awaitsSeeds?: () => boolean
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */

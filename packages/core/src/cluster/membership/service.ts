@@ -91,6 +91,11 @@ export class MembershipService {
         const peer = this.#remoting.connectedPeer(member)
         return overdueMs(peer === null ? undefined : this.#remoting.serviceOf(peer, MEMBERSHIP_PATH), sinceMs, waitMs)
       },
+      awaitsSeeds: () =>
+        this.#remoting.unfailedSeeds.some((seed) => {
+          const peer = this.#remoting.peerAt(seed)
+          return peer === null || !this.knows(peer.uid)
+        }),
     }
     return new Membership(self, settings, runtime.random.stream('membership'), this.#nowMs, isAlone, quorum)
   }

@@ -193,6 +193,8 @@ interface Seed {
   refusedMs: number
   /** Number of failed attempts since the last connection. */
   failures: number
+  /** Whether a dial has ever failed or was refused, other than for a moment. */
+  hasFailed: boolean
 }
 
 /** Connects to the seeds, again after each lost connection. */
@@ -225,7 +227,7 @@ export class Seeds {
     }
     for (const address of wanted) {
       if (this.#seeds.has(address) || this.#stopped) continue
-      const seed = { address, refusedMs: RETRY_MS, failures: 0 }
+      const seed = { address, refusedMs: RETRY_MS, failures: 0, hasFailed: false }
       this.#seeds.set(address, seed)
       this.#try(seed)
     }
@@ -250,6 +252,10 @@ export class Seeds {
       waiting.cancel()
       this.#later(seed, 0)
     }
+  }
+
+  get unfailed(): readonly string[] {
+    return this.#configured.filter((address) => this.#seeds.get(address)?.hasFailed === false)
   }
 
   /** Whether an address leads back to this node. */
@@ -283,6 +289,7 @@ export class Seeds {
         this.#later(seed, this.#isDoubtful(seed) ? RECHECK_MS : RETRY_MS)
       },
       (error) => {
+        seed.hasFailed ||= !(error instanceof RefusedError && PASSING.has(error.reason))
         if (error instanceof RefusedError && error.reason === 'self') {
           this.#selves.add(seed.address)
           return this.#later(seed, RECHECK_MS)
