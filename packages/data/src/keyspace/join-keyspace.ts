@@ -152,7 +152,7 @@ export function joinKeyspace<V>(
     work: listener.work ?? (() => []),
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,
-    replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,
+    replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 90_000,
     lead: listener.lead,
     frozen: (shard: number, rows: FrozenRows) => views.add(name, shard, rows),
     leaders: listener.leaders,

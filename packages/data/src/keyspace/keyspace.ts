@@ -65,8 +65,8 @@ export interface KeyspaceOptions {
   /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
   readonly maxShardBytes?: number
   /**
-   * How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. If a node with a
-   * unique name restarts with an empty data folder, the wait is at most 10 s.
+   * How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 90 s. If a node starts
+   * with an empty data folder meanwhile, the wait is at most 10 s.
    */
   readonly replaceAfterMs?: number
 }

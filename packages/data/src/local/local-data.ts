@@ -25,7 +25,7 @@ export interface StoreOptions {
    * an eighth of the heap limit and of the container's memory.
    */
   readonly memoryBytes?: number | undefined
-  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
+  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 90 s. */
   readonly replaceAfterMs?: number
   /** `postgres(pool)` of `troupe/postgres`: the rows are in a database instead of replicas. Excludes the options above. */
   readonly engine?: Engine

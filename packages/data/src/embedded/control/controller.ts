@@ -13,11 +13,12 @@ import {
   type ShardMap,
 } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
+import { Absences, presentHosts } from './absences.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
 import { drainShards } from './drains.ts'
 import { isGettingShards, lacksShards } from './first-shards.ts'
-import { type HostView, hasEnded, successorsOf } from './hosts.ts'
+import { type HostView, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
 import type { Reserve, Usage, UsageRequest } from './node-usage.ts'
@@ -53,9 +54,6 @@ export interface Nodes {
   readonly reserve: Reserve
 }
 
-/** Replaces `replaceAfterMs` for a node that has restarted with an empty folder, if it is shorter. */
-const EMPTIED_MS = 10_000
-
 /**
  * Computes the target placement, and reconfigures each group until it matches. It also splits and merges shards, and places their
  * leaders. It runs on the leader of the control group. A deposed leader that still acts does no harm: a map is replaced only if its
@@ -67,14 +65,13 @@ export class Controller {
   readonly #system: ActorSystem
   readonly #options: ControllerOptions
   readonly #log: Logger
+  readonly #absences: Absences
   readonly #leaders: LeaderPlacement
   readonly #work: WorkBalance
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
   /** The replicas that each group last confirmed to this node, by group number. They may have changed since. */
   readonly #settled = new Map<number, string>()
-  /** The time since which each node of the map has been offline. */
-  readonly #offlineSinceMs = new Map<string, number>()
   /** See `PlanOptions`. */
   #pinned: ReadonlyMap<number, string> = new Map()
   /** Whether a replica should move to an emptier node. */
@@ -86,6 +83,7 @@ export class Controller {
     this.#system = system
     this.#options = options
     this.#log = log
+    this.#absences = new Absences(system, options.replaceAfterMs)
     this.#leaders = new LeaderPlacement(system, options)
     this.#work = new WorkBalance(system, this.#leaders)
     this.checksums = new Checksums(system, options, log)
@@ -104,7 +102,7 @@ export class Controller {
    */
   place({ map, hosts, control }: ClusterView, mayBootstrap: boolean): void {
     this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
-    if (control === null) this.#offlineSinceMs.clear()
+    this.#absences.observe(map, hosts)
     if (control === null || this.#isPlacing) return
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
@@ -168,9 +166,9 @@ export class Controller {
     return this.hasAbsentNodes || (this.#leaders.isWaiting && this.#system.members.length > 1)
   }
 
-  /** Whether a node of the map is offline. Always false unless this node is the controller. */
+  /** Whether a node of the map is offline. */
   get hasAbsentNodes(): boolean {
-    return this.#offlineSinceMs.size > 0
+    return !this.#absences.isEmpty
   }
 
   get needsSpread(): boolean {
@@ -182,30 +180,16 @@ export class Controller {
   }
 
   #planOptions(map: ShardMap, hosts: readonly HostView[]): PlanOptions {
-    const nowMs = this.#system.clock.now()
-    const present = hosts
-      .filter(({ isAvailable, version }) => isAvailable && version?.id === map.id)
+    const present = presentHosts(map, hosts)
       // Unlike ids, uids are the same in all keyspaces.
       .sort((a, b) => (a.uid < b.uid ? -1 : 1))
       .map(({ node }) => node)
-    const named = [...new Set([...map.draining, ...nodesOf(map)])]
-    const away = this.#offlineSinceMs
-    for (const node of away.keys()) if (present.includes(node) || !named.includes(node)) away.delete(node)
-    for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
-    // Only a node without a disk uses its uid as its id.
     const hasDisks = hosts.some(({ hasDisk }) => hasDisk)
     const successors = successorsOf(
       map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const graceMs = (node: string): number =>
-      Math.min(this.#options.replaceAfterMs, successors.has(node) ? EMPTIED_MS : Number.POSITIVE_INFINITY)
-    // A node that rejoins does not know all members yet.
-    const { members, uid } = this.#system
-    const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
-    const isLost = (node: string): boolean =>
-      hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : !isJoining && hasEnded(node, this.#system)
-    const lost = named.filter(isLost)
+    const lost = this.#absences.lost(map, hosts)
     const mayReturn = new Set(lost.filter((node) => hasDisks && !successors.has(node) && !map.draining.includes(node)))
     const needsMajority = this.#options.replicate.neededCopies === undefined
     const { copies } = map.terms

@@ -54,6 +54,8 @@ export interface HostFacts {
   readonly priority: number
   /** Whether its replicas are still reading their rows from the disk. */
   readonly isStarting: boolean
+  /** The absent nodes whose replicas must be rebuilt before this new node is ready. Absent in 0.3.0. */
+  readonly replaces?: readonly string[]
   /** Whether the node is about to stop. */
   readonly isStopping: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */

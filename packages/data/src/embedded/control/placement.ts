@@ -56,8 +56,8 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   let shards: readonly Shard[] = map.shards.map((shard) =>
     placement.repaired(shard, copies, needsMajority ? mayReturn : NO_NODES),
   )
-  // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
-  const isRefilling = [...successors.keys()].some((node) => nodesOf(map).has(node))
+  // A new node is about to get the replicas of an absent one, and needs none of the others.
+  const isRefilling = [...nodesOf(map)].some((node) => !present.includes(node))
   if (!isRefilling) control = placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {

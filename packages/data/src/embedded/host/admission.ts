@@ -38,6 +38,7 @@ export class Admission {
     const { identity, map, bootstrap } = this.#node
     if (identity.refusal !== null) return false
     map.stored = stored
+    map.wasEmpty = stored === null
     identity.loaded()
     if (stored !== null) bootstrap.rollout.firstMap(stored)
     return true

@@ -18,6 +18,7 @@ export class Readiness {
   readonly #hasDisk: boolean
   readonly #neededCopies: number | undefined
   #hasCaughtUp = false
+  #replaces: readonly string[] = []
   /** The time since which this node has been up in its cluster; null until then. */
   #upMs: number | null = null
 
@@ -32,12 +33,18 @@ export class Readiness {
     return this.#hasCaughtUp
   }
 
+  /** See `HostFacts`. */
+  get replaces(): readonly string[] {
+    return this.#replaces
+  }
+
   /**
    * @param hosts this node first
    * @param hasMetAll whether they include all connected hosts
+   * @param wasEmpty whether this node has started without a stored map
    * @returns the reason why the node is not ready; null if it is
    */
-  waiting(map: ShardMap, hosts: readonly HostView[], hasMetAll: boolean): string | null {
+  waiting(map: ShardMap, hosts: readonly HostView[], hasMetAll: boolean, wasEmpty: boolean): string | null {
     if (this.#hasCaughtUp) return null
     const { members, uid, clock } = this.#system
     if (members.every((member) => member.uid !== uid || member.state !== 'joining')) this.#upMs ??= clock.now()
@@ -50,47 +57,58 @@ export class Readiness {
       map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const isEarlierSelf = (node: string): boolean => successors.get(node) === hosts[0]!.node
+    const isNew = this.#hasDisk && (wasEmpty || [...successors.values()].includes(hosts[0]!.node))
     // A leader's report follows the replica by up to a poll, and the status counts that replica as missing until then.
     const reported = new Set(hosts.flatMap(({ node, lagging }) => (isPresent(node) ? lagging.map(([, id]) => id) : [])))
     const isReported = ({ copies }: Group): boolean =>
       copies.some(({ node, id, isLeaving }) => node === hosts[0]!.node && isLeaving !== true && reported.has(id))
+    const vacanciesOf = (group: Group): readonly string[] => (isNew ? vacancies(map, group, hosts) : [])
     const lacking = groupsOf(map).filter(
-      (group) => isReported(group) || this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf),
+      (group) =>
+        isReported(group) || vacanciesOf(group).length > 0 || this.#lacksReplica(map, group, hosts[0]!, isPresent),
     )
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     this.#hasCaughtUp = lacking.length === 0 && knowsAll
     const lacksQuorum = (group: Group): boolean =>
       hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)
     // New replicas, and the leaders of some strategies, depend on the control group.
-    const count = lacksQuorum(map.control) ? 0 : lacking.filter((group) => !lacksQuorum(group)).length
+    const awaited = lacksQuorum(map.control) ? [] : lacking.filter((group) => !lacksQuorum(group))
+    this.#replaces = [...new Set(awaited.flatMap(vacanciesOf))]
+    if (this.#replaces.length > 0) {
+      const names = new Map(map.names)
+      return `the replicas of ${this.#replaces.map((node) => names.get(node) ?? node).join(', ')} are being rebuilt`
+    }
+    const count = awaited.length
     if (count > 0)
       return `${count} ${count === 1 ? 'replica on this node is' : 'replicas on this node are'} catching up`
     return knowsAll ? null : 'this node has not heard from all members yet'
   }
 
-  /**
-   * Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete.
-   *
-   * @param isEarlierSelf whether this node had that id before its folder was emptied. Those replicas may be rebuilt on any node
-   */
-  #lacksReplica(
-    map: ShardMap,
-    group: Group,
-    own: HostView,
-    isPresent: (node: string) => boolean,
-    isEarlierSelf: (node: string) => boolean,
-  ): boolean {
+  /** Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete. */
+  #lacksReplica(map: ShardMap, group: Group, own: HostView, isPresent: (node: string) => boolean): boolean {
     const mine = group.copies.find(({ node }) => node === own.node)
     if (mine !== undefined && mine.isJoining !== true)
       return mine.isLeaving !== true && own.behind?.includes(group.number) === true
     if (!own.isAvailable || map.draining.includes(own.node)) return false
     // A replica on a disk is kept while its node is offline, and the group may be unable to change meanwhile.
     const away = group.copies.filter(({ node }) => !isPresent(node))
-    if (this.#hasDisk && away.some(({ node, isLeaving }) => isLeaving !== true && !isEarlierSelf(node))) return false
-    if (this.#hasDisk && away.some(({ node }) => isEarlierSelf(node))) return true
+    if (this.#hasDisk && away.some(({ isLeaving }) => isLeaving !== true)) return false
     const others = group.copies.filter(({ node }) => node !== own.node && isPresent(node))
     const enough = mine === undefined ? others : others.filter(({ isJoining }) => isJoining !== true)
     return enough.length < (group === map.control ? controlReplicas(0) : map.terms.copies)
   }
+}
+
+/**
+ * The absent nodes of a group, if a running node can take their place. A platform stops the next node as soon as a new one is ready, so
+ * the new node waits for those replicas, wherever they are rebuilt.
+ *
+ * @param hosts this node first
+ */
+function vacancies({ draining }: ShardMap, { copies }: Group, hosts: readonly HostView[]): readonly string[] {
+  const running = hosts.filter(({ isConnected, isAvailable }) => isConnected && isAvailable).map(({ node }) => node)
+  const usable = running.filter((node) => !draining.includes(node))
+  const isFree = (node: string): boolean => copies.every((replica) => replica.node !== node || replica.isJoining)
+  if (!usable.includes(hosts[0]!.node) || !usable.some(isFree)) return []
+  return copies.map(({ node }) => node).filter((node) => !running.includes(node))
 }

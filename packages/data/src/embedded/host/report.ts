@@ -55,6 +55,7 @@ export class HostReport {
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,
+      replaces: this.#readiness.replaces,
       isStopping: shutdown !== null,
       behind: replicas.behind,
       broken: replicas.broken,
@@ -156,7 +157,7 @@ export class HostReport {
   #waiting(): string | null {
     const { replicas, map } = this.#parts
     if (!this.#isAdmitted || !map.hasShards || replicas.isStarting) return null
-    return this.#readiness.waiting(map.latest!, this.hosts, this.#parts.peers.hasMetAll)
+    return this.#readiness.waiting(map.latest!, this.hosts, this.#parts.peers.hasMetAll, map.wasEmpty)
   }
 
   get #awaitsRelease(): boolean {

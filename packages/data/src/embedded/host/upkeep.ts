@@ -50,8 +50,8 @@ export class Upkeep {
 
   /** Whether the next step should not wait for the next poll. Requests to rows alone never make it so. */
   get isSettling(): boolean {
-    const { controller, peers } = this.#node
-    return !this.#isSteady || controller.hasAbsentNodes || peers.isAnyDeciding
+    const { controller, peers, replicas } = this.#node
+    return !this.#isSteady || (controller.hasAbsentNodes && replicas.leads(0)) || peers.isAnyDeciding
   }
 
   /** Whether this node runs with the newest map, in which nothing moves. */
