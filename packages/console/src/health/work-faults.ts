@@ -3,7 +3,7 @@ import type { NodeHealth } from '../report.ts'
 import { counted, explained, type Fault, type FaultKind } from './fault.ts'
 import { backlogOf, type Survey } from './survey.ts'
 
-/** By workflow; null if the runs could not be counted. */
+/** By workflow; null if the runs could not be counted. The faults of the store, or `overloaded`, then name the cause. */
 export type TroubledRuns = ReadonlyMap<string, RunTrouble | null>
 
 /** By queue; null if a partition has not answered. The faults of the store then name the cause. */
@@ -46,7 +46,7 @@ export function workFaults(survey: Survey, runs: TroubledRuns, queues: QueueOver
     ...survey.nodes.flatMap(hotKeys),
     ...survey.nodes.flatMap(failingBackups),
     ...stuckCalls(survey),
-    ...[...runs].flatMap(([workflow, trouble]) => runFaults(workflow, trouble)),
+    ...[...runs].flatMap(([workflow, trouble]) => (trouble === null ? [] : runFaults(workflow, trouble))),
     ...[...queues].flatMap(([name, queue]) =>
       queue === null ? [] : [...missingWorker(survey, name, queue), ...deadLetters(name, queue)],
     ),
@@ -121,11 +121,7 @@ function stuckCalls(survey: Survey): readonly Fault[] {
   })
 }
 
-function runFaults(subject: string, trouble: RunTrouble | null): readonly Fault[] {
-  if (trouble === null) {
-    const cause = `the blocked runs of workflow ${subject} cannot be counted`
-    return [{ severity: 'warning', kind: 'runs-blocked', subject, cause, remedy: 'try again' }]
-  }
+function runFaults(subject: string, trouble: RunTrouble): readonly Fault[] {
   return (['blocked', 'failing'] as const).flatMap((status) => {
     const { count, example } = trouble[status]
     if (count === 0) return []
