@@ -63,6 +63,8 @@ export class Departure {
     const isFetching = awaited.some((one) => one.replica.phase === 'catching-up')
     if (view.terms.acks === 0 && isFetching && primaryOf(view, reports) !== undefined) return true
     if (staying.length === 0) return false
+    // The quorum is too large until the primary has removed the voter that was replaced.
+    if (voters.length > view.terms.copies) return true
     const isBehind = (one: Report): boolean => one.replica.phase === 'catching-up' || !voters.includes(one.id)
     return replica.phase === 'primary' || staying.some((one) => one.isEligible && isBehind(one))
   }

@@ -35,6 +35,10 @@ export function placementStep(
   const ended = others.find(({ loss }) => loss === 'ended')
   if (ended !== undefined) return { id: ended.id, to: 'removed' }
 
+  // A voter beyond `copies` has been replaced. It would raise the quorum, and be missing from it.
+  const replaced = backups.find(({ loss }) => loss === 'absent') ?? backups.find((one) => !stays(one))
+  if (backups.length >= terms.copies && replaced !== undefined) return { id: replaced.id, to: 'removed' }
+
   const caughtUp = arriving.find(isCurrent)
   if (kept.length < terms.copies && caughtUp !== undefined) return { id: caughtUp.id, to: 'voter' }
 

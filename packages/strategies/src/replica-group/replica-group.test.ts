@@ -174,6 +174,19 @@ test('a spare replaces a replica whose disk has stalled', async (t) => {
   t.deepEqual(await site.current(primary), [...'abcd'.replace(backup, '')])
 })
 
+test('a group on disks keeps its quorum when a node stops during the replacement of another', async (t) => {
+  const site = newSite('abcd', { hasDisk: true })
+  await site.boot(...'abc')
+  await site.write('a', 'x')
+  await site.world.advance(4_000)
+  site.world.crash('a')
+  await site.boot('d')
+  await site.world.advance(1_000)
+  await site.world.during(site.world.stop('b'))
+
+  t.is(await site.write('d', 'y'), 2)
+})
+
 test('synchronous: any two of three disks start the group again', async (t) => {
   const site = await started('abc', { hasDisk: true, strategy: new Synchronous() })
   await site.world.during(site.world.stop('a'))
