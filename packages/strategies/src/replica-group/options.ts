@@ -1,4 +1,4 @@
-import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import { checkOptions, DataCodec, type Disk, InvalidOptionError, is } from '@troupe/core'
 import type { RaftMachine } from '../consensus/raft/raft.ts'
 import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import type { Terms } from './view.ts'
@@ -84,9 +84,9 @@ function checkMachine(make: () => AnyMachine): void {
 function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
   const { rows, restoreRows, sizeBytes } = machine
   return {
-    apply: (operation) => machine.apply(operation),
+    apply: (operation) => copyOf(machine.apply(operation)),
     query: (query) => {
-      if (machine.query !== undefined) return machine.query(query)
+      if (machine.query !== undefined) return copyOf(machine.query(query))
       throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
     },
     snapshot: () => machine.snapshot(),
@@ -97,4 +97,11 @@ function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, 
     ...(restoreRows && { restoreRows: restoreRows.bind(machine) }),
     ...(sizeBytes && { sizeBytes: sizeBytes.bind(machine) }),
   }
+}
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** A result may be a part of the state. Later writes would change it while it waits for backups, and a local caller could change the state. */
+function copyOf(result: unknown): unknown {
+  return typeof result === 'object' && result !== null ? codec.decode(codec.encode(result).slice()) : result
 }

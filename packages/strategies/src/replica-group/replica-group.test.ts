@@ -337,6 +337,27 @@ test('the caller gets the error of apply or of a value without a CBOR form, and 
   t.deepEqual(await site.current('a'), [...'abc'])
 })
 
+test('a result or an answer that is a part of the state does not change with it', async (t) => {
+  const counter = () => {
+    const state = { count: 0 }
+    return {
+      apply: () => Object.assign(state, { count: state.count + 1 }),
+      query: () => state,
+      snapshot: () => state.count,
+      restore: (count) => Object.assign(state, { count }),
+    }
+  }
+  const site = await started('abc', { system: { messages: 'by-reference' } })
+  const groups = [...site.world.nodes.values()].map(({ system }) => replicaGroup(system, 'counter', counter))
+  const writes = groups.flatMap((group) => [group.ask('write', 1), group.ask('write', 1)])
+  const results = await site.world.during(Promise.all(writes))
+  const answers = await site.world.during(Promise.all(groups.map((group) => group.ask('query'))))
+  await site.world.during(groups[0].ask('write', 1))
+
+  t.deepEqual(results.map(({ count }) => count).sort(), [1, 2, 3, 4, 5, 6])
+  t.deepEqual(answers, [{ count: 6 }, { count: 6 }, { count: 6 }])
+})
+
 test('a replica on which apply alone throws is reported and rebuilt', async (t) => {
   const site = await started('abc')
   const [, backup] = await site.roles()
