@@ -5,6 +5,7 @@ import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
 import type { Settings } from './options.ts'
+import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
 import { chooseView, idOf, primaryOf, type Report } from './view.ts'
@@ -192,6 +193,6 @@ function failureOf(name: string, error: Error): string {
   const [cause] = error.message.split(/; |\. /)
   return (
     `replica group "${name}" cannot use this node's replica: ${cause}; ` +
-    `if that lasts, check the disk, or delete the files replicas-${name}* and restart the node, which copies the state from the others`
+    `if that lasts, check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
   )
 }

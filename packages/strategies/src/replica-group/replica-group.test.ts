@@ -275,6 +275,7 @@ test('a group waits for a silent replica that may have the latest write', async 
   await site.boot(backup)
   await site.world.advance(12_000)
   await t.throwsAsync(site.read(lagging))
+  t.regex((await site.status(lagging)).problem, /cannot reach .* connect to each/)
 
   site.world.resume(primary)
   await site.world.advance(5_000)
@@ -303,7 +304,7 @@ test('two groups with writes both refuse requests, until one is given up', async
   await site.write('b', 'y')
   site.world.network.heal()
   await site.world.advance(15_000)
-  for (const name of 'abc') await t.throwsAsync(site.read(name), { message: /started twice.*give up one side/ })
+  for (const name of 'abc') await t.throwsAsync(site.read(name), { message: /started twice.*replicas-list\.\*/ })
 
   await site.restart('b', 'c')
   await site.world.advance(10_000)

@@ -15,6 +15,11 @@ export interface GroupRecord {
 const FORMAT = 1
 const KEY = 'group'
 
+/** Names the files of a group in a message. `replicas-NAME*` would also match a group with a longer name. */
+export function filesOf(group: string): string {
+  return `the files replicas-${group} and replicas-${group}.*`
+}
+
 /** The files of a group on one node: the record `replicas-NAME`, and the Raft files `replicas-NAME.ID.*`. Without a disk it stores nothing. */
 export class ReplicaStorage {
   readonly #disk: Disk | null
@@ -30,14 +35,14 @@ export class ReplicaStorage {
   async load(): Promise<GroupRecord | null> {
     const record = new Map(await this.#record?.load()).get(KEY)
     if (record === undefined) {
-      const orphan = (await this.#filesOf(this.#name)).find((file) => file.includes('.snapshot.'))
+      const orphan = (await this.#list(this.#name)).find((file) => file.includes('.snapshot.'))
       if (orphan !== undefined) throw new Error(`the file ${this.#name} is missing or empty, although ${orphan} exists`)
       return null
     }
     const { format, view, replica } = record
     if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
     // A replica without files must not return under its id.
-    const hasFiles = replica !== null && (await this.#filesOf(`${this.#name}.${replica.id}`)).length > 0
+    const hasFiles = replica !== null && (await this.#list(`${this.#name}.${replica.id}`)).length > 0
     return { view, replica: hasFiles ? replica : null }
   }
 
@@ -50,14 +55,14 @@ export class ReplicaStorage {
   }
 
   async remove(id: string): Promise<void> {
-    for (const file of await this.#filesOf(`${this.#name}.${id}`)) await this.#disk!.remove(file)
+    for (const file of await this.#list(`${this.#name}.${id}`)) await this.#disk!.remove(file)
   }
 
   async close(): Promise<void> {
     await this.#record?.close?.()
   }
 
-  async #filesOf(prefix: string): Promise<readonly string[]> {
+  async #list(prefix: string): Promise<readonly string[]> {
     return ((await this.#disk?.list()) ?? []).filter((file) => file.startsWith(`${prefix}.`))
   }
 }

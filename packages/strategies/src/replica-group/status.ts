@@ -1,4 +1,5 @@
 import type { Settings } from './options.ts'
+import { filesOf } from './replica-storage.ts'
 import { areCompatible, heldViews, primaryOf, type Report, type Terms, type View } from './view.ts'
 
 /** A replica group, as one node sees it. */
@@ -48,7 +49,7 @@ export function conflictOf(reports: readonly Report[], settings: Settings): stri
     namesOf(reports.filter((one) => one.hasWrites && one.view?.history === history))
   return (
     `${title} was started twice, and has different writes on ${rivals.map(nodesOf).join(' than on ')}; ` +
-    `give up one side: stop all its nodes, delete their files replicas-${settings.name}*, and start them again`
+    `give up one side: stop all its nodes, delete ${filesOf(settings.name)}, and start them again`
   )
 }
 
@@ -89,7 +90,7 @@ function delayOf(
       .sort()
       .join(', ')
     if (missing === '') return `${title} has no primary; check the links and the logs of ${namesOf(voters)}`
-    return `${title} has no primary; start ${missing} again, even if the data is lost`
+    return `${title} has no primary, and cannot reach ${missing}; connect to each, or start it again, with its data if you can`
   }
   const backups = voters.filter(({ state }) => state !== 'unreachable').length - 1
   // A node without replicas need not know the strategy.
