@@ -151,6 +151,30 @@ test('a restarted node is ready only when it has copied the state', async (t) =>
   t.true(await site.isReady(backup))
 })
 
+test('a spare is ready, and stops without a wait, while the group is complete', async (t) => {
+  const site = await started('abcd')
+  const holders = await site.roles()
+  const spare = [...'abcd'].find((name) => !holders.includes(name))
+
+  t.true(await site.isReady(spare))
+  await site.world.during(site.world.stop(spare), 1_000)
+})
+
+test('a graceful stop waits a minute for a replacement that is slower, and then continues', async (t) => {
+  const site = newSite('abcd', { system: { membership: undefined } })
+  await site.boot(...'abc')
+  for (let i = 0; i < 20; i++) await site.write('a', new Uint8Array(50_000))
+  const [primary, backup] = await site.roles()
+  site.world.shapeLink(primary, 'd', { bytesPerSecond: 10_000 })
+  await site.boot('d')
+  await site.world.advance(1_000)
+  const startMs = site.world.nowMs
+  await site.world.during(site.world.stop(backup))
+
+  const waitedMs = site.world.nowMs - startMs
+  t.true(waitedMs > 50_000 && waitedMs <= 60_000, `${waitedMs} ms`)
+})
+
 test('the node of a new replica gets its answers while the copy fills a narrow link', async (t) => {
   const site = await started('abc')
   const [primary, backup] = await site.roles()
