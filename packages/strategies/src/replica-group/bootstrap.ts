@@ -8,7 +8,16 @@
  */
 import type { EntryId } from '../consensus/raft/core/raft-log.ts'
 import type { Settings } from './options.ts'
-import { areCompatible, hasEnded, isSameView, primaryOf, type ReplicaId, type Report, type View } from './view.ts'
+import {
+  type Ancestor,
+  areCompatible,
+  hasEnded,
+  isSameView,
+  primaryOf,
+  type ReplicaId,
+  type Report,
+  type View,
+} from './view.ts'
 
 /** An action that is due once its cause has lasted for `afterMs`. */
 export interface BootstrapStep {
@@ -37,9 +46,11 @@ export function bootstrapStep(reports: readonly Report[], settings: Settings): B
   const absent = voters.filter(({ id }) => !survivors.some((survivor) => survivor.id === id))
   if (!absent.every((member) => hasEnded(member, view, reports))) return null
   if (view.phase !== 'recovering') {
-    const lost =
-      absent.length + survivors.filter(({ replica }) => replica.phase === 'failed' && replica.hasDiverged).length
-    return lost === 0 ? null : { action: 'freeze', afterMs: 2 * lost >= voters.length ? ELECTION_MS : STUCK_MS }
+    const diverged = survivors.filter(({ replica }) => replica.phase === 'failed' && replica.hasDiverged)
+    const lost = absent.length + diverged.length
+    if (lost === 0) return null
+    const hasQuorum = 2 * lost < voters.length
+    return { action: 'freeze', afterMs: hasQuorum ? STUCK_MS : ELECTION_MS }
   }
   const logs = survivors.flatMap(({ id, replica }) => (replica.phase === 'frozen' ? [{ id, ...replica.last }] : []))
   if (logs.length < survivors.length) return null
@@ -61,15 +72,17 @@ function isAbandoned(view: View, reports: readonly Report[]): boolean {
 function emptyStart(reports: readonly Report[], { terms, majority }: Settings): BootstrapStep | null {
   if (reports.some(({ replica }) => replica.phase === 'loading')) return null
   const ids = reports.filter((one) => one.isEligible && areCompatible(one.terms, terms)).map(({ id }) => id)
-  if (ids.sort()[0] !== reports[0]!.id) return null
-  if (reports[0]!.address === '') return { action: 'start-empty', afterMs: 0 }
+  const own = reports[0]!
+  if (ids.sort()[0] !== own.id) return null
+  const hasTransport = own.address !== ''
+  if (!hasTransport) return { action: 'start-empty', afterMs: 0 }
   if (ids.length < majority) return null
   return { action: 'start-empty', afterMs: ids.length >= Math.max(terms.copies, 2) ? CONNECT_MS : MISSING_NODES_MS }
 }
 
 /** The first view of a history. @param isContinued whether its first replica has the state of `previous` */
 export function firstView(first: ReplicaId, { terms }: Settings, previous: View | null, isContinued: boolean): View {
-  const ancestors = previous === null ? [] : [...previous.ancestors, { ...previous, isContinued }]
+  const ancestors = previous === null ? [] : [...previous.ancestors, ancestorOf(previous)]
   return {
     history: first.id,
     term: 0,
@@ -79,11 +92,10 @@ export function firstView(first: ReplicaId, { terms }: Settings, previous: View 
     terms,
     members: [{ ...first, isVoter: true, state: 'current' }],
     hasWrites: isContinued && previous?.hasWrites === true,
-    ancestors: ancestors.map(({ history, term, version, isContinued: was }) => ({
-      history,
-      term,
-      version,
-      isContinued: isContinued && was,
-    })),
+    ancestors: isContinued ? ancestors : ancestors.map((ancestor) => ({ ...ancestor, isContinued: false })),
   }
+}
+
+function ancestorOf({ history, term, version }: View): Ancestor {
+  return { history, term, version, isContinued: true }
 }

@@ -25,9 +25,9 @@ export class Controller {
   readonly #settings: Settings
   readonly #member: RunningMember
   readonly #ref: MemberRef
-  /** Since when a replica has not answered, by id. */
+  /** The start of each replica's silence, by id. */
   readonly #silentSinceMs = new Map<string, number>()
-  /** The last entry of each voter that lags, and since when it has stored no other one. */
+  /** The last entry of each lagging voter, and the time at which it stored that entry. */
   readonly #lags = new Map<string, { readonly match: number; readonly sinceMs: number }>()
   /** Two samples of the commit index, `LAG_MS` apart. */
   #commits: { readonly earlier: number; readonly later: number; readonly atMs: number }
@@ -85,10 +85,10 @@ export class Controller {
     const known = view.members.find((one) => one.id === id)
     const votes = isVoter(core.configuration, id)
     const silentMs = this.#ctx.clock.now() - (this.#silentSinceMs.get(id) ?? Number.POSITIVE_INFINITY)
-    // A replica must come closer to be current than to stay so. Otherwise it could alternate between the two states.
+    // Hysteresis: a replica needs more entries to become current than to stay current.
     const wasCurrent = votes && known?.state === 'current'
-    const isBehind =
-      this.leadership.progress.get(id)!.match < (wasCurrent ? this.#commits.earlier : this.#commits.later)
+    const neededIndex = wasCurrent ? this.#commits.earlier : this.#commits.later
+    const isBehind = this.leadership.progress.get(id)!.match < neededIndex
 
     let state: ViewMember['state'] = isBehind ? 'catching-up' : 'current'
     if (silentMs >= SILENT_MS + 2 * core.lagMs(id)) state = 'unreachable'

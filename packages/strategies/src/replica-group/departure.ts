@@ -49,17 +49,18 @@ export class Departure {
   }
 
   #isNeeded(view: View, reports: readonly Report[]): boolean {
-    const { id, isDurable, replica } = reports[0]!
-    if (!view.members.some((member) => member.id === id) || differingNode(reports, this.#settings) !== undefined)
-      return false
+    const own = reports[0]!
+    const { id, isDurable, replica } = own
+    if (!view.members.some((member) => member.id === id)) return false
+    if (differingNode(reports, this.#settings) !== undefined) return false
     const voters = view.members.filter(({ isVoter }) => isVoter).map((voter) => voter.id)
-    const ofHistory = reports.filter((one) => (one.view?.history ?? view.history) === view.history)
+    const ofHistory = reports.filter((one) => one.view === null || one.view.history === view.history)
     const staying = ofHistory.filter(({ stop }) => stop === 'none')
     // A replica in memory cannot return, so the primary must remove it. The last one ends with the cluster.
     if (!isDurable) return staying.length > 0 || voters.length > 1
     if (!voters.includes(id)) return false
     // Any majority may start first, so the backups of an asynchronous group fetch all acknowledged writes.
-    const awaited = replica.phase === 'primary' ? ofHistory.filter((one) => voters.includes(one.id)) : [reports[0]!]
+    const awaited = replica.phase === 'primary' ? ofHistory.filter((one) => voters.includes(one.id)) : [own]
     const isFetching = awaited.some((one) => one.replica.phase === 'catching-up')
     if (view.terms.acks === 0 && isFetching && primaryOf(view, reports) !== undefined) return true
     if (staying.length === 0) return false

@@ -88,8 +88,8 @@ export class Host {
   #tick(): void {
     const replica = this.#replica
     replica.view = chooseView(this.#reports)
-    replica.isViewConfirmed ||=
-      this.#reports.filter((one) => one.replica.phase !== 'loading').length >= this.#settings.majority
+    const loaded = this.#reports.filter((one) => one.replica.phase !== 'loading')
+    if (loaded.length >= this.#settings.majority) replica.isViewConfirmed = true
     this.#hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
     this.#bootstrap()
     replica.tick(!this.#hasOtherStrategy)
@@ -166,7 +166,7 @@ export class Host {
     const whyNotReady = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
     this.#wasReady ||= whyNotReady === null
     const history = view?.phase === 'serving' ? view.history : null
-    const problem = status.problem && (conflict ?? failure ?? status.problem)
+    const problem = status.problem === null ? null : (conflict ?? failure ?? status.problem)
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }

@@ -109,7 +109,8 @@ export class LocalReplica {
     const held = this.#held
     if (this.#saved === undefined) return void this.#onDisk(() => this.#load())
     if (view === null) return
-    const isMember = view.members.some(({ id }) => id === this.id) && (held?.history ?? view.history) === view.history
+    const isOfHistory = held === null || held.history === view.history
+    const isMember = isOfHistory && view.members.some(({ id }) => id === this.id)
     if (!isMember || !mayRun || view.phase === 'recovering') this.#stop()
     if (!isSameView(this.#saved, view)) return void this.#onDisk(() => this.#save(view, this.id, held))
     if (this.#started !== null || this.#isBusy) return
@@ -239,8 +240,7 @@ export class LocalReplica {
         needed: (backups) => acknowledgements(backups - laggingVoters(this.view!, id)),
       },
       // A log from the time when it was the only voter would replace the logs of all later replicas.
-      mayLeadAlone: ({ term, index }) =>
-        this.isViewConfirmed && (term - this.view!.term || index - this.view!.index) >= 0,
+      mayLeadAlone: (last) => this.isViewConfirmed && isAtLeast(last, this.view!),
       loaded: (member) => {
         started.member = member
       },
@@ -262,8 +262,9 @@ export class LocalReplica {
   async #awaitCatchUp(started: Started): Promise<void> {
     const ctx = this.#ctx
     const isWaiting = (): boolean => this.#started === started && started.phase === 'catching-up'
-    for (await ctx.sleep(POLL_MS); isWaiting(); await ctx.sleep(POLL_MS)) {
-      if (this.#member?.core.leader == null) continue
+    while (isWaiting()) {
+      await ctx.sleep(POLL_MS)
+      if (!isWaiting() || this.#member?.core.leader == null) continue
       try {
         const index = await started.ref.ask('$readIndex', undefined, { timeoutMs: 5 * ROUND_MS })
         const untilMs = ctx.clock.now() + ROUND_MS
@@ -274,6 +275,10 @@ export class LocalReplica {
       }
     }
   }
+}
+
+function isAtLeast(a: EntryId, b: EntryId): boolean {
+  return a.term === b.term ? a.index >= b.index : a.term > b.term
 }
 
 function laggingVoters({ members }: View, primary: string): number {

@@ -29,7 +29,7 @@ export interface Settings {
   readonly disk: Disk | null
   readonly holdsCopies: boolean
   machine(): RaftMachine<unknown, unknown, unknown, unknown>
-  /** How many of that many backups must have a write. A group that has shrunk below a majority needs as many as a majority would. */
+  /** The number of backups that must have a write. A group that has shrunk below a majority needs as many as a majority would. */
   acknowledgements(backups: number): number
 }
 
@@ -67,7 +67,7 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
-  return { name, terms, majority, disk, holdsCopies, acknowledgements, machine: () => completed(machine()) }
+  return { name, terms, majority, disk, holdsCopies, acknowledgements, machine: () => toRaftMachine(machine()) }
 }
 
 function checkMachine(make: () => AnyMachine): void {
@@ -76,12 +76,13 @@ function checkMachine(make: () => AnyMachine): void {
   const methods = ['apply', 'snapshot', 'restore'] as const
   if (machine === null || is.objectWith(shape, ...methods)(machine) !== null)
     throw new InvalidOptionError('replicaGroup', 'machine', shape, make)
-  const awaiting = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
-  if (awaiting !== undefined)
-    throw new InvalidOptionError('replicaGroup', awaiting, 'synchronous, without I/O', machine[awaiting])
+  const asyncMethod = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
+  if (asyncMethod !== undefined)
+    throw new InvalidOptionError('replicaGroup', asyncMethod, 'synchronous, without I/O', machine[asyncMethod])
 }
 
-function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
+/** Adds the methods that Raft requires, and a user may omit. */
+function toRaftMachine(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
   const { rows, restoreRows, sizeBytes } = machine
   return {
     apply: (operation) => copyOf(machine.apply(operation)),

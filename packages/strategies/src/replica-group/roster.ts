@@ -29,7 +29,7 @@ interface Peer {
 
 const EXCHANGE_MS = 2_000
 
-/** The reports of the reachable nodes. A node sends its own when that changes, so a group at rest sends nothing. */
+/** The reports of the reachable nodes. A node sends its own when that changes, so an idle group sends nothing. */
 export class Roster {
   readonly #ctx: Context<HostMessages>
   #peers = new Map<string, Peer>()

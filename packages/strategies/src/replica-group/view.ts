@@ -9,6 +9,7 @@ import type { Protocol } from '@troupe/core'
 import type { EntryId } from '../consensus/raft/core/raft-log.ts'
 import { type AnyGroup, raftGroup } from '../consensus/raft/group.ts'
 
+/** The options on which the nodes of a group must agree. */
 export interface Terms {
   readonly strategy: string
   readonly copies: number
@@ -37,7 +38,7 @@ interface ViewId {
 }
 
 /** The last view of an earlier history. */
-interface Ancestor extends ViewId {
+export interface Ancestor extends ViewId {
   /** False if the group has started empty since. */
   readonly isContinued: boolean
 }

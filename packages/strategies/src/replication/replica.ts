@@ -44,8 +44,9 @@ const DEFAULTS = { timeoutMs: 2_000, retryMs: 200, logLimit: 1_000 } as const
  * of an epoch. The primary orders the writes, sends them to its backups, and applies those that enough of them have,
  * according to its strategy. Everything is in memory: a replica that stops loses its copy.
  *
- * Use `replicaGroup` for replicas that fail over by themselves. Here the application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
- * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome.
+ * The application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
+ * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome. For automatic failover, use
+ * `replicaGroup`.
  *
  * @param stateMachine makes a new, empty one; the same operations in the same order must lead to the same state. Its
  *   optional method `query` answers the message `query`, and must not change the state

@@ -30,8 +30,8 @@ export class Proposals {
 
   /** @param id of the member */
   constructor(id: string, acknowledgements: Acknowledgements) {
-    this.#acknowledgements = acknowledgements
     this.#id = id
+    this.#acknowledgements = acknowledgements
   }
 
   add({ term, index }: EntryId, reply: Deferred<unknown>, request: string | null = null): void {
