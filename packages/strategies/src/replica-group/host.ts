@@ -1,5 +1,6 @@
 import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { HistoryLostError } from '../consensus/raft/errors.ts'
 import { type BootstrapStep, bootstrapStep, firstView } from './bootstrap.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
@@ -191,8 +192,9 @@ export class Host {
 function failureOf(name: string, error: Error): string {
   // The rest of the message is advice for other users of the storage.
   const [cause] = error.message.split(/; |\. /)
-  return (
-    `replica group "${name}" cannot use this node's replica: ${cause}; ` +
-    `if that lasts, check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
-  )
+  const wayOut =
+    error instanceof HistoryLostError
+      ? 'the group rebuilds it'
+      : `if that lasts, check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
+  return `replica group "${name}" cannot use this node's replica: ${cause}; ${wayOut}`
 }

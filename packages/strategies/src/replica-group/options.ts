@@ -33,7 +33,9 @@ export interface Settings {
   acknowledgements(backups: number): number
 }
 
-/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError} */
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function settingsOf(
   name: string,
   machine: () => AnyMachine,
@@ -79,6 +81,8 @@ function checkMachine(make: () => AnyMachine): void {
   const asyncMethod = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
   if (asyncMethod !== undefined)
     throw new InvalidOptionError('replicaGroup', asyncMethod, 'synchronous, without I/O', machine[asyncMethod])
+  // No replica could start with a snapshot that is not plain data.
+  if (machine.rows === undefined) codec.encode(machine.snapshot())
 }
 
 /** Adds the methods that Raft requires, and a user may omit. */
@@ -100,9 +104,10 @@ function toRaftMachine(machine: AnyMachine): RaftMachine<unknown, unknown, unkno
   }
 }
 
-const codec = /* @__PURE__ */ new DataCodec()
-
-/** A result may be a part of the state. Later writes would change it while it waits for backups, and a local caller could change the state. */
+/**
+ * A result may be a part of the state. Without a copy, later writes would change it while it waits for backups, and a local caller
+ * could change the state.
+ */
 function copyOf(result: unknown): unknown {
   return typeof result === 'object' && result !== null ? codec.decode(codec.encode(result).slice()) : result
 }

@@ -391,7 +391,7 @@ test('a replica on which apply alone throws is reported and rebuilt', async (t) 
   await site.write('a', 'y')
   await site.world.advance(5_000)
 
-  t.regex(site.logs.join(), /other results than a majority/)
+  t.regex(site.logs.join(), /other results than a majority.*the group rebuilds it/)
   t.deepEqual(site.machines[backup].query(), ['x', 'y'])
 })
 
@@ -426,6 +426,7 @@ test('replicaGroup rejects wrong arguments with a way out', async (t) => {
   rejects(list, { strategy: new PrimaryBackup({ acks: 3 }) }, /less than copies/)
   rejects(list(), {}, /a function that returns/)
   rejects(() => ({ ...list(), apply: async () => {} }), {}, /synchronous/)
+  rejects(() => ({ ...list(), snapshot: () => ({ f() {} }) }), {}, /function/)
   t.throws(() => replica(ofKeyspaces, list), { message: /new Synchronous\(\)/ })
 })
 

@@ -16,6 +16,7 @@ import { type AnyMachine, type GroupMachine, type ReplicaGroupOptions, type Sett
  * @param machine makes a new, empty state machine. The same operations in the same order must lead to the same state
  * @returns a ref that reaches the primary. While there is none, requests wait until their timeout
  * @throws {InvalidOptionError | UnknownOptionError}
+ * @throws {NotSerializableError} when the snapshot of a new machine is not plain data
  * @throws {NameTakenError} when this node has called it with that name before
  */
 export function replicaGroup<O, R, Q = void, A = never>(
