@@ -1,10 +1,12 @@
 import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { HistoryLostError } from '../consensus/raft/errors.ts'
 import { type BootstrapStep, bootstrapStep, firstView } from './bootstrap.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
 import type { Settings } from './options.ts'
+import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
 import { chooseView, idOf, primaryOf, type Report } from './view.ts'
@@ -87,8 +89,8 @@ export class Host {
   #tick(): void {
     const replica = this.#replica
     replica.view = chooseView(this.#reports)
-    replica.isViewConfirmed ||=
-      this.#reports.filter((one) => one.replica.phase !== 'loading').length >= this.#settings.majority
+    const loaded = this.#reports.filter((one) => one.replica.phase !== 'loading')
+    if (loaded.length >= this.#settings.majority) replica.isViewConfirmed = true
     this.#hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
     this.#bootstrap()
     replica.tick(!this.#hasOtherStrategy)
@@ -165,7 +167,7 @@ export class Host {
     const whyNotReady = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
     this.#wasReady ||= whyNotReady === null
     const history = view?.phase === 'serving' ? view.history : null
-    const problem = status.problem && (conflict ?? failure ?? status.problem)
+    const problem = status.problem === null ? null : (conflict ?? failure ?? status.problem)
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }
@@ -190,8 +192,9 @@ export class Host {
 function failureOf(name: string, error: Error): string {
   // The rest of the message is advice for other users of the storage.
   const [cause] = error.message.split(/; |\. /)
-  return (
-    `replica group "${name}" cannot use this node's replica: ${cause}; ` +
-    `if that lasts, check the disk, or delete the files replicas-${name}* and restart the node, which copies the state from the others`
-  )
+  const wayOut =
+    error instanceof HistoryLostError
+      ? 'the group rebuilds it'
+      : `if that lasts, check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
+  return `replica group "${name}" cannot use this node's replica: ${cause}; ${wayOut}`
 }

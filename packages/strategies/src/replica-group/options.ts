@@ -1,4 +1,4 @@
-import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import { checkOptions, DataCodec, type Disk, InvalidOptionError, is } from '@troupe/core'
 import type { RaftMachine } from '../consensus/raft/raft.ts'
 import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import type { Terms } from './view.ts'
@@ -29,11 +29,13 @@ export interface Settings {
   readonly disk: Disk | null
   readonly holdsCopies: boolean
   machine(): RaftMachine<unknown, unknown, unknown, unknown>
-  /** How many of that many backups must have a write. A group that has shrunk below a majority needs as many as a majority would. */
+  /** The number of backups that must have a write. A group that has shrunk below a majority needs as many as a majority would. */
   acknowledgements(backups: number): number
 }
 
-/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError} */
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function settingsOf(
   name: string,
   machine: () => AnyMachine,
@@ -67,7 +69,7 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
-  return { name, terms, majority, disk, holdsCopies, acknowledgements, machine: () => completed(machine()) }
+  return { name, terms, majority, disk, holdsCopies, acknowledgements, machine: () => toRaftMachine(machine()) }
 }
 
 function checkMachine(make: () => AnyMachine): void {
@@ -76,17 +78,20 @@ function checkMachine(make: () => AnyMachine): void {
   const methods = ['apply', 'snapshot', 'restore'] as const
   if (machine === null || is.objectWith(shape, ...methods)(machine) !== null)
     throw new InvalidOptionError('replicaGroup', 'machine', shape, make)
-  const awaiting = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
-  if (awaiting !== undefined)
-    throw new InvalidOptionError('replicaGroup', awaiting, 'synchronous, without I/O', machine[awaiting])
+  const asyncMethod = methods.find((method) => machine[method].constructor.name === 'AsyncFunction')
+  if (asyncMethod !== undefined)
+    throw new InvalidOptionError('replicaGroup', asyncMethod, 'synchronous, without I/O', machine[asyncMethod])
+  // No replica could start with a snapshot that is not plain data.
+  if (machine.rows === undefined) codec.encode(machine.snapshot())
 }
 
-function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
+/** Adds the methods that Raft requires, and a user may omit. */
+function toRaftMachine(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
   const { rows, restoreRows, sizeBytes } = machine
   return {
-    apply: (operation) => machine.apply(operation),
+    apply: (operation) => copyOf(machine.apply(operation)),
     query: (query) => {
-      if (machine.query !== undefined) return machine.query(query)
+      if (machine.query !== undefined) return copyOf(machine.query(query))
       throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
     },
     snapshot: () => machine.snapshot(),
@@ -97,4 +102,12 @@ function completed(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, 
     ...(restoreRows && { restoreRows: restoreRows.bind(machine) }),
     ...(sizeBytes && { sizeBytes: sizeBytes.bind(machine) }),
   }
+}
+
+/**
+ * A result may be a part of the state. Without a copy, later writes would change it while it waits for backups, and a local caller
+ * could change the state.
+ */
+function copyOf(result: unknown): unknown {
+  return typeof result === 'object' && result !== null ? codec.decode(codec.encode(result).slice()) : result
 }

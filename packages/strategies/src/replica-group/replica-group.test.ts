@@ -151,6 +151,30 @@ test('a restarted node is ready only when it has copied the state', async (t) =>
   t.true(await site.isReady(backup))
 })
 
+test('a spare is ready, and stops without a wait, while the group is complete', async (t) => {
+  const site = await started('abcd')
+  const holders = await site.roles()
+  const spare = [...'abcd'].find((name) => !holders.includes(name))
+
+  t.true(await site.isReady(spare))
+  await site.world.during(site.world.stop(spare), 1_000)
+})
+
+test('a graceful stop waits a minute for a replacement that is slower, and then continues', async (t) => {
+  const site = newSite('abcd', { system: { membership: undefined } })
+  await site.boot(...'abc')
+  for (let i = 0; i < 20; i++) await site.write('a', new Uint8Array(50_000))
+  const [primary, backup] = await site.roles()
+  site.world.shapeLink(primary, 'd', { bytesPerSecond: 10_000 })
+  await site.boot('d')
+  await site.world.advance(1_000)
+  const startMs = site.world.nowMs
+  await site.world.during(site.world.stop(backup))
+
+  const waitedMs = site.world.nowMs - startMs
+  t.true(waitedMs > 50_000 && waitedMs <= 60_000, `${waitedMs} ms`)
+})
+
 test('the node of a new replica gets its answers while the copy fills a narrow link', async (t) => {
   const site = await started('abc')
   const [primary, backup] = await site.roles()
@@ -172,6 +196,19 @@ test('a spare replaces a replica whose disk has stalled', async (t) => {
   await site.world.advance(20_000)
 
   t.deepEqual(await site.current(primary), [...'abcd'.replace(backup, '')])
+})
+
+test('a group on disks keeps its quorum when a node stops during the replacement of another', async (t) => {
+  const site = newSite('abcd', { hasDisk: true })
+  await site.boot(...'abc')
+  await site.write('a', 'x')
+  await site.world.advance(4_000)
+  site.world.crash('a')
+  await site.boot('d')
+  await site.world.advance(1_000)
+  await site.world.during(site.world.stop('b'))
+
+  t.is(await site.write('d', 'y'), 2)
 })
 
 test('synchronous: any two of three disks start the group again', async (t) => {
@@ -262,6 +299,7 @@ test('a group waits for a silent replica that may have the latest write', async 
   await site.boot(backup)
   await site.world.advance(12_000)
   await t.throwsAsync(site.read(lagging))
+  t.regex((await site.status(lagging)).problem, /cannot reach .* connect to each/)
 
   site.world.resume(primary)
   await site.world.advance(5_000)
@@ -290,7 +328,7 @@ test('two groups with writes both refuse requests, until one is given up', async
   await site.write('b', 'y')
   site.world.network.heal()
   await site.world.advance(15_000)
-  for (const name of 'abc') await t.throwsAsync(site.read(name), { message: /started twice.*give up one side/ })
+  for (const name of 'abc') await t.throwsAsync(site.read(name), { message: /started twice.*replicas-list\.\*/ })
 
   await site.restart('b', 'c')
   await site.world.advance(10_000)
@@ -324,6 +362,27 @@ test('the caller gets the error of apply or of a value without a CBOR form, and 
   t.deepEqual(await site.current('a'), [...'abc'])
 })
 
+test('a result or an answer that is a part of the state does not change with it', async (t) => {
+  const counter = () => {
+    const state = { count: 0 }
+    return {
+      apply: () => Object.assign(state, { count: state.count + 1 }),
+      query: () => state,
+      snapshot: () => state.count,
+      restore: (count) => Object.assign(state, { count }),
+    }
+  }
+  const site = await started('abc', { system: { messages: 'by-reference' } })
+  const groups = [...site.world.nodes.values()].map(({ system }) => replicaGroup(system, 'counter', counter))
+  const writes = groups.flatMap((group) => [group.ask('write', 1), group.ask('write', 1)])
+  const results = await site.world.during(Promise.all(writes))
+  const answers = await site.world.during(Promise.all(groups.map((group) => group.ask('query'))))
+  await site.world.during(groups[0].ask('write', 1))
+
+  t.deepEqual(results.map(({ count }) => count).sort(), [1, 2, 3, 4, 5, 6])
+  t.deepEqual(answers, [{ count: 6 }, { count: 6 }, { count: 6 }])
+})
+
 test('a replica on which apply alone throws is reported and rebuilt', async (t) => {
   const site = await started('abc')
   const [, backup] = await site.roles()
@@ -332,7 +391,7 @@ test('a replica on which apply alone throws is reported and rebuilt', async (t) 
   await site.write('a', 'y')
   await site.world.advance(5_000)
 
-  t.regex(site.logs.join(), /other results than a majority/)
+  t.regex(site.logs.join(), /other results than a majority.*the group rebuilds it/)
   t.deepEqual(site.machines[backup].query(), ['x', 'y'])
 })
 
@@ -367,6 +426,7 @@ test('replicaGroup rejects wrong arguments with a way out', async (t) => {
   rejects(list, { strategy: new PrimaryBackup({ acks: 3 }) }, /less than copies/)
   rejects(list(), {}, /a function that returns/)
   rejects(() => ({ ...list(), apply: async () => {} }), {}, /synchronous/)
+  rejects(() => ({ ...list(), snapshot: () => ({ f() {} }) }), {}, /function/)
   t.throws(() => replica(ofKeyspaces, list), { message: /new Synchronous\(\)/ })
 })
 
