@@ -19,7 +19,9 @@ export function replicaGroupFaults(survey: Survey): readonly Fault[] {
     if (current >= copies) return []
     const cause = `replica group "${subject}" has ${current} of ${copies} current replicas`
     const isCopying = replicas.some(({ state }) => state === 'catching-up')
-    const remedy = isCopying ? 'wait until the state is copied' : 'start another node that calls replicaGroup'
+    const remedy = isCopying
+      ? 'wait until the state is copied'
+      : 'start another node that calls replicaGroup, or see the logs of the running ones'
     return [{ severity: 'warning', kind: 'replicas-missing', subject, cause, remedy }]
   })
 }

@@ -4,7 +4,7 @@
  */
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { retry, statusParts, warnLimited } from '@troupe/core/internal'
 import { untilKept } from '../dropped/node.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'
@@ -55,6 +55,9 @@ export async function* backup(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   checkOptions('backup', options, { timeoutMs: is.number(1), omit: areNames })
   const { timeoutMs = 30_000, omit = [] } = options
+  for (const { kind, name } of system.extension(statusParts))
+    if (kind === 'replicas')
+      warnLimited(system, `a backup does not include replica group "${name}"; save its state with a query`)
   const { engine } = system.extension(localData)
   if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit, notes)
   await untilKept(system)

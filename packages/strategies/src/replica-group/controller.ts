@@ -17,6 +17,8 @@ const ABSENT_MS = 5_000
 const STALLED_MS = 15_000
 /** A current replica has the entries that were committed this long ago. */
 const LAG_MS = 1_000
+/** Longer than a large state takes to be saved. */
+const SNAPSHOT_MS = 600_000
 
 /** Runs on the primary for one term. It publishes the view, and changes the members one step at a time. */
 export class Controller {
@@ -31,6 +33,8 @@ export class Controller {
   readonly #lags = new Map<string, { readonly match: number; readonly sinceMs: number }>()
   /** Two samples of the commit index, `LAG_MS` apart. */
   #commits: { readonly earlier: number; readonly later: number; readonly atMs: number }
+  /** The applied index at the last tick, and the one up to which the backups were asked for their results. */
+  #results = { applied: 0, compared: 0 }
   #isChanging = false
 
   constructor(ctx: Context<HostMessages>, settings: Settings, member: RunningMember, ref: MemberRef) {
@@ -47,6 +51,7 @@ export class Controller {
     const { core, machine } = this.#member
     const { terms, majority } = this.#settings
     this.#sample()
+    this.#compareResults()
     const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
     if (!this.#isChanging) this.#place(placed, view, reports)
 
@@ -73,6 +78,17 @@ export class Controller {
       if ((isActive || wasActive) && !isAbsent) this.#silentSinceMs.delete(id)
       else if (!this.#silentSinceMs.has(id)) this.#silentSinceMs.set(id, nowMs)
     }
+  }
+
+  /** Backups report their results in their next reply, so a pause in the writes needs one more round. */
+  #compareResults(): void {
+    const { applied } = this.#member.core.log
+    const isPaused = applied === this.#results.applied
+    if (isPaused && applied > this.#results.compared) {
+      this.#results.compared = applied
+      this.#ref.ask('$readIndex').catch((error) => logRetry(this.#ctx, error, { what: 'cannot reach the backups' }))
+    }
+    this.#results.applied = applied
   }
 
   #isStalled(id: string): boolean {
@@ -112,14 +128,21 @@ export class Controller {
         !this.leadership.progress.has(one.id),
     )
     const step = placementStep(primary, others, spare?.id, this.#settings)
-    if (step !== null) this.#ctx.task(() => this.#take(step))
+    if (step === null) return
+    const hasDiverged = reports.some(
+      ({ id, replica }) => id === step.id && replica.phase === 'failed' && replica.hasDiverged,
+    )
+    this.#ctx.task(() => this.#take(step, hasDiverged))
   }
 
-  async #take(step: PlacementStep): Promise<void> {
+  /** @param hasDiverged whether the step removes a replica whose results differ */
+  async #take(step: PlacementStep, hasDiverged: boolean): Promise<void> {
     this.#isChanging = true
     try {
       if (step.to === 'primary') return void (await this.#ref.ask('transfer', step.id))
       await this.#ref.ask('change', { steps: [step], transition: 'auto' })
+      // Its successor must start from a snapshot. A replay of the log could give it the same wrong results.
+      if (hasDiverged) await this.#ref.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS })
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
       logRetry(this.#ctx, error, { what: 'cannot change the replicas' })

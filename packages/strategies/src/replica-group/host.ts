@@ -24,6 +24,8 @@ const TICK_MS = 100
 const IDLE_TICK_MS = 500
 /** A start or a failover takes less time, and is not logged. */
 const PROBLEM_MS = 4_000
+/** A connected node that has the group reports within this time. */
+const INTRODUCTION_MS = 3_000
 
 export function hostProtocol(name: string): Protocol<HostMessages> {
   return protocol<HostMessages>(`replica-group/${name}`)
@@ -45,6 +47,8 @@ export class Host {
   #wasReady = false
   /** When the group last had a primary, or was about to recover. */
   #aliveMs = Number.NEGATIVE_INFINITY
+  /** The time since which only connected nodes without the group have kept it from starting; null otherwise. */
+  #heldUpMs: number | null = null
   #departure: Departure | null = null
 
   constructor(ctx: Context<HostMessages>, system: ActorSystem, settings: Settings, onRoute: (route: Route) => void) {
@@ -164,12 +168,24 @@ export class Host {
     const status = statusOf(reports, this.#settings)
     const conflict = conflictOf(reports, this.#settings)
     const failure = error && failureOf(this.#settings.name, error)
-    const whyNotReady = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
-    this.#wasReady ||= whyNotReady === null
+    const unreadiness = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
+    this.#wasReady ||= unreadiness === null
+    const whyNotReady = this.#awaitsUpdate(reports) ? failure : unreadiness
     const history = view?.phase === 'serving' ? view.history : null
     const problem = status.problem === null ? null : (conflict ?? failure ?? status.problem)
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
+  }
+
+  /** A rolling update that adds the group reaches the second node only when the first one is ready. */
+  #awaitsUpdate(reports: readonly Report[]): boolean {
+    const { majority } = this.#settings
+    const nowMs = this.#ctx.clock.now()
+    const nodes = 1 + this.#system.peers.filter(({ role }) => role !== 'client').length
+    const eligible = reports.filter(({ isEligible }) => isEligible).length
+    const isHeldUp = this.#replica.view === null && eligible < majority && eligible + nodes - reports.length >= majority
+    this.#heldUpMs = isHeldUp ? (this.#heldUpMs ?? nowMs) : null
+    return nowMs - (this.#heldUpMs ?? nowMs) >= INTRODUCTION_MS
   }
 
   #logOnce(text: string | null, afterMs: number): void {

@@ -11,6 +11,8 @@ export interface ReplicaGroupOptions {
   readonly copies?: number
   /** Stores this node's replica, as `nodeDisk(folder)` does. Default: the replica is in memory. */
   readonly disk?: Disk
+  /** Keeps the replica in memory on purpose, so that a node in production does not warn of it. Default false. */
+  readonly inMemory?: boolean
   /** With false, this node only sends requests. Default true. */
   readonly holdsCopies?: boolean
 }
@@ -55,9 +57,12 @@ export function settingsOf(
     strategy: is.anything,
     copies: is.integer(1, 9),
     disk: is.objectWith('a disk, such as nodeDisk(folder)', 'open', 'list'),
+    inMemory: is.boolean,
     holdsCopies: is.boolean,
   })
   const { strategy = new Majority(), disk = null, holdsCopies = true } = options
+  if (options.inMemory === true && disk !== null)
+    throw new InvalidOptionError('replicaGroup', 'inMemory', 'omitted when "disk" is set', true)
   const copies = isAlone ? 1 : (options.copies ?? 3)
   checkStrategy('replicaGroup', strategy)
   checkMachine(machine)
@@ -96,7 +101,7 @@ function toRaftMachine(machine: AnyMachine): RaftMachine<unknown, unknown, unkno
     },
     snapshot: () => machine.snapshot(),
     restore: (snapshot) => machine.restore(snapshot),
-    // An operation that throws has no checksum. So even a constant finds the replica on which `apply` alone throws.
+    // An operation that throws has the checksum 0. So even a constant finds the replica on which `apply` alone throws.
     checksum: (result) => machine.checksum?.(result) ?? 1,
     ...(rows && { rows: rows.bind(machine) }),
     ...(restoreRows && { restoreRows: restoreRows.bind(machine) }),

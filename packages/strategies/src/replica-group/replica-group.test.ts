@@ -39,6 +39,22 @@ test('a replica group starts with a majority, and says what it waits for until t
   t.is(await site.write('a', 'x'), 1)
 })
 
+test('a rolling update that waits for readiness can add a group', async (t) => {
+  const withoutGroup = new Set('abc')
+  const site = await started('abc', { withoutGroup, hasDisk: true })
+
+  for (const name of 'abc') {
+    withoutGroup.delete(name)
+    await site.world.during(site.world.stop(name))
+    await site.boot(name)
+    await site.world.advance(6_000)
+    t.true(await site.isReady(name), name)
+  }
+
+  t.is(await site.write('a', 'x'), 1)
+  t.deepEqual(await site.current('a'), [...'abc'])
+})
+
 test('a node without a replica writes and queries, and is never given one', async (t) => {
   const site = await started('abd', {
     optionsOf: (name) => (name === 'd' ? { holdsCopies: false, strategy: undefined } : {}),
@@ -386,13 +402,47 @@ test('a result or an answer that is a part of the state does not change with it'
 test('a replica on which apply alone throws is reported and rebuilt', async (t) => {
   const site = await started('abc')
   const [, backup] = await site.roles()
-  site.failsOnce.add(backup)
+  site.rejectsX.add(backup)
   await site.write('a', 'x')
-  await site.write('a', 'y')
+  const writes = site.writeSteadily('a', 100)
+  await site.world.advance(8_000)
+  await writes.end()
+  await site.world.advance(1_000)
+
+  t.is(site.logs.filter((line) => /other results than a majority.*the group rebuilds it/.test(line)).length, 1)
+  t.deepEqual(site.machines[backup].query(), await site.read('a'))
+})
+
+test('a write that all backups reject is reported without a further request', async (t) => {
+  const site = await started('abc')
+  for (const backup of (await site.roles()).slice(1)) site.rejectsX.add(backup)
+  await site.write('a', 'x')
+  await site.world.advance(3_000)
+
+  t.regex(site.logs.join(), /other results than a majority/)
+})
+
+test('a group whose restore throws names the logs, and asks for no more nodes', async (t) => {
+  const site = await started('abc')
+  const broken = () => ({ ...list(), restore: () => JSON.parse('{') })
+  const [group] = [...site.world.nodes.values()].map(({ system }) => replicaGroup(system, 'broken', broken))
   await site.world.advance(5_000)
 
-  t.regex(site.logs.join(), /other results than a majority.*the group rebuilds it/)
-  t.deepEqual(site.machines[backup].query(), ['x', 'y'])
+  t.notRegex((await site.world.during(group.ask('status'))).problem, /start more nodes/)
+})
+
+test('a group in memory is logged in production, unless memory is chosen', async (t) => {
+  const world = new World({ seed: 1 })
+  const logs = []
+  const log = (level, _path, line) => level === 'warn' && logs.push(line)
+  world.add('a', (node) => node.createSystem({ log, runtime: { ...node.runtime, isProduction: true } }))
+  const { system, disk } = await world.during(world.boot('a'))
+
+  replicaGroup(system, 'chosen', list, { inMemory: true })
+  replicaGroup(system, 'stored', list, { disk })
+  t.deepEqual(logs, [])
+  replicaGroup(system, 'forgotten', list)
+  t.regex(logs.join(), /"forgotten" is only in memory/)
 })
 
 test('a node with another strategy refuses requests with both names, and the others serve', async (t) => {
@@ -434,7 +484,7 @@ function list(mustFail = () => false) {
   let items = []
   return {
     apply(item) {
-      if (item === 'bad' || mustFail()) throw new Error('this item is bad')
+      if (item === 'bad' || mustFail(item)) throw new Error('this item is bad')
       return items.push(item)
     },
     query: () => [...items],
@@ -452,14 +502,14 @@ async function started(names, options) {
   return site
 }
 
-function newSite(names, { strategy, hasDisk, system, optionsOf } = {}) {
+function newSite(names, { strategy, hasDisk, system, optionsOf, withoutGroup = new Set() } = {}) {
   const world = new World({ seed: 1 })
   const site = {
     world,
     groups: {},
     machines: {},
     logs: [],
-    failsOnce: new Set(),
+    rejectsX: new Set(),
     boot: (...some) => world.during(Promise.all(some.map((name) => world.boot(name)))),
     restart(...some) {
       for (const name of some) world.crash(name)
@@ -505,9 +555,9 @@ function newSite(names, { strategy, hasDisk, system, optionsOf } = {}) {
     world.add(name, async (node) => {
       const log = (level, _path, line) => (level === 'warn' || level === 'error') && site.logs.push(line)
       await node.createSystem({ defaults: '0.4', seeds: node.others, membership: true, log, ...system })
-      const machine = () => (site.machines[name] = list(() => site.failsOnce.delete(name)))
+      const machine = () => (site.machines[name] = list((item) => item === 'x' && site.rejectsX.has(name)))
       const options = { strategy, disk: hasDisk ? node.disk : undefined, ...optionsOf?.(name) }
-      site.groups[name] = replicaGroup(node.system, 'list', machine, options)
+      if (!withoutGroup.has(name)) site.groups[name] = replicaGroup(node.system, 'list', machine, options)
     })
   return site
 }

@@ -37,6 +37,11 @@ export function replicaGroup(
     const expected = 'a node that listens; for a client, register the ref of the group on a node, and expose it'
     throw new InvalidOptionError('replicaGroup', 'system', expected, system.name)
   }
+  const isInMemory = settings.holdsCopies && settings.disk === null
+  if (isInMemory && options.inMemory !== true && internalsOf(system).runtime.isProduction === true)
+    system.log.warn(
+      `replica group "${name}" is only in memory, and loses its state when all nodes stop; pass { disk: nodeDisk(folder) }, or { inMemory: true }`,
+    )
   return joinOnce(system, `replica group ${name}`, () => join(system, settings))
 }
 

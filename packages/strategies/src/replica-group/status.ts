@@ -66,7 +66,7 @@ function described({ strategy, acks }: Terms): string {
 
 function delayOf(
   reports: readonly Report[],
-  { name, majority, holdsCopies, acknowledgements }: Settings,
+  { name, terms, majority, holdsCopies, acknowledgements }: Settings,
 ): string | null {
   const title = `replica group "${name}"`
   const { view } = reports[0]!
@@ -74,6 +74,9 @@ function delayOf(
     const loading = namesOf(reports.filter(({ replica }) => replica.phase === 'loading'))
     if (loading !== '')
       return `${title} has not started, because an unread disk may have its state; check the disk of ${loading}`
+    const agreeing = reports.filter((one) => areCompatible(one.terms, terms))
+    if (view?.phase === 'forming' && agreeing.length >= majority)
+      return `${title} is creating its first replicas; if that lasts, check the logs of ${namesOf(agreeing)}`
     const nodes = reports.map(
       ({ node, terms, isEligible }) => `${node} (${isEligible ? terms.strategy : 'no replica'})`,
     )

@@ -140,6 +140,8 @@ export class SessionMachine {
   }
 
   #operate(operation: unknown): unknown {
+    // An operation that throws is compared too.
+    if (this.#machine.checksum !== undefined) this.#checksum = 0
     const result = this.#machine.apply(operation)
     this.#checksum = this.#machine.checksum?.(result) ?? null
     return result
