@@ -18,7 +18,7 @@ const DEFAULTS = { windowMs: 60_000, aggression: 1, minShare: 0.1 } as const sat
 
 /**
  * Gives a target that returns a reduced share at first, because its caches and connection pools are empty. The target
- * takes part in the choice for that share of the requests, and whenever it has less than that share of the busiest
+ * takes part in the choice for that share of the asks, for all tells, and whenever it has less than that share of the busiest
  * target's asks. So this works with every strategy, including those without weights.
  *
  * @see Envoy, "Slow start mode"

@@ -18,7 +18,7 @@ async function restarted(options) {
     front.tell('$add', start(name))
   }
   await runtime.advance(3_000)
-  return { runtime, front }
+  return { runtime, front, oldest: targets[0] }
 }
 
 for (const [name, strategy] of Object.entries({
@@ -38,6 +38,22 @@ for (const [name, strategy] of Object.entries({
     const worstMs = Math.max(...(await within(runtime, Promise.all(waits))))
     t.true(worstMs <= (name === 'HashBalancing' ? 700 : 300), `${worstMs} ms`)
   })
+
+test('slow start builds no queue of tells', async (t) => {
+  for (const strategy of [new RoundRobin(), new HashBalancing()]) {
+    const { runtime, front, oldest } = await restarted({ strategy })
+    for (let i = 0; i < 100; i++) {
+      front.tell('work', `key ${i}`)
+      await runtime.advance(40)
+    }
+    const sentMs = runtime.clock.now()
+    const answeredMs = await within(
+      runtime,
+      oldest.ask('work').then(() => runtime.clock.now()),
+    )
+    t.true(answeredMs - sentMs <= 700, `${strategy.name}: ${answeredMs - sentMs} ms`)
+  }
+})
 
 test('a key that returns early in a slow start stays when the load ends', async (t) => {
   const { runtime, front } = await restarted({ strategy: new HashBalancing(), slowStart: { windowMs: 1e9 } })

@@ -41,8 +41,8 @@ export class Selection {
     const available = this.#targets.available(nowMs)
     if (available.length === 0) return undefined
     if (tried.length > 0) return this.#another(request, available, nowMs)
-    if (this.#affinity === null || key === undefined) return this.#pick(available, key, nowMs)
-    return this.#atHome(this.#affinity, key, available, nowMs)
+    if (this.#affinity === null || key === undefined) return this.#pick(available, request, nowMs)
+    return this.#atHome(this.#affinity, request, available, nowMs)
   }
 
   /** Returns a target that has not had the request, or the same one if no other is available. */
@@ -55,11 +55,12 @@ export class Selection {
     return target
   }
 
-  #atHome(affinity: Affinity, key: string, available: readonly Member[], nowMs: number): Member | undefined {
+  #atHome(affinity: Affinity, request: Request, available: readonly Member[], nowMs: number): Member | undefined {
+    const key = request.key!
     const homeId = affinity.homeOf(key, nowMs)
     const home = available.find(({ id }) => id === homeId)
     // The strategy picks it nevertheless, because it may count what it sends.
-    const target = home === undefined ? this.#pick(available, key, nowMs) : this.#chooser.pick([home], key, nowMs)
+    const target = home === undefined ? this.#pick(available, request, nowMs) : this.#chooser.pick([home], key, nowMs)
     // A full target keeps its keys. One that is out of service loses them for good.
     if (target !== undefined && (target === home || this.#isHomeless(key, nowMs))) {
       affinity.settle(key, target.id, nowMs)
@@ -75,15 +76,15 @@ export class Selection {
     return standing !== 'up' && standing !== 'full'
   }
 
-  #pick(available: readonly Member[], key: string | undefined, nowMs: number): Member | undefined {
-    return this.#chooser.pick(this.#takingPart(available, key, nowMs), key, nowMs)
+  #pick(available: readonly Member[], request: Request, nowMs: number): Member | undefined {
+    return this.#chooser.pick(this.#takingPart(available, request, nowMs), request.key, nowMs)
   }
 
-  #takingPart(available: readonly Member[], key: string | undefined, nowMs: number): readonly Member[] {
+  #takingPart(available: readonly Member[], request: Request, nowMs: number): readonly Member[] {
     if (this.#slowStart === null) return available
     if (available !== this.#slowOf) this.#findSlow(this.#slowStart, available, nowMs)
     if (this.#slow.length === 0) return available
-    const out = this.#countHidden(this.#slowStart, available, key, nowMs)
+    const out = this.#countHidden(this.#slowStart, available, request, nowMs)
     // If all targets have a reduced share, use all of them.
     if (out === 0 || out === available.length) return available
     this.#without[out] ??= available.filter((member) => !this.#slow.slice(0, out).includes(member))
@@ -92,9 +93,9 @@ export class Selection {
 
   /**
    * Counts the first of the slow targets that cannot get this request. A target is not hidden while it has less than its share of the
-   * busiest target's asks, because the request might queue there.
+   * busiest target's asks, because the request might queue there. No target is hidden from a tell, because no answer would show that queue.
    */
-  #countHidden(start: SlowStart, available: readonly Member[], key: string | undefined, nowMs: number): number {
+  #countHidden(start: SlowStart, available: readonly Member[], { key, reply }: Request, nowMs: number): number {
     const isByKey = key !== undefined && (this.#chooser.strategy.byKey === true || this.#affinity !== null)
     const threshold = isByKey ? thresholdOf(key) : this.#nextThreshold(available.length)
     const group = Math.floor(threshold * KEY_GROUPS)
@@ -103,7 +104,7 @@ export class Selection {
       const share = start.share(nowMs - member.backSinceMs)
       if (share > threshold || (isByKey && member.earlyKeyGroups.has(group))) return hidden
       maxLoad ??= available.reduce((max, each) => Math.max(max, loadOf(each)), 0)
-      if (loadOf(member) >= share * maxLoad) continue
+      if (reply !== null && loadOf(member) >= share * maxLoad) continue
       if (isByKey) member.earlyKeyGroups.add(group)
       return hidden
     }
