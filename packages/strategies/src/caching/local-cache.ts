@@ -18,6 +18,7 @@ import { type Poll, Polls } from './distributed/owner/polls.ts'
 import { Finder, strategiesOf } from './loading/finder.ts'
 import { Flight } from './loading/flight.ts'
 import { Gathering } from './loading/gathering.ts'
+import { LOAD_TIMEOUT_MS } from './loading/load-queue.ts'
 import type { LoadTimer } from './loading/loads.ts'
 import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
 import { Saves } from './saving/saves.ts'
@@ -33,6 +34,7 @@ export class LocalCache {
   readonly saves: Saves | null
   /** When a write is acknowledged. Null without a `save`. */
   readonly writes: WriteStrategy['acknowledges'] | null
+  readonly loadTimeoutMs: number
   readonly #ctx: Context<LoadTimer & CacheTimer>
   readonly #polls: Polls
   readonly #counts: CacheCounts = noCounts()
@@ -56,6 +58,7 @@ export class LocalCache {
     this.#ctx = ctx
     this.#polls = new Polls(ctx)
     this.loader = options
+    this.loadTimeoutMs = options.loadTimeoutMs ?? LOAD_TIMEOUT_MS
     this.lending = new Lending(ctx, options.lendMs ?? 0)
     this.entries = new CacheEntries(ctx, store, options, strategiesOf(options), count)
     this.finder = new Finder(ctx, this.entries, options, count)

@@ -96,16 +96,8 @@ class DistributedCache {
   readonly #near: LocalCache
 
   constructor(ctx: Context<Messages>, options: DistributedCacheOptions<unknown>) {
-    const { load: _load, loadMany: _loadMany, ...others } = options
-    const {
-      caches,
-      timeoutMs = 500,
-      awayTimeoutMs = 1_000,
-      failover = true,
-      nearEntries,
-      nearAfter = 2,
-      ...ofNear
-    } = others
+    const { load: _load, loadMany: _loadMany, nearEntries = 1_000, nearAfter = 2, ...others } = options
+    const { caches, timeoutMs = 500, awayTimeoutMs = 1_000, failover = true, ...ofNear } = others
     this.#ctx = ctx
     this.#timeoutMs = timeoutMs
     this.#owners = new Owners(ctx, {
@@ -117,9 +109,11 @@ class DistributedCache {
       dropHeld: (invalidation) => void this.#near.invalidate(invalidation),
     })
     this.#changes = new Changes(ctx, this.#owners)
-    this.#loader = new OwnerLoader(ctx, this.#owners, { ...options, ...queuedLoader(ctx, options), nearAfter })
+    const lentTimeoutMs = (): number => Math.max(...this.#owners.all.map(({ facts }) => facts?.loadTimeoutMs ?? 0))
+    const queued = queuedLoader(ctx, options, lentTimeoutMs)
+    this.#loader = new OwnerLoader(ctx, this.#owners, { ...queued, nearAfter })
     const { open } = this.#changes
-    this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries ?? 1_000 }), {
+    this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries }), {
       ...ofNear,
       request: (keys, load) => {
         const request = (): Promise<LoadedMany<unknown>> => this.#loader.fetch(keys, load)

@@ -109,6 +109,8 @@ export interface OwnerFacts {
   readonly writes: 'saved' | 'taken' | null
   /** Whether it or one of its readers loads values. */
   readonly loads: boolean
+  /** An owner of 0.3.0 omits it. */
+  readonly loadTimeoutMs?: number
 }
 
 export interface NamedOwner {

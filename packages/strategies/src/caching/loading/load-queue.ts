@@ -16,6 +16,8 @@ export interface QueuedLoad {
 
 export type LoadLimits = Pick<CacheOptions<unknown>, 'loadTimeoutMs' | 'maxLoadsInFlight'>
 
+/** The default of `loadTimeoutMs`. */
+export const LOAD_TIMEOUT_MS = 10_000
 /** The load from before a change of the key, and one for the gets after it. */
 const MAX_LOADS_PER_KEY = 2
 /** A load may count as hung after this multiple of `loadTimeoutMs`. */
@@ -49,7 +51,7 @@ export class LoadQueue {
 
   constructor(ctx: Context<CacheTimer>, limits: LoadLimits) {
     this.#ctx = ctx
-    this.timeoutMs = limits.loadTimeoutMs ?? 10_000
+    this.timeoutMs = limits.loadTimeoutMs ?? LOAD_TIMEOUT_MS
     this.#slots = limits.maxLoadsInFlight ?? Number.POSITIVE_INFINITY
     this.#hungMs = HUNG_FACTOR * this.timeoutMs
   }

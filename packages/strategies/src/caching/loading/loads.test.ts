@@ -120,6 +120,22 @@ for (const [name, kind] of Object.entries(KINDS)) {
   })
 }
 
+test('a borrowed loader is aborted after the loadTimeoutMs of its owner, which frees the key (C5)', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const signals = []
+  const load = (_key, signal) =>
+    signals.push(signal) > 1 ? 1 : new Promise((_, reject) => signal.addEventListener('abort', reject))
+  const caches = { a: KINDS.local(system, { loadTimeoutMs: 15_000 }) }
+  const reader = system.spawn(distributedCache({ caches, load }))
+  reader.tell('get', 'k')
+  await runtime.advance(14_000)
+  t.false(signals[0].aborted)
+  await runtime.advance(2_000)
+  t.true(signals[0].aborted)
+  t.is(await within(runtime, reader.ask('get', 'k')), 1)
+})
+
 test('a cold cache loads each key once behind a backlog of two minutes (C5)', async (t) => {
   const { source, poll } = await stage((n) => n * 6_000)
   t.false((await poll(keysOf(20), 21)).includes('failed'))

@@ -1,13 +1,22 @@
 import type { Context } from '@troupe/core'
+import { onAbort } from '@troupe/core/internal'
 import type { Loader } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { type LoadLimits, LoadQueue, type QueuedLoad } from './load-queue.ts'
 
+type Call<T> = (signal: AbortSignal) => T | Promise<T>
+
 /**
  * Puts the loader of a distributed cache's reader behind a queue. A later call waits for an aborted load of its key, but does not
  * share the result: only the owner knows whether the key has changed.
+ *
+ * @param lentTimeoutMs returns the timeout of a load for an owner, or at most 0 if that is unknown. Such a call passes `ctx.signal`
  */
-export function queuedLoader(ctx: Context<CacheTimer>, options: Loader & LoadLimits): Loader {
+export function queuedLoader(
+  ctx: Context<CacheTimer>,
+  options: Loader & LoadLimits,
+  lentTimeoutMs: () => number,
+): Loader {
   const queue = new LoadQueue(ctx, options)
   const cancellations = new WeakMap<AbortSignal, Set<() => void>>()
 
@@ -24,7 +33,7 @@ export function queuedLoader(ctx: Context<CacheTimer>, options: Loader & LoadLim
     return all
   }
 
-  async function run<T>(keys: readonly string[], signal: AbortSignal, call: () => T | Promise<T>): Promise<T> {
+  async function run<T>(keys: readonly string[], signal: AbortSignal, call: Call<T>): Promise<T> {
     signal.throwIfAborted()
     const waiting = cancellationsOf(signal)
     const started = await new Promise<QueuedLoad>((resolve, reject) => {
@@ -41,7 +50,7 @@ export function queuedLoader(ctx: Context<CacheTimer>, options: Loader & LoadLim
       queue.add(queued)
     })
     try {
-      const result = await call()
+      const result = await (signal === ctx.signal ? withTimeout(ctx, lentTimeoutMs(), call) : call(signal))
       queue.ended(started, true)
       return result
     } catch (error) {
@@ -52,7 +61,21 @@ export function queuedLoader(ctx: Context<CacheTimer>, options: Loader & LoadLim
 
   const { load, loadMany } = options
   return {
-    ...(load && { load: (key, signal) => run([key], signal, () => load(key, signal)) }),
-    ...(loadMany && { loadMany: (keys, signal) => run(keys, signal, () => loadMany(keys, signal)) }),
+    ...(load && { load: (key, signal) => run([key], signal, (own) => load(key, own)) }),
+    ...(loadMany && { loadMany: (keys, signal) => run(keys, signal, (own) => loadMany(keys, own)) }),
+  }
+}
+
+/** Aborts the signal of a call after a time, or when the actor stops. */
+async function withTimeout<T>(ctx: Context<CacheTimer>, timeoutMs: number, call: Call<T>): Promise<T> {
+  if (ctx.signal.aborted || timeoutMs <= 0) return call(ctx.signal)
+  const abort = new AbortController()
+  const timer = ctx.after(timeoutMs, '$lapsed', () => abort.abort())
+  const endWait = onAbort(ctx.signal, () => abort.abort())
+  try {
+    return await call(abort.signal)
+  } finally {
+    timer.cancel()
+    endWait?.()
   }
 }

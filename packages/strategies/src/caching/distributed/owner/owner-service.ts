@@ -109,7 +109,7 @@ export class OwnerService {
 
   #answer({ keys, fresh, by, loads, patienceMs, isRepeated = false }: Question, mayLend: boolean): Reply<FetchReply> {
     const cache = this.#cache
-    const { entries, lending } = cache
+    const { entries, lending, writes, loadTimeoutMs } = cache
     // A load in progress may be new enough. Otherwise the reader asks again.
     for (const key of fresh) void entries.delete(key)
     const askedAtMs = entries.stamp()
@@ -130,7 +130,7 @@ export class OwnerService {
         ttlMs: mayHold ? freshUntilMs - now : 0,
         tags: lease.ms === 0 ? null : tags,
       }))
-      const owner = { nowMs: this.#ctx.clock.now(), writes: cache.writes, loads: this.handover.loads }
+      const owner = { nowMs: this.#ctx.clock.now(), writes, loads: this.handover.loads, loadTimeoutMs }
       return { found, askedAtMs, lease, owner }
     }
     // Time in the stash counts too.
