@@ -102,6 +102,22 @@ redisTest('a hit is one command, and an entry in its grace period costs no more 
   t.deepEqual(await costOf(ref.ask('get', 'k')), { roundTrips: 1, commands: 1 })
 })
 
+redisTest('a repeated hit runs no script, and a miss after an own change still awaits two round trips', async (t) => {
+  const server = await emptyServer()
+  const sent = []
+  const { client, costOf } = metered({ callBuffer: (...words) => sent.push(words[0]) && server.callBuffer(...words) })
+  const ref = await open(t, { client }, { load: () => 1, ttlMs: 60_000 })
+  for (let i = 0; i < 3; i++) await costOf(ref.ask('get', 'k'))
+  sent.length = 0
+  await costOf(ref.ask('get', 'k'))
+  t.deepEqual(sent, ['MGET'])
+  await costOf(ref.ask('delete', 'k'))
+  t.like(await costOf(ref.ask('get', 'k')), { roundTrips: 2 })
+  await costOf(ref.ask('get', 'k'))
+  await (await open(t, { client: server })).ask('delete', 'k')
+  t.like(await costOf(ref.ask('get', 'k')), { roundTrips: 3 })
+})
+
 const hundredBytes = { load: () => 'x'.repeat(100), ttlMs: 3_600_000 }
 const bytesIn = (info) => Number(/used_memory:(\d+)/.exec(info)[1])
 

@@ -100,6 +100,7 @@ export class SharedStore implements StoreFor<unknown> {
   /** An entry that has expired already only removes the previous one. */
   set(key: string, cached: Guarded, expiresAtMs: number, nowMs: number): unknown {
     this.#setting.delete(key)
+    this.#tickets.forgetHit(key)
     if (cached.keyVersions !== undefined) return this.#putLoaded(key, cached, expiresAtMs, nowMs)
     if (expiresAtMs <= nowMs) return this.delete(key)
     // A tier that has a copy assumes that the server has no entry, but another cache may have committed one.
@@ -122,6 +123,7 @@ export class SharedStore implements StoreFor<unknown> {
 
   async delete(key: string): Promise<boolean> {
     this.#setting.delete(key)
+    this.#tickets.forgetHit(key)
     const [, isDeleted] = await Promise.all([this.#versions.delete(nameOfKey(key)), this.#store.delete(key)])
     return isDeleted
   }
@@ -236,11 +238,16 @@ export class SharedStore implements StoreFor<unknown> {
     const { hasLoader, keepMs } = this.#cache
     // The store sends the read of the entry and that of its versions in one request.
     const mayLease = hasLoader && this.#versions.hasCommits && !this.#finishing.has(key)
-    const starting = mayLease ? this.#tickets.lookUp(key, keepMs) : undefined
+    const needsLease = mayLease && !this.#tickets.expectsHit(key, nowMs)
+    const starting = needsLease ? this.#tickets.lookUp(key, keepMs) : undefined
     const versions = starting?.then((start) => start?.keyVersions) ?? this.#versions.get([nameOfKey(key), GENERATION])
     const entry = await reading
     const valid = entry && (await this.#isValid(entry, await versions)) === true ? entry : undefined
-    if (valid !== undefined && valid.freshUntilMs > nowMs) return valid
+    if (valid !== undefined && valid.freshUntilMs > nowMs) {
+      if (mayLease) this.#tickets.hit(key, valid.freshUntilMs)
+      return valid
+    }
+    this.#tickets.forgetHit(key)
     const start = await starting
     if (start !== undefined) this.#tickets.missed(key, start)
     return valid

@@ -36,7 +36,7 @@ export const SAVING = '!'
 /** The first character of a key's version that a commit may delete. The creators of other versions need them beyond the load. */
 export const TEMPORARY = '~'
 
-/** Maximum number of remembered misses, and of keys whose last load was discarded because of its tags. */
+/** Maximum number of remembered hits, of misses, and of keys whose last load was discarded because of its tags. */
 const MAX_KEYS = 10_000
 /** A load that starts later than this after its miss reads the versions again, in ms. */
 const MAX_MISS_AGE_MS = 1_000
@@ -49,6 +49,8 @@ export class Tickets {
   readonly #prefix: string
   #created = 0
   readonly #misses = new Map<string, Start & { readonly atMs: number }>()
+  /** Until when the entry of each recent hit is fresh. */
+  readonly #hits = new RenewedMap<string, number>()
   readonly #discarded = new Map<string, readonly string[]>()
   readonly #running = new RenewedMap<Ticket, () => boolean>()
   #isRenewing = false
@@ -72,6 +74,21 @@ export class Tickets {
     return (
       found && { keyVersions: found.slice(0, 2), logPosition: positionOf(found[2]), isShared: found[0] !== version }
     )
+  }
+
+  /** Whether a key probably has a fresh entry. Its read then needs no lease, whose script costs Redis ten times as much as `MGET`. */
+  expectsHit(key: string, nowMs: number): boolean {
+    return nowMs < (this.#hits.get(key) ?? 0)
+  }
+
+  hit(key: string, freshUntilMs: number): void {
+    // Finding the oldest key of a full map would slow each hit.
+    if (this.#hits.size >= MAX_KEYS) this.#hits.clear()
+    this.#hits.set(key, freshUntilMs)
+  }
+
+  forgetHit(key: string): void {
+    this.#hits.delete(key)
   }
 
   /** Lets the next load of a key start without a round trip. */
