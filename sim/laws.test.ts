@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
-import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
+import { isGate, isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import {
   type HistoryEvent,
   linearizable,
@@ -31,6 +31,7 @@ import { catalogue } from './mutants/catalogue.ts'
 import { faultyLinks } from './mutants/faulty-parts.ts'
 import { mutantsCommand } from './mutants/hunt.ts'
 import { mutant } from './mutants/planting.ts'
+import { isCostly } from './scenario-test.ts'
 import { badDay } from './scenarios/bad-day.ts'
 import { keyspaceAsynchronous } from './scenarios/keyspace-asynchronous.ts'
 import { remoteAsks } from './scenarios/remote-asks.ts'
@@ -675,7 +676,8 @@ test('scenarios find the bugs planted for them', async (t) => {
   const lines: string[] = []
   const print = (text: string): void => void lines.push(text)
 
-  for (const name of isSlow ? catalogue.map(({ name }) => name) : QUICK) {
+  const hunted = catalogue.filter(({ scenario }) => !isGate || !isCostly(scenario)).map(({ name }) => name)
+  for (const name of isSlow ? hunted : QUICK) {
     const args = [name, '--from', `${FIRST_SEEDS[name] ?? 0}`]
     t.is(await mutantsCommand(args, { out: print, err: print, isTerminal: false }), 0, lines.join('\n'))
   }

@@ -13,8 +13,13 @@ const WITH_STORE =
 export function seedsOf(name: string): number {
   // A run of `files` simulates several minutes.
   if (!isSlow || name === 'files') return 1
-  if (!WITH_STORE.test(name)) return 3
-  return isGate ? 2 : 20
+  if (isGate) return 2
+  return WITH_STORE.test(name) ? 20 : 3
+}
+
+/** Whether a run of this scenario takes seconds. */
+export function isCostly(name: string): boolean {
+  return name === 'files' || WITH_STORE.test(name)
 }
 
 /** These scenarios take half of the time, so keyspaces.test.ts runs them in a thread of their own. */

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

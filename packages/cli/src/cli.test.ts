@@ -680,7 +680,7 @@ export const forgetful: Scenario = scenario({
 })
 `
 
-slowTest('sim finds a violation in a project, replay repeats it, and check judges its history', async (t) => {
+slowTest('sim finds a violation in a project, replay repeats it, and check judges its history [release]', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(join(folder, 'forgetful.ts'), FORGETFUL)
 

@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'

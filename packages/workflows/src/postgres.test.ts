@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, DataCodec, protocol } from '@troupe/core'

@@ -309,7 +309,7 @@ async function raceTakeovers(t, schema, options) {
 
 for (const isolation of ['read\\ committed', 'serializable'])
   slowTest(
-    `1,000 takeovers that race with saves miss no acknowledged save, and accept no stale one (${isolation.replace('\\', '')})`,
+    `1,000 takeovers that race with saves miss no acknowledged save, and accept no stale one (${isolation.replace('\\', '')})${isolation === 'serializable' ? ' [release]' : ''}`,
     async (t) => {
       const outcomes = await raceTakeovers(t, newSchema(), { options: `-c default_transaction_isolation=${isolation}` })
       t.log(outcomes)
