@@ -231,8 +231,9 @@ export class Settings {
     return new InvalidOptionError(this.#where, setting, expected, found)
   }
 
+  /** A setting that is empty counts as absent, because Compose passes unset variables that way. */
   #read(setting: string): string | undefined {
-    return settingOf(this.#env, setting)
+    return this.#env[setting]?.trim() || undefined
   }
 
   #checkAddress(setting: string, address: string, portSetting: string): void {
@@ -251,11 +252,6 @@ function withoutBrackets(host: string): string {
 
 /** Only a majority of a node's seeds may bootstrap, so that there is only one cluster. Members need not have the same seeds. */
 export const MEMBERSHIP_BY_SEEDS = { [BY_MAJORITY_OF_SEEDS]: true } as MembershipOptions
-
-/** Reads a setting without the white space at its ends. An empty one counts as absent, because Compose passes unset variables that way. */
-export function settingOf(env: Environment, setting: string): string | undefined {
-  return env[setting]?.trim() || undefined
-}
 
 /** Splits at commas and white space. */
 export function listOf(text: string | undefined): string[] {

@@ -6,7 +6,6 @@ import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import type { Engine } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { startNode } from '@troupe/server'
-import { settingOf } from '@troupe/server/internal'
 import { type GatewayOptions, startGateway } from '../http/gateway.ts'
 import { joinFileSystem } from '../nodes/join.ts'
 import { DEFAULT_PORT } from './explain.ts'
@@ -92,8 +91,9 @@ async function engineAt(connectionString: string): Promise<Engine> {
   return postgres(new pg.Pool({ connectionString }))
 }
 
+/** An empty setting counts as absent, as for `startNode`. */
 function setting(name: string): string | undefined {
-  return settingOf(process.env, name)
+  return process.env[name]?.trim() || undefined
 }
 
 function integer(name: string, min: number, max: number): number | undefined {
