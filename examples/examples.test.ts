@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 import { execFile } from 'node:child_process'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'

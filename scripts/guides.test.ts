@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 // Runs the code of the tutorial and the guides. docs.test.ts checks its types, and examples/guides.browser.ts runs the React page.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { faultsOf } from '@troupe/console'

@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'

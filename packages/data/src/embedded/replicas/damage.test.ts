@@ -1,4 +1,4 @@
-// [slow]
+// [slow] [release]
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import {

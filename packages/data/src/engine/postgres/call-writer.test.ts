@@ -1,4 +1,4 @@
-// [slow] [real time]
+// [slow] [real time] [release]
 // `npm run check:orms` tries the real drivers and ORMs. These tests need only `pg`.
 import { protocol } from '@troupe/core'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
