@@ -68,6 +68,19 @@ function isAbandoned(view: View, reports: readonly Report[]): boolean {
   return view.phase === 'forming' && !reports.some(({ id, hasWrites }) => hasWrites || id === view.history)
 }
 
+/**
+ * Whether the history takes requests. Nodes may abandon one that they believe to be forming, so its first write waits until a majority
+ * knows that it serves.
+ */
+export function takesRequests(reports: readonly Report[], { majority }: Settings): boolean {
+  const { view } = reports[0]!
+  if (view?.phase !== 'serving') return false
+  if (view.hasWrites) return true
+  const members = reports.filter(({ id }) => view.members.some((member) => member.id === id))
+  const informed = members.filter((one) => one.view?.history === view.history && one.view.phase === 'serving')
+  return informed.length >= Math.min(majority, view.members.filter(({ isVoter }) => isVoter).length)
+}
+
 /** Of a majority of nodes, the one with the lowest id starts. */
 function emptyStart(reports: readonly Report[], { terms, majority }: Settings): BootstrapStep | null {
   if (reports.some(({ replica }) => replica.phase === 'loading')) return null

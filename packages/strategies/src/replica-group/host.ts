@@ -1,7 +1,7 @@
 import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
-import { type BootstrapStep, bootstrapStep, firstView } from './bootstrap.ts'
+import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
@@ -171,7 +171,7 @@ export class Host {
     const unreadiness = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
     this.#wasReady ||= unreadiness === null
     const whyNotReady = this.#awaitsUpdate(reports) ? failure : unreadiness
-    const history = view?.phase === 'serving' ? view.history : null
+    const history = takesRequests(reports, this.#settings) ? view!.history : null
     const problem = status.problem === null ? null : (conflict ?? failure ?? status.problem)
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
@@ -211,6 +211,6 @@ function failureOf(name: string, error: Error): string {
   const wayOut =
     error instanceof HistoryLostError
       ? 'the group rebuilds it'
-      : `if that lasts, check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
+      : `check the disk, or delete ${filesOf(name)}, and restart the node, which copies the state from the others`
   return `replica group "${name}" cannot use this node's replica: ${cause}; ${wayOut}`
 }

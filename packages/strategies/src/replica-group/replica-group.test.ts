@@ -39,6 +39,36 @@ test('a replica group starts with a majority, and says what it waits for until t
   t.is(await site.write('a', 'x'), 1)
 })
 
+test('a first replica that is paused while the group forms takes no write beside its successor', async (t) => {
+  async function formingSite() {
+    const site = newSite('abc', { hasDisk: true, system: { membership: undefined } })
+    for (const from of 'abc') for (const to of 'abc'.replace(from, '')) site.world.shapeLink(from, to, { delayMs: 30 })
+    await site.boot(...'abc')
+    return site
+  }
+  const rehearsal = await formingSite()
+  while ((await rehearsal.current('a')).length < 2) await rehearsal.world.advance(10)
+  const formedMs = rehearsal.world.nowMs
+  const [first] = await rehearsal.roles()
+  const others = [...'abc'.replace(first, '')]
+
+  for (const earlierMs of [40, 70, 100, 130]) {
+    const site = await formingSite()
+    const { world } = site
+    await world.advance(formedMs - earlierMs - world.nowMs)
+    site.groups[first].tell('write', 'early')
+    world.pause(first)
+    await world.advance(60)
+    await site.restart(...others)
+    await world.advance(3_000)
+    await site.write(others[0], 'late')
+    world.resume(first)
+    await world.advance(3_000)
+
+    t.deepEqual(await site.read(first), ['late', 'early'], `${earlierMs} ms before the group has formed`)
+  }
+})
+
 test('a rolling update that waits for readiness can add a group', async (t) => {
   const withoutGroup = new Set('abc')
   const site = await started('abc', { withoutGroup, hasDisk: true })

@@ -76,7 +76,7 @@ function delayOf(
       return `${title} has not started, because an unread disk may have its state; check the disk of ${loading}`
     const agreeing = reports.filter((one) => areCompatible(one.terms, terms))
     if (view?.phase === 'forming' && agreeing.length >= majority)
-      return `${title} is creating its first replicas; if that lasts, check the logs of ${namesOf(agreeing)}`
+      return `${title} is creating its first replicas; if it does not finish, check the logs of ${namesOf(agreeing)}`
     const nodes = reports.map(
       ({ node, terms, isEligible }) => `${node} (${isEligible ? terms.strategy : 'no replica'})`,
     )

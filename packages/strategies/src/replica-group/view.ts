@@ -105,7 +105,9 @@ export function chooseView(reports: readonly Report[]): View | null {
     if (view.hasWrites) return 2
     return view.phase === 'forming' ? 0 : 1
   }
-  return views.sort((a, b) => weightOf(b) - weightOf(a) || (a.history < b.history ? -1 : 1))[0] ?? null
+  const laterFirst = (a: View, b: View): number =>
+    b.ancestors.length - a.ancestors.length || (a.history < b.history ? -1 : 1)
+  return views.sort((a, b) => weightOf(b) - weightOf(a) || laterFirst(a, b))[0] ?? null
 }
 
 /** The histories of which a reachable node has writes. More than one is a conflict. */
