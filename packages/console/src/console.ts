@@ -151,20 +151,21 @@ export function appearInConsole(system: ActorSystem): void {
  * @param read is called for each status and each scrape, so it should return a stored result. While it fails, the status lists the
  * node as not ready
  * @param options `refusesRemoval` returns the reason and the way out while the node has data outside its store, and otherwise null.
- * `troupe remove` fails with that text
+ * `troupe remove` fails with that text. `whyNotReady` returns the reason while the part keeps its node from being ready, and otherwise null
  */
 export function reportFaults(
   system: ActorSystem,
   name: string,
   read: () => readonly Fault[] | Promise<readonly Fault[]>,
-  options: { readonly refusesRemoval?: () => string | null } = {},
+  options: { readonly refusesRemoval?: () => string | null; readonly whyNotReady?: () => string | null } = {},
 ): void {
-  checkOptions('reportFaults', options, { refusesRemoval: is.function })
+  checkOptions('reportFaults', options, { refusesRemoval: is.function, whyNotReady: is.function })
   appearInConsole(system)
   system.extension(statusParts).add({
     kind: 'faults',
     name,
     read: async () => ({ faults: await read(), removalRefusal: options.refusesRemoval?.() ?? null }),
+    ...(options.whyNotReady && { whyNotReady: options.whyNotReady }),
   })
 }
 

@@ -122,7 +122,7 @@ test('bad paths, contents and options are refused, and store nothing', async (t)
 })
 
 /** Simulated nodes, whose zone is the first letter of their name. A crash loses their blocks. */
-async function simulated(names, { seed = 1, hasEngine = false } = {}) {
+async function simulated(names, { seed = 1, hasEngine = false, minCopies } = {}) {
   const world = new World({ seed })
   const opened = new Map()
   for (const name of names)
@@ -132,7 +132,7 @@ async function simulated(names, { seed = 1, hasEngine = false } = {}) {
         engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 3 } },
       )
       store(system, engine ? { engine } : { disk: node.disk, zone: name[0] })
-      opened.set(name, await fileSystem(system, { inMemory: name !== 'gateway', zone: name[0] }))
+      opened.set(name, await fileSystem(system, { inMemory: name !== 'gateway', zone: name[0], minCopies }))
     })
   await world.start()
   await world.advance(10_000)
@@ -156,7 +156,7 @@ test.serial('each zone holds one replica of each block, and deleted files free t
 test.serial(
   'a file is endangered while a third node is missing, and the fault ends with its return [release]',
   async (t) => {
-    const { world, on } = await simulated(['a', 'b', 'c'])
+    const { world, on } = await simulated(['a', 'b', 'c'], { minCopies: 3 })
     const faults = async () =>
       (await world.during(faultsOf(world.nodes.get('c').system))).filter(({ kind }) => kind.startsWith('files-'))
     await world.during(on('c').write('d/large', contentOf(1)))

@@ -33,6 +33,8 @@ export interface Auditor {
   /** The last error, once all audits have failed for a minute. */
   failure: () => string | null
   changed: () => void
+  /** A file was stored without all its replicas. */
+  shortWrite: () => void
   check: () => void
   checked: (audit: Audit) => void
   failed: (error: Error) => void
@@ -98,6 +100,9 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
         if (!isCheckDue) ctx.after(options.settleMs, 'check')
         isCheckDue = true
       },
+      shortWrite: () => {
+        audits.shortWrites++
+      },
       check: () => {
         const followsChange = isCheckDue
         isCheckDue = false
@@ -121,9 +126,10 @@ export function auditor(options: AuditorOptions): Actor<Auditor> {
   })
 }
 
-/** Reads all names only if a replica or a node was lost, because a new file has all its replicas. */
+/** Reads all names only if a replica or a node was lost, or a new file lacks a replica. */
 class Audits {
   restsUntilMs = 0
+  shortWrites = 0
   readonly #options: AuditorOptions
   /** The last audit, with the state of the nodes for which it holds. */
   #last: { readonly audit: Audit; readonly state: string; readonly untilMs: number } | null = null
@@ -140,7 +146,7 @@ class Audits {
     const foreign = reports
       .filter(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs !== createdMs)
       .map(({ node }) => node)
-    const losses = [createdMs, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
+    const losses = [createdMs, this.shortWrites, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
     const startMs = system.clock.now()
     // Findings are also outdated by a new replica.
     const changes = `${losses} ${stateOf(reports)}`

@@ -11,11 +11,14 @@ import type { Blocks } from './blocks.ts'
 import { collector } from './collector.ts'
 import { Healer, healer } from './healer.ts'
 import { LivingStores } from './living-stores.ts'
+import { Readiness } from './readiness.ts'
 
 /** How fast lost replicas and unused blocks are found, in ms. */
 export interface HealingTiming {
   readonly settleMs: number
   readonly periodMs: number
+  /** How long a block with two replicas waits for the return of a node. */
+  readonly absentMs: number
   /** How long a block must have been left alone before it is deleted. */
   readonly unusedMs: number
 }
@@ -25,11 +28,12 @@ export interface StorageOptions {
   readonly blocks: Blocks
   /** Default: the host name in the node's address. */
   readonly zone?: string | undefined
+  /** A file with fewer replicas is endangered, even if fewer nodes are up. Default 3. */
   readonly minCopies?: number | undefined
   readonly timing?: Partial<HealingTiming> | undefined
 }
 
-const TIMING: HealingTiming = { settleMs: 300, periodMs: 30_000, unusedMs: UNUSED_MS }
+const TIMING: HealingTiming = { settleMs: 300, periodMs: 30_000, absentMs: 90_000, unusedMs: UNUSED_MS }
 /** The number of paths in a fault. */
 const SHOWN = 5
 
@@ -50,9 +54,10 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   const faults = async (): Promise<readonly Fault[]> => [
     ...faultsIn(await audits.ask('latest')),
     ...auditFaults(await audits.ask('failure')),
-    ...namesakeFaults(system),
   ]
   reportFaults(system, 'files', faults, { refusesRemoval: () => removalRefusal(node, blocks) })
+  const readiness = new Readiness(system, names)
+  reportFaults(system, 'blocks', () => namesakeFaults(system), { whyNotReady: () => readiness.whyNot })
 }
 
 /** An empty node that is not drained may get a block at any moment. */

@@ -19,7 +19,7 @@ DATA_FOLDER, ZONE, TROUPE_SECRET and TROUPE_TLS_CERT, and these:
   FILES_HOST, FILES_PORT          where the gateway listens; default 127.0.0.1 and ${DEFAULT_PORT}
   FILES_PASSWORD                  the password of the gateway, which it needs beyond loopback
   FILES_TLS_CERT, FILES_TLS_KEY   PEM files, for HTTPS
-  FILES_MIN_COPIES                the storage nodes that a write needs; default 3, and 1 without SEEDS or a database
+  FILES_MIN_COPIES                the storage nodes that a write needs; default 2, and 1 without SEEDS or a database
   FILES_DATABASE_URL              keeps the names and the member list in PostgreSQL
 
   --no-gateway   serve no HTTP
@@ -36,7 +36,7 @@ export async function serveHost(args: readonly string[], out: Output): Promise<n
   const { values } = parseArgs({ args: [...args], options: { 'no-gateway': flag, 'no-storage': flag } })
   const gateway = values['no-gateway'] ? null : await gatewaySettings()
   const database = setting('FILES_DATABASE_URL')
-  const minCopies = integer('FILES_MIN_COPIES', 1, 3) ?? ((setting('SEEDS') ?? database) === undefined ? 1 : 3)
+  const minCopies = integer('FILES_MIN_COPIES', 1, 3) ?? ((setting('SEEDS') ?? database) === undefined ? 1 : undefined)
   const data = setting('DATA_FOLDER') ?? `data/${setting('PORT') ?? 7001}`
   const folder = values['no-storage'] ? undefined : join(data, 'blocks')
 

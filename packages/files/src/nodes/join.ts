@@ -15,7 +15,7 @@ export interface FileSystemOptions {
   readonly inMemory?: boolean | undefined
   /** The replicas of a block go to different zones. Default: the host name in the node's address. */
   readonly zone?: string | undefined
-  /** A write needs this many storage nodes, and uses three if they are up. Default 3, and 1 for a system without a transport. */
+  /** A write needs this many storage nodes, and uses three if they are up. Default 2, and 1 for a system without a transport. */
   readonly minCopies?: number | undefined
 }
 
@@ -27,7 +27,7 @@ export async function joinFileSystem(system: ActorSystem, options: FileSystemOpt
     zone: is.string,
     minCopies: is.integer(1, COPIES),
   })
-  const { folder, inMemory = false, zone, minCopies = system.members.length === 0 ? 1 : COPIES } = options
+  const { folder, inMemory = false, zone, minCopies = system.members.length === 0 ? 1 : undefined } = options
   if (inMemory && folder !== undefined)
     throw new InvalidOptionError('fileSystem', 'folder', 'omitted with "inMemory"', folder)
   const isStorage = inMemory || folder !== undefined
