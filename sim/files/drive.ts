@@ -33,9 +33,9 @@ export class Drive extends MemoryBlocks {
     return super.write(id, bytes, age)
   }
 
-  override read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined> {
+  override read(id: BlockId): Promise<Uint8Array | undefined> {
     this.#notice(id)
-    return super.read(id, isUse)
+    return super.read(id)
   }
 
   override discard(id: BlockId, beforeMs: number): Promise<boolean> {

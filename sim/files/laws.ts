@@ -43,12 +43,26 @@ export async function auditFiles(cluster: SimulatedCluster): Promise<void> {
 
   if (needed.length > 0) await loseBlock(cluster, site, name, stored, pick(random, needed))
   if (random.below(COLLECT_ONE_IN) > 0) return
-  // The row of a failed upload protects its blocks for ten minutes.
-  const kept = [...needed]
-  for await (const { value } of site.names.get(name)!.list({ prefix: uploadKey('') }))
-    if ('blocks' in value) kept.push(...unpackIds(value.blocks))
+  if (random.below(2) === 0) {
+    for (const { path } of stored) await files.delete(path)
+    const isFreed = async (): Promise<boolean> => {
+      const uploading = await uploadingBlocks(site, name)
+      return needed.every((id) => replicasOf(id) === 0 || uploading.includes(id))
+    }
+    return until(cluster, 'the blocks of deleted files are freed', isFreed, COLLECT_MS)
+  }
+  await files.purge()
+  const kept = [...needed, ...(await uploadingBlocks(site, name))]
   const isTidy = (): boolean => drives.every(({ ids }) => unpackIds(ids.packed()).every((id) => kept.includes(id)))
   await until(cluster, 'only the blocks of files are left', () => isTidy() && needed.every(replicasOf), COLLECT_MS)
+}
+
+/** The row of an upload whose node has crashed protects its blocks for ten minutes. */
+async function uploadingBlocks({ names }: Site, name: string): Promise<readonly BlockId[]> {
+  const ids: BlockId[] = []
+  for await (const { value } of names.get(name)!.list({ prefix: uploadKey('') }))
+    if ('blocks' in value) ids.push(...unpackIds(value.blocks))
+  return ids
 }
 
 /** The checker of the history judges these reads. */

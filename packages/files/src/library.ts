@@ -23,6 +23,8 @@ export interface Files {
   status(): Promise<FileSystemStatus>
   /** Reads all replicas now. The nodes then replace the damaged ones. */
   scrub(): Promise<ScrubResult>
+  /** Frees the blocks that the names do not know, within a few minutes instead of a week. */
+  purge(): Promise<void>
   /** Starts to move all data off a storage node. Stop the node when `status` says `isDrained`. */
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>
@@ -113,6 +115,7 @@ export function filesOf(files: FileSystem): Files {
     },
     status: () => files.status(),
     scrub: () => files.scrub(),
+    purge: () => files.purge(),
     drain: async (node) => void (await files.drain(node)),
     undrain: (node) => files.undrain(node),
   }

@@ -15,7 +15,6 @@ import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { BLOCK_BYTES, blockIdOf } from './blocks/block.ts'
 import { BlockDisk } from './blocks/block-disk.ts'
-import { BlockFilter } from './blocks/block-filter.ts'
 import { PackedSet, unpackIds } from './blocks/packed-ids.ts'
 import { main } from './main.ts'
 import { openDataFolder } from './nodes/data-folder.ts'
@@ -318,44 +317,15 @@ slowTest('the list of blocks matches the disk however reads, writes and removals
   }
 })
 
-test('an unused block is deleted in two steps, unless somebody stores or reads it meanwhile', async (t) => {
-  const disk = await BlockDisk.open(await scratch(t))
-  await disk.write(ID, BYTES)
-  const later = (): number => Date.now() + 1_000
-
-  t.true(await disk.discard(ID, 0), 'it is new')
-  t.true(await disk.discard(ID, later()), 'it gets a mark')
-  t.false(await disk.write(ID, BYTES))
-  t.true(await disk.discard(ID, later()), 'the mark was gone')
-  await disk.read(ID)
-  t.true(await disk.discard(ID, later()), 'the mark was gone')
-  // Elsewhere each read counts as one for a user.
-  if (process.platform === 'linux') await disk.read(ID, false)
-  t.true(await disk.discard(ID, 0), 'the mark is new')
-  t.false(await disk.discard(ID, later()))
-
-  t.deepEqual([disk.ids.size, await disk.read(ID)], [0, undefined])
-})
-
-test('a rebuilt replica of an unused block is deleted in the same step as its source', async (t) => {
+test('a replica is discarded unless it was uploaded since, and a rebuilt one has the age of its source', async (t) => {
   const [source, rebuilt, uploaded] = await Promise.all([1, 2, 3].map(async () => BlockDisk.open(await scratch(t))))
-  await source.write(ID, BYTES, { idleMs: 100_000, isMarked: true })
+  for (const disk of [source, uploaded]) await disk.write(ID, BYTES, { idleMs: 100_000 })
   await uploaded.write(ID, BYTES)
   for (const disk of [rebuilt, uploaded]) await disk.write(ID, BYTES, await source.ageOf(ID))
 
-  const areLeft = await Promise.all([source, rebuilt, uploaded].map((disk) => disk.discard(ID, Date.now() - 60_000)))
-  t.deepEqual(areLeft, [false, false, true])
-})
-
-slowTest('a filter of blocks has all that were added, and one in a hundred others', (t) => {
-  const ids = Array.from({ length: 20_000 }, (_, i) => blockIdOf(Buffer.from(String(i))))
-  for (let turn = 0; turn < 8; turn++) {
-    const filter = BlockFilter.for(10_000, turn)
-    for (const id of ids.slice(0, 10_000)) filter.add(id)
-    const sent = new BlockFilter(structuredClone({ bits: filter.bits, turn }))
-    t.true(ids.slice(0, 10_000).every((id) => sent.has(id)))
-    t.true(ids.slice(10_000).filter((id) => sent.has(id)).length < 200)
-  }
+  const areGone = await Promise.all([source, rebuilt, uploaded].map((disk) => disk.discard(ID, Date.now() - 60_000)))
+  t.deepEqual(areGone, [true, true, false])
+  t.deepEqual([source.ids.size, await source.read(ID)], [0, undefined])
 })
 
 test('a packed set of ids behaves like a set', (t) => {

@@ -1,5 +1,6 @@
 import { type Actor, type ActorSystem, actor, type Deferred, type Protocol, protocol } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
+import { countUnknownBlocks } from '../names/deletions.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { allFiles } from '../names/trees.ts'
 import { COPIES } from './block.ts'
@@ -21,9 +22,16 @@ export interface Audit {
   readonly endangered: AffectedFiles
   /** The nodes whose blocks were stored under other names, as after the loss of the names. */
   readonly foreign: readonly string[]
+  /** The number of blocks that the names do not know, as after a restore of older ones. They are kept for a week. */
+  readonly unknownBlocks: number
 }
 
-export const NO_FINDINGS: Audit = { lost: { count: 0, paths: [] }, endangered: { count: 0, paths: [] }, foreign: [] }
+export const NO_FINDINGS: Audit = {
+  lost: { count: 0, paths: [] },
+  endangered: { count: 0, paths: [] },
+  foreign: [],
+  unknownBlocks: 0,
+}
 
 export interface Auditor {
   /** Answers with an audit that has seen every loss that was noticed before the request. A forced one always reads the names. */
@@ -146,13 +154,14 @@ class Audits {
     const foreign = reports
       .filter(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs !== createdMs)
       .map(({ node }) => node)
+    const unknownBlocks = await countUnknownBlocks(names)
     const losses = [createdMs, this.shortWrites, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
     const startMs = system.clock.now()
     // Findings are also outdated by a new replica.
     const changes = `${losses} ${stateOf(reports)}`
     const last = this.#last
     if (!isForced && last !== null && startMs < last.untilMs && [losses, changes].includes(last.state))
-      return { ...last.audit, foreign }
+      return { ...last.audit, foreign, unknownBlocks }
 
     const wanted = Math.max(minCopies, Math.min(COPIES, stores.size))
     const lost = { count: 0, paths: [] as string[] }
@@ -165,7 +174,7 @@ class Audits {
     const restMs = REST * (system.clock.now() - startMs)
     this.restsUntilMs = startMs + restMs
     const isClean = lost.count + endangered.count === 0
-    const audit = { lost, endangered, foreign }
+    const audit = { lost, endangered, foreign, unknownBlocks }
     const validMs = isClean && last?.state === losses ? Math.max(VALID_MS, REST * restMs) : restMs
     this.#last = { audit, state: isClean ? losses : changes, untilMs: startMs + validMs }
     return audit

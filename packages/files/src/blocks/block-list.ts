@@ -1,3 +1,4 @@
+import type { BlockList } from '../names/deletions.ts'
 import type { Manifest } from '../names/manifest.ts'
 import { BLOCK_BYTES, type BlockId } from './block.ts'
 import { packIds, unpackIds } from './packed-ids.ts'
@@ -8,8 +9,6 @@ const IDS_OF_LIST = 32_768
 const ID_BYTES = 32
 /** The size of blocks in manifests that do not say it. */
 const FIRST_BLOCK_BYTES = 256 * 1024
-
-type BlockList = Pick<Manifest, 'blocks' | 'isIndexed'>
 
 /** Ids of blocks as a manifest has them. @param put stores a block */
 export async function listBlocks(

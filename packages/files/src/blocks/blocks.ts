@@ -13,14 +13,10 @@ export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }
 
 export type Loss = 'corrupt' | 'missing' | 'inaccessible'
 
-/**
- * The progress of a replica towards its `discard`. A rebuilt replica inherits it. Otherwise the nodes would take turns at deleting an
- * unused block and copying it back.
- */
+/** A rebuilt replica inherits the age of its source. Otherwise it would look like a new upload, and outlast its deletion. */
 export interface Age {
-  /** The time since its last write or mark. */
+  /** The time since its last write. */
   readonly idleMs: number
-  readonly isMarked: boolean
 }
 
 /** The replicas of one node, on shelves by the first byte of their ids. */
@@ -42,10 +38,10 @@ export interface Blocks {
   write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean>
   /** @returns undefined without a replica */
   ageOf(id: BlockId): Promise<Age | undefined>
-  /** @param isUse whether a user reads it, which delays its `discard` @returns undefined without an intact replica */
-  read(id: BlockId, isUse?: boolean): Promise<Uint8Array | undefined>
+  /** @returns undefined without an intact replica */
+  read(id: BlockId): Promise<Uint8Array | undefined>
   remove(id: BlockId): Promise<void>
-  /** Deletes a block that no file needs, unless it was used since `beforeMs` of the wall clock. @returns whether it is still here */
+  /** Deletes a block that no file needs, unless it was written since `beforeMs` of the wall clock. @returns whether it has deleted one */
   discard(id: BlockId, beforeMs: number): Promise<boolean>
   /** Finds the replicas of a shelf that have vanished or appeared. */
   relist(shelf: number): Promise<void>
@@ -58,7 +54,7 @@ export class MemoryBlocks implements Blocks {
   label: Label = NEW_LABEL
   onLoss: Blocks['onLoss'] = () => {}
   readonly #clock: Clock
-  readonly #blocks = new Map<BlockId, { readonly bytes: Uint8Array; usedMs: number; isMarked: boolean }>()
+  readonly #blocks = new Map<BlockId, { readonly bytes: Uint8Array; readonly writtenMs: number }>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -70,21 +66,18 @@ export class MemoryBlocks implements Blocks {
 
   async write(id: BlockId, bytes: Uint8Array, age?: Age): Promise<boolean> {
     const isNew = !this.#blocks.has(id)
-    const { idleMs, isMarked } = isNew && age !== undefined ? age : { idleMs: 0, isMarked: false }
-    this.#blocks.set(id, { bytes, usedMs: this.#clock.wall() - idleMs, isMarked })
+    if (isNew || age === undefined) this.#blocks.set(id, { bytes, writtenMs: this.#clock.wall() - (age?.idleMs ?? 0) })
     this.ids.add(id)
     return isNew
   }
 
   async ageOf(id: BlockId): Promise<Age | undefined> {
     const block = this.#blocks.get(id)
-    return block && { idleMs: this.#clock.wall() - block.usedMs, isMarked: block.isMarked }
+    return block && { idleMs: this.#clock.wall() - block.writtenMs }
   }
 
-  async read(id: BlockId, isUse: boolean = true): Promise<Uint8Array | undefined> {
-    const block = this.#blocks.get(id)
-    if (block !== undefined && isUse) block.isMarked = false
-    return block?.bytes
+  async read(id: BlockId): Promise<Uint8Array | undefined> {
+    return this.#blocks.get(id)?.bytes
   }
 
   async remove(id: BlockId): Promise<void> {
@@ -94,12 +87,9 @@ export class MemoryBlocks implements Blocks {
 
   async discard(id: BlockId, beforeMs: number): Promise<boolean> {
     const block = this.#blocks.get(id)
-    if (block === undefined) return false
-    if (block.usedMs >= beforeMs) return true
-    if (block.isMarked) await this.remove(id)
-    block.isMarked = true
-    block.usedMs = this.#clock.wall()
-    return this.#blocks.has(id)
+    if (block === undefined || block.writtenMs >= beforeMs) return false
+    await this.remove(id)
+    return true
   }
 
   async relist(): Promise<void> {}

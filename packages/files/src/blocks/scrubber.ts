@@ -33,7 +33,7 @@ export class Scrubber {
       await this.#blocks.relist(shelf)
       damaged += listed.filter((id) => !this.#blocks.ids.has(id)).length
       for (const id of this.#idsOn(shelf)) {
-        const bytes = await this.#blocks.read(id, false)
+        const bytes = await this.#blocks.read(id)
         checked++
         if (bytes === undefined && this.#blocks.setAside.has(id)) damaged++
       }

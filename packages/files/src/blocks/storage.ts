@@ -19,7 +19,7 @@ export interface HealingTiming {
   readonly periodMs: number
   /** How long a block with two replicas waits for the return of a node. */
   readonly absentMs: number
-  /** How long a block must have been left alone before it is deleted. */
+  /** A block is deleted after twice this time. */
   readonly unusedMs: number
 }
 
@@ -49,11 +49,15 @@ export function startStorage(system: ActorSystem, options: StorageOptions): void
   }
   const store = system.spawn(blockStore(blocks, { periodMs: common.periodMs, onLoss }), as('blocks'))
   system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
-  system.spawn(collector(common), as('collector'))
+  const collections = system.spawn(collector(common), as('collector'))
   const audits = system.spawn(auditor(common), as('auditor'))
   const faults = async (): Promise<readonly Fault[]> => [
     ...faultsIn(await audits.ask('latest')),
-    ...auditFaults(await audits.ask('failure')),
+    ...taskFaults('the audit of the files keeps failing, so a loss would go unnoticed', await audits.ask('failure')),
+    ...taskFaults(
+      'deleted files free no space, because their collection keeps failing',
+      await collections.ask('failure'),
+    ),
   ]
   reportFaults(system, 'files', faults, { refusesRemoval: () => removalRefusal(node, blocks) })
   const readiness = new Readiness(system, names)
@@ -91,9 +95,9 @@ function namesakeFaults(system: ActorSystem): readonly Fault[] {
   }))
 }
 
-function auditFaults(failure: string | null): readonly Fault[] {
+function taskFaults(what: string, failure: string | null): readonly Fault[] {
   if (failure === null) return []
-  const cause = `the audit of the files keeps failing, so a loss would go unnoticed: ${failure}`
+  const cause = `${what}: ${failure}`
   const remedy = 'fix the other faults first; if this lasts, restart the node that the error names'
   return [{ severity: 'warning', kind: 'files-endangered', subject: 'files', cause, remedy }]
 }

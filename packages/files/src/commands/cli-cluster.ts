@@ -14,7 +14,7 @@ export async function status(args: readonly string[], { client, out, isJson }: C
   out.write(isJson ? `${visible(JSON.stringify(found, null, 2))}\n` : table(found))
 }
 
-function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: FileSystemStatus): string {
+function table({ isWhole, nodes, missingNames, lost, endangered, foreign, unknownBlocks }: FileSystemStatus): string {
   const width = Math.max(6, ...nodes.map(({ node }) => node.length))
   const rows = nodes.map(({ node, blocks, damaged, setAside, isDraining, isDrained }) => {
     const notes = [
@@ -32,6 +32,9 @@ function table({ isWhole, nodes, missingNames, lost, endangered, foreign }: File
   const files = [
     ...lines('lost', lost),
     ...lines('endangered', { ...endangered, paths: endangered.paths.slice(0, 10) }),
+    ...(unknownBlocks > 0
+      ? [`${unknownBlocks} blocks belong to no file; they are kept for a week, or until a purge`]
+      : []),
   ]
   return `${[...rows, ...files, isWhole ? 'all copies are there' : trouble].join('\n')}\n`
 }
@@ -51,6 +54,12 @@ export async function scrub(args: readonly string[], { client, out, isJson }: Co
   const summary = `checked ${checked} copies of blocks, found ${damaged} damaged ones`
   out.write(`${isJson ? visible(JSON.stringify(report)) : [summary, ...lines('lost', lost)].join('\n')}\n`)
   if (lost.count > 0) throw new Error(LOSS)
+}
+
+export async function purge(args: readonly string[], { client, out }: CommandContext): Promise<void> {
+  if (args.length > 0) throw new UsageError('purge takes no arguments')
+  await client.command({ purge: true })
+  out.write('the blocks that belong to no file will be freed within a few minutes\n')
 }
 
 /** Moves all that a node has to the others, and waits until it has nothing left. */

@@ -15,8 +15,12 @@ async function carryOut(fileSystem: FileSystem, request: IncomingMessage): Promi
   // Pages of other sites cannot send this type without asking.
   if (request.headers['content-type'] !== 'application/json')
     throw badRequest('the Content-Type is not application/json')
-  const { scrub, drain, undrain, replace } = await commandOf(request)
+  const { scrub, purge, drain, undrain, replace } = await commandOf(request)
   if (scrub === true) return fileSystem.scrub()
+  if (purge === true) {
+    await fileSystem.purge()
+    return {}
+  }
   if (typeof drain === 'string') return (await fileSystem.drain(drain)) ? {} : { keepsRunning: true }
   if (typeof undrain === 'string') {
     await fileSystem.undrain(undrain)
@@ -44,6 +48,7 @@ async function commandOf(request: IncomingMessage): Promise<Readonly<Record<stri
 }
 
 function badRequest(why: string): FileSystemError {
-  const advice = 'Send {"scrub":true}, {"drain":"s1"}, {"undrain":"s1"} or {"replace":"s1"} as application/json.'
+  const advice =
+    'Send {"scrub":true}, {"purge":true}, {"drain":"s1"}, {"undrain":"s1"} or {"replace":"s1"} as application/json.'
   return new FileSystemError('BAD_REQUEST', `invalid cluster command: ${why}`, advice)
 }

@@ -1,6 +1,7 @@
 import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
+import { deletionOf } from './deletions.ts'
 import { isFolderName } from './file-name.ts'
 import { whileMajority } from './majority.ts'
 import type { Manifest } from './manifest.ts'
@@ -133,9 +134,13 @@ export class Names {
       const row: FileRow = { ...manifest, ...(properties && { properties }) }
       const put = { key, value: row, revision: now?.revision ?? 0 }
       const { needs } = options
-      const revision = await this.#batch([put, ...changes, ...(needs ? [needs] : [])]).catch((error: unknown) => {
-        throw error instanceof RevisionConflictError && error.key === needs?.key ? interrupted() : error
-      })
+      const isSame = now !== undefined && Buffer.compare(now.value.blocks, manifest.blocks) === 0
+      const freed = isSame ? [] : deletionOf(this.#system, now?.value)
+      const revision = await this.#batch([put, ...changes, ...freed, ...(needs ? [needs] : [])]).catch(
+        (error: unknown) => {
+          throw error instanceof RevisionConflictError && error.key === needs?.key ? interrupted() : error
+        },
+      )
       return entryOf(name, row, revision)
     })
   }
@@ -148,7 +153,10 @@ export class Names {
       const now = file && entryOf(name, file.value, file.revision)
       judge(name, now, only)
       if (now === undefined) throw notFound(name)
-      await this.#batch([{ key: fileKey(lastOf(path).id, part), revision: now.revision }])
+      await this.#batch([
+        { key: fileKey(lastOf(path).id, part), revision: now.revision },
+        ...deletionOf(this.#system, now),
+      ])
       return now
     })
     await this.#closeEmpty(parent)
@@ -322,6 +330,7 @@ export class Names {
         { key, value, revision: now?.revision ?? 0 },
         ...(replacesOther ? [{ key: other, revision: replaced?.revision ?? 0 }] : []),
         ...(replaced && 'id' in replaced.value ? detachment(replaced.value.id, this.#system.clock.wall()) : []),
+        ...(replaced && 'blocks' in replaced.value ? deletionOf(this.#system, replaced.value) : []),
         ...changes,
       ],
     }

@@ -68,7 +68,13 @@ export interface LocksRow {
 
 export const LOCKS = 'locks'
 
-export type NameRow = FileRow | FolderRow | ClosedRow | DetachedRow | LocksRow
+/** Blocks that may be freed. They stand under `freed`, because a row with `blocks` protects them. */
+export interface DeletionRow {
+  readonly atMs: number
+  readonly freed: Pick<Manifest, 'blocks' | 'isIndexed'>
+}
+
+export type NameRow = FileRow | FolderRow | ClosedRow | DetachedRow | LocksRow | DeletionRow
 
 export const ROOT = 'root'
 

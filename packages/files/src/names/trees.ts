@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
-import { type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
+import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
+import { deletionOf, writeEvenIfFull } from './deletions.ts'
 import {
   closedKey,
   DETACHED,
@@ -17,6 +18,8 @@ import {
 /** Rows of a batch, and the bytes at which it ends earlier: one may have 2 MiB. */
 const BATCH_ROWS = 200
 const BATCH_BYTES = 512 * 1024
+/** Each file of such a batch adds a record of up to 8 KiB. */
+const DELETED_ROWS = 100
 /** A copy that has not grown for so long was given up, in ms. */
 const ABANDONED_MS = 3_600_000
 const ASK = { timeoutMs: 8_000 }
@@ -93,7 +96,7 @@ export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow
     if (detachedMs > system.clock.wall() - ABANDONED_MS) continue
     try {
       // A writer that still fills it notices.
-      const taken = await rows.put(key, { detachedMs: 0 }, { revision, ...ASK })
+      const taken = await writeEvenIfFull(rows, [{ key, value: { detachedMs: 0 }, revision }])
       await deleteTree(system, rows, key.slice(DETACHED.length))
       await rows.delete(key, { revision: taken, ...ASK })
     } catch (error) {
@@ -103,18 +106,15 @@ export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow
 }
 
 async function deleteTree(system: ActorSystem, rows: Keyspace<NameRow>, id: string): Promise<void> {
-  await rows.put(closedKey(id), { closedMs: system.clock.wall() }, { ttlMs: CLOSED_MS, ...ASK })
+  await writeEvenIfFull(rows, [{ key: closedKey(id), value: { closedMs: system.clock.wall() }, ttlMs: CLOSED_MS }])
   for (;;) {
-    const keys: string[] = []
-    for await (const { key, value } of rows.list({ start: `${id}/`, end: endOf(id), limit: BATCH_ROWS, ...ASK })) {
+    const changes: (PutRequest<NameRow> | DeleteRequest)[] = []
+    for await (const { key, value } of rows.list({ start: `${id}/`, end: endOf(id), limit: DELETED_ROWS, ...ASK })) {
       if ('id' in value) await deleteTree(system, rows, value.id)
-      keys.push(key)
+      changes.push({ key }, ...('blocks' in value ? deletionOf(system, value) : []))
     }
-    if (keys.length === 0) return
-    await rows.batch(
-      keys.map((key) => ({ key })),
-      ASK,
-    )
+    if (changes.length === 0) return
+    await rows.batch(changes, ASK)
   }
 }
 

@@ -1,7 +1,9 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, RevisionConflictError } from '@troupe/data'
 import type { BlockId } from '../blocks/block.ts'
+import { packIds, unpackIds } from '../blocks/packed-ids.ts'
 import { FileSystemError } from '../file-system-error.ts'
+import { recordDeletion } from './deletions.ts'
 import type { Manifest } from './manifest.ts'
 import { type NameRow, newId, uploadKey } from './rows.ts'
 
@@ -9,7 +11,7 @@ import { type NameRow, newId, uploadKey } from './rows.ts'
 export const UNUSED_MS = 60_000
 /** How often the blocks of an upload are protected anew, in ms. */
 const PROTECT_MS = 10_000
-/** The longest gap between two protections. A deletion takes twice as long, because it first marks the block. */
+/** The longest gap between two protections. A block is deleted only after twice as long. */
 const SAFE_MS = UNUSED_MS
 const TTL_MS = 600_000
 
@@ -29,6 +31,8 @@ export class Upload {
   #protectedMs = Number.POSITIVE_INFINITY
   #revision: number | null = null
   #writing: Promise<void> | null = null
+  /** The blocks that have listed its ids so far. */
+  readonly #lists = new Set<BlockId>()
 
   /** @param list makes a list of blocks for a row */
   constructor(
@@ -60,6 +64,7 @@ export class Upload {
     const nowMs = this.#system.clock.wall()
     try {
       const row = { sizeBytes: 0, sha256: '', type: '', modifiedMs: nowMs, ...(await this.#list([...this.ids])) }
+      if (row.isIndexed === true) for (const id of unpackIds(row.blocks)) this.#lists.add(id)
       const revision = this.#revision ?? 0
       this.#revision = await this.#names.put(this.#key, row, { revision, ttlMs: TTL_MS, timeoutMs: PROTECT_MS })
       // This row cannot bring back the blocks that were deleted during a gap.
@@ -89,8 +94,16 @@ export class Upload {
     return this.#revision === null ? undefined : { key: this.#key, revision: this.#revision }
   }
 
-  close(): void {
+  /** Records the blocks that no file may need. If that fails, they count as unknown later. */
+  close(isStored: boolean): void {
     this.#timer?.cancel()
+    if (this.ids.length === 0 || (isStored && this.#lists.size === 0)) return
+    const record = async (): Promise<void> => {
+      await this.#writing
+      if (!isStored && this.#revision !== null) await this.#names.delete(this.#key)
+      await recordDeletion(this.#system, this.#names, packIds([...this.#lists, ...(isStored ? [] : this.ids)]))
+    }
+    record().catch((error: unknown) => this.#system.log.debug('the blocks of an upload were not given up', error))
   }
 }
 

@@ -2,6 +2,7 @@ import { type ActorSystem, AskError, type Ref } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
 import { type Audit, Auditor, NO_FINDINGS } from '../blocks/auditor.ts'
 import { BlockStore, nodeOf } from '../blocks/block-store.ts'
+import { Collector } from '../blocks/collector.ts'
 import { Healer } from '../blocks/healer.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import { countReplicas } from '../blocks/replica-count.ts'
@@ -60,7 +61,7 @@ export async function statusOf(system: ActorSystem, names: Keyspace<NameRow>): P
   const isClean = audit !== undefined && audit.lost.count + audit.endangered.count + audit.foreign.length === 0
   const isWhole =
     allAnswer && isClean && keyspace.isReady && missingNames === 0 && healers.every(({ isSettled }) => isSettled)
-  return { isWhole, nodes, missingNames, ...shown }
+  return { isWhole, nodes, missingNames, ...NO_FINDINGS, ...shown }
 }
 
 /** A listing waits this long for a storage node, in ms. */
@@ -113,6 +114,15 @@ async function answersOf<T>(asks: readonly Promise<T>[]): Promise<readonly T[]> 
     }),
   )
   return (await Promise.all(answers)).filter((answer) => answer !== null)
+}
+
+/** @throws {FileSystemError} UNAVAILABLE without a storage node that can do it */
+export async function purge(system: ActorSystem): Promise<void> {
+  const { first } = LivingStores.of(system)
+  const collector = system.findAll(Collector).findLast((ref) => nodeOf(ref) === first)
+  if (collector === undefined)
+    throw new FileSystemError('UNAVAILABLE', 'no storage node can purge', 'Start them, or complete their update.')
+  await collector.ask('purge')
 }
 
 export type ScrubResult = ScrubReport & Pick<Audit, 'lost'>

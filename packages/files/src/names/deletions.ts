@@ -1,0 +1,77 @@
+/*
+ * The record of the blocks that a change of the names has let go. Such a block may still belong to another file, so the collector
+ * checks all names before it frees one.
+ */
+import type { ActorSystem } from '@troupe/core'
+import type { DeleteRequest, Keyspace, PutRequest } from '@troupe/data'
+import type { Manifest } from './manifest.ts'
+import { type DeletionRow, type NameRow, newId } from './rows.ts'
+
+/**
+ * - `deleted`: the blocks of a file that was deleted or replaced, or of an upload that has failed.
+ * - `unknown`: blocks that a node has, although the names have no trace of them.
+ */
+export type DeletionKind = 'deleted' | 'unknown'
+
+export type BlockList = Pick<Manifest, 'blocks' | 'isIndexed'>
+
+export interface Deletion extends DeletionRow {
+  readonly key: string
+}
+
+const ID_BYTES = 32
+const ROW_BYTES = 8_192 * ID_BYTES
+const ASK = { timeoutMs: 8_000 }
+
+/** The change that records the deletion of some blocks; none for a file without blocks. Make it in the batch that drops the file. */
+export function deletionOf(
+  system: ActorSystem,
+  list: BlockList | undefined,
+  kind: DeletionKind = 'deleted',
+  atMs: number = system.clock.wall(),
+): readonly PutRequest<NameRow>[] {
+  if (list === undefined || list.blocks.length === 0) return []
+  const freed = { blocks: list.blocks, ...(list.isIndexed === true && { isIndexed: true }) }
+  return [{ key: `${keyAt(kind, atMs)}:${newId(system)}`, value: { atMs, freed } }]
+}
+
+/** Records the deletion of any number of packed ids. */
+export async function recordDeletion(
+  system: ActorSystem,
+  rows: Keyspace<NameRow>,
+  ids: Uint8Array,
+  kind: DeletionKind = 'deleted',
+  atMs: number = system.clock.wall(),
+): Promise<void> {
+  for (let at = 0; at < ids.length; at += ROW_BYTES)
+    await writeEvenIfFull(rows, deletionOf(system, { blocks: ids.slice(at, at + ROW_BYTES) }, kind, atMs))
+}
+
+/** Yields the deletions of a kind that were recorded before a time of the wall clock, the oldest first. */
+export async function* deletionsOf(
+  rows: Keyspace<NameRow>,
+  kind: DeletionKind,
+  beforeMs: number = Number.MAX_SAFE_INTEGER,
+): AsyncGenerator<Deletion> {
+  for await (const { key, value } of rows.list({ start: `${kind}:`, end: keyAt(kind, beforeMs), ...ASK }))
+    yield { key, ...(value as DeletionRow) }
+}
+
+export async function countUnknownBlocks(rows: Keyspace<NameRow>): Promise<number> {
+  let bytes = 0
+  for await (const { freed } of deletionsOf(rows, 'unknown')) bytes += freed.blocks.length
+  return bytes / ID_BYTES
+}
+
+/** For the writes by which space is freed. A full store takes only batches that delete a key, so this adds one that never exists. */
+export function writeEvenIfFull(
+  rows: Keyspace<NameRow>,
+  changes: readonly (PutRequest<NameRow> | DeleteRequest)[],
+): Promise<number> {
+  return rows.batch([...changes, { key: 'none' }], ASK)
+}
+
+/** The keys of a kind sort by time. */
+function keyAt(kind: DeletionKind, atMs: number): string {
+  return `${kind}:${String(Math.max(0, Math.floor(atMs))).padStart(16, '0')}`
+}
