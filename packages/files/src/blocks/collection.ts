@@ -86,7 +86,7 @@ export class Collection {
   }
 
   async #freeDue(stores: LivingStores, reports: readonly StoreReport[]): Promise<void> {
-    const { system, names, minCopies, unusedMs, settleMs } = this.#options
+    const { system, minCopies, unusedMs, settleMs } = this.#options
     const startMs = system.clock.now()
     const due = await this.#readDue()
     if (due.length === 0) return
