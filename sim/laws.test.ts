@@ -704,7 +704,7 @@ test('mutants rejects an unknown name', async (t) => {
   await t.throwsAsync(mutantsCommand(['--only', 'no-such-bug'], nowhere), { message: /known: .*timers-late/ })
 })
 
-test('nodes that have given up each other do not each log that they have to restart', async (t) => {
+test('nodes that have given up each other reconnect, and none logs that it has to restart', async (t) => {
   const world = new World({ seed: 1 })
   const lines: string[] = []
   for (const name of ['a', 'b'])
@@ -722,6 +722,7 @@ test('nodes that have given up each other do not each log that they have to rest
   world.network.heal()
   await world.advance(30_000)
 
-  t.regex(lines.join('\n'), /have marked each other as down/)
-  t.notRegex(lines.join('\n'), /^([ab]): .* has marked \1 as down/m)
+  for (const { system } of world.nodes.values()) t.is(system.peers.length, 1)
+  t.regex(lines.join('\n'), /is rejoining/)
+  t.notRegex(lines.join('\n'), /restart/)
 })

@@ -3,26 +3,40 @@ import type { HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/test
 
 /** History note about a connection: it is up, it is lost, or the other run is down for good. */
 export interface LinkNote {
-  /** Uid of the run that writes the note. */
+  /** First uid of the system that writes the note. */
   readonly run: string
+  /** Its present uid, which differs after a rejoin. */
+  readonly uid: string
   /** Uid of the other run. */
   readonly peer: string
   readonly why: string
 }
 
 /**
- * Notes the connections of a system as `up`, `lost` and `down`, and its start as `run`. `refused` means that others
+ * Notes the connections of a system as `up`, `lost` and `down`, and its start and each rejoin as `run`. `refused` means that others
  * have declared it down, which ends the run of a client.
  */
 export function noteLinks(node: Pick<SimulatedNode, 'note' | 'name'>, system: ActorSystem): void {
   const run = system.uid
-  node.note('run', { run, node: node.name })
+  let uid = ''
+  const noteRun = (): void => {
+    if (uid !== system.uid) node.note('run', { run: system.uid, node: node.name })
+    uid = system.uid
+  }
+  const note = (f: string, peer: string, why: string): void => {
+    noteRun()
+    node.note(f, { run, uid, peer, why } satisfies LinkNote)
+  }
+  noteRun()
   system.events.subscribe((event) => {
-    if (event.type === 'peer-up') node.note('up', { run, peer: event.peer.uid, why: '' })
-    else if (event.type === 'peer-lost') node.note('lost', { run, peer: event.peer.uid, why: event.why })
-    else if (event.type === 'peer-down') node.note('down', { run, peer: event.peer.uid, why: event.reason })
-    else if (event.type === 'link-refused' && event.code === 'quarantined')
-      node.note('refused', { run, peer: '', why: event.code })
+    if (event.type === 'peer-up') note('up', event.peer.uid, '')
+    else if (event.type === 'peer-lost') note('lost', event.peer.uid, event.why)
+    else if (event.type === 'link-refused' && event.code === 'quarantined') note('refused', '', event.code)
+    else if (event.type === 'peer-down') {
+      note('down', event.peer.uid, event.reason)
+      // A node that rejoins drops its peers first.
+      void Promise.resolve().then(noteRun)
+    }
   })
 }
 
@@ -79,21 +93,16 @@ export function systemsOf({ nodes }: SimulatedCluster, without?: string): ActorS
 }
 
 /**
- * Whether all nodes run, and each two are connected to each other or have declared each other down.
+ * Whether all nodes run, and each two are connected to each other, even if they have declared each other down before.
  *
  * @param without a node without a system
  */
 export function isLinked(cluster: SimulatedCluster, without?: string): boolean {
-  const { nodes, history } = cluster
-  const down = new Set(notes<LinkNote>(history, 'down').map(({ run, peer }) => `${run} ${peer}`))
+  const { nodes } = cluster
   if ([...nodes.values()].some(({ others }) => others.length >= nodes.size)) return false
   const systems = systemsOf(cluster, without)
   return systems.every((here) =>
-    systems.every((there) => {
-      if (here === there) return true
-      const isPeer = here.peers.some(({ uid }) => uid === there.uid)
-      return isPeer !== down.has(`${here.uid} ${there.uid}`)
-    }),
+    systems.every((there) => here === there || here.peers.some(({ uid }) => uid === there.uid)),
   )
 }
 
@@ -123,7 +132,12 @@ export async function askAll<Q>(
   }
 }
 
-/** Uid of the run that an actor belongs to. */
+/** The id that an actor has on its own node, which a rejoin does not change. */
+export function firstIdOf(id: string): string {
+  return id.replace(/~\d+/, '')
+}
+
+/** Uid of the run that an actor belongs to. For a local ref, that is the first run of its system. */
 export function runOf(ref: Pick<Ref<never>, 'id'>): string {
   return ref.id.slice(0, ref.id.lastIndexOf('/'))
 }

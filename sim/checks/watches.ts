@@ -1,5 +1,6 @@
+import { firstUidOf } from '@troupe/core/internal'
 import type { HistoryEvent } from '@troupe/testkit'
-import { type DialNote, type LinkNote, runOf, type StallNote } from './link-notes.ts'
+import { type DialNote, firstIdOf, type LinkNote, runOf, type StallNote } from './link-notes.ts'
 
 /** Time after all faults within which lost connections are back, except on the slowest networks. In ms. */
 const RECONNECT_MS = 2_500
@@ -30,6 +31,8 @@ export interface Notice extends Seen {
 export interface Watch extends Seen {
   reason: string | null
   unwatched: boolean
+  /** Whether the subject's node was down before the watch began. The reason is then always `node-down`. */
+  readonly isLate: boolean
 }
 
 /** Checks all watches of a history, event by event. */
@@ -46,10 +49,13 @@ export class Watches {
   /** Runs that each run was connected to. */
   readonly #met = new Map<string, Set<string>>()
   readonly #stalls: readonly { readonly run: string; readonly fromMs: number; readonly toMs: number }[]
+  /** The notes in which a run drops its peers to rejoin, or learns that a peer has rejoined. */
+  readonly #ofRejoins: ReadonlySet<unknown>
   readonly #terms: Terms
 
   constructor(history: readonly HistoryEvent[], terms: Terms) {
     this.#terms = terms
+    this.#ofRejoins = downsOfRejoins(history)
     this.#stalls = history
       .filter(({ f }) => f === 'stalled')
       .map(({ value, at = 0 }) => ({ ...(value as StallNote), toMs: at }))
@@ -70,9 +76,12 @@ export class Watches {
         this.#ended.set(subject, how)
         return null
       }
-      case 'watched':
-        this.all.set(keyOf(value as Seen), { ...(value as Seen), reason: null, unwatched: false })
+      case 'watched': {
+        const seen = value as Seen
+        const isLate = this.isDown(seen.run, runOf({ id: seen.subject }))
+        this.all.set(keyOf(seen), { ...seen, reason: null, unwatched: false, isLate })
         return null
+      }
       case 'unwatched':
         this.all.get(keyOf(value as Seen))!.unwatched = true
         return null
@@ -115,11 +124,12 @@ export class Watches {
     if (watch.unwatched) return `a notice of ${subject} comes after the end of the watch`
     if (watch.reason !== null) return `a second notice of ${subject} comes: ${reason}, after ${watch.reason}`
     watch.reason = reason
-    const ended = this.#ended.get(subject)
+    const ended = this.#ended.get(firstIdOf(subject))
     if (reason === 'node-down' || reason === 'node-restarted') {
       const down = this.#down.get(`${run} ${runOf({ id: subject })}`)
       if (down === undefined) return `the notice ${reason} of ${subject} comes, whose node is not down`
-      return (reason === 'node-restarted') === (down === 'node-restarted') ? null : `${reason} is told for ${down}`
+      const isRestart = down === 'node-restarted' && !watch.isLate
+      return (reason === 'node-restarted') === isRestart ? null : `${reason} is told for ${down}`
     }
     if (ended === undefined) return `the notice ${reason} of ${subject} comes, which has not ended`
     return reason === ended || reason === 'not-found'
@@ -128,13 +138,17 @@ export class Watches {
   }
 
   #up(note: LinkNote): string | null {
-    const { run, peer } = note
+    const { uid: run, peer } = note
     this.#lostMs.delete(linkOf(note))
     if (this.isDown(run, peer)) return 'a run is connected again after it was declared down'
     const met = this.#met.get(run) ?? new Set()
     this.#met.set(run, met)
     for (const other of met) {
-      if (other !== peer && this.#nodeOf.get(other) === this.#nodeOf.get(peer) && !this.isDown(run, other))
+      if (
+        other !== peer &&
+        this.#nodeOf.get(firstUidOf(other)) === this.#nodeOf.get(firstUidOf(peer)) &&
+        !this.isDown(run, other)
+      )
         return 'a new run is connected, and the one before it is not down'
     }
     met.add(peer)
@@ -147,7 +161,7 @@ export class Watches {
 
   /** Returns the name of the run's node, and the address of its peer's. */
   #endsOf({ run, peer }: LinkNote): [string, string] {
-    return [this.#nodeOf.get(run) ?? '', `sim://${this.#nodeOf.get(peer) ?? ''}`]
+    return [this.#nodeOf.get(run) ?? '', `sim://${this.#nodeOf.get(firstUidOf(peer)) ?? ''}`]
   }
 
   #isLost(note: LinkNote, at: number): string | null {
@@ -164,16 +178,17 @@ export class Watches {
   /** Returns how long a run was stalled between two times. Only stalls of at least `leastMs` count. */
   #stalledMs(run: string, fromMs: number, toMs: number, leastMs: number): number {
     const parts = this.#stalls
-      .filter((stall) => stall.run === run && stall.toMs - stall.fromMs >= leastMs)
+      .filter((stall) => firstUidOf(stall.run) === firstUidOf(run) && stall.toMs - stall.fromMs >= leastMs)
       .map((stall) => Math.min(toMs, stall.toMs) - Math.max(fromMs, stall.fromMs))
     return parts.reduce((sum, ms) => sum + Math.max(0, ms), 0)
   }
 
   #isDown(note: LinkNote, at: number): string | null {
-    const { run, peer, why } = note
+    const { uid: run, peer, why } = note
     const link = `${run} ${peer}`
     if (this.isDown(run, peer)) return 'a run is down twice'
     this.#down.set(link, why)
+    if (this.#ofRejoins.has(note)) return null
     if (why === 'node-restarted') return this.isCurrent(peer) ? 'a run is declared restarted while it continues' : null
     // The other side may have declared this run down first.
     if (this.isDown(peer, run)) return null
@@ -193,6 +208,24 @@ function keyOf({ run, subject }: Seen): string {
   return `${run} ${subject}`
 }
 
-function linkOf({ run, peer }: LinkNote): string {
-  return `${run} ${peer}`
+function linkOf({ uid, peer }: LinkNote): string {
+  return `${uid} ${peer}`
+}
+
+/** The `down` notes that are followed, at the same instant, by a new uid of their writer or of its peer. */
+function downsOfRejoins(history: readonly HistoryEvent[]): ReadonlySet<unknown> {
+  const found = new Set<unknown>()
+  let downs: readonly HistoryEvent[] = []
+  for (const event of history) {
+    if (event.f === 'down') downs = [...downs.filter(({ at }) => at === event.at), event]
+    if (event.f !== 'run' && event.f !== 'up') continue
+    const next = event.value as LinkNote
+    for (const { value, at } of downs) {
+      const { run, uid, peer } = value as LinkNote
+      const isOwn = event.f === 'run' && firstUidOf(next.run) === run
+      const isOfPeer = event.f === 'up' && next.uid === uid && firstUidOf(next.peer) === firstUidOf(peer)
+      if (at === event.at && (isOwn || isOfPeer)) found.add(value)
+    }
+  }
+  return found
 }

@@ -1,6 +1,7 @@
 import { type Actor, actor, type Context, protocol, type Ref, type Terminated } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
 import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
-import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
+import { askAll, firstIdOf, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
 import { scenario } from '../scenario.ts'
 
 const KIB = 1024
@@ -72,7 +73,7 @@ const porter: Actor<Porter, SimulatedNode> = actor(Porter, (context, node: Simul
   const brought = (courier: { readonly id: string }): Brought => ({
     run: runOf(context.self),
     peer: runOf(courier),
-    courier: courier.id,
+    courier: firstIdOf(courier.id),
   })
   return {
     known: (refs) => {
@@ -91,9 +92,9 @@ const porter: Actor<Porter, SimulatedNode> = actor(Porter, (context, node: Simul
     rest: () => {
       isResting = true
     },
-    load: ({ from, n, bytes }) => {
+    load: ({ from, to, n, bytes }) => {
       if (!isRight(bytes, n) && bytes.length > 0) node.note('wrong', `load ${n} from ${from}`)
-      node.note('heard', { from, to: me, n } satisfies Told)
+      node.note('heard', { from, to: firstIdOf(to) === me ? to : me, n } satisfies Told)
     },
     fetch: ({ n, sizeBytes }) => bytesFor(n, sizeBytes),
     meet: (courier) => {
@@ -187,7 +188,7 @@ class Hauls {
 }
 
 function both(one: string, other: string): string {
-  return [one, other].sort().join(' ')
+  return [one, other].map(firstUidOf).sort().join(' ')
 }
 
 /** Loads arrive unchanged and in order. A parcel arrives before the notice of its courier's end. No link breaks. */

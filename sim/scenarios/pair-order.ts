@@ -1,4 +1,5 @@
 import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
 import type { Checker, CheckResult, HistoryEvent, SimulatedNode } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
 import { scenario } from '../scenario.ts'
@@ -8,7 +9,7 @@ export interface Talker {
   known: (refs: readonly Ref<Talker>[]) => void
   talk: () => void
   /** Some messages have a date: plain data takes another path through the runtime. */
-  hear: (message: { readonly from: string; readonly n: number; readonly on: Date | null }) => void
+  hear: (message: Message & { readonly on: Date | null }) => void
   echo: (n: number) => number
 }
 export const Talker: Protocol<Talker> = protocol<Talker>('sim.talker')
@@ -46,13 +47,14 @@ export const talker: Actor<Talker, SimulatedNode> = actor(Talker, (context, node
           const n = (told.get(to) ?? 0) + 1
           told.set(to, n)
           node.note('told', { from: me, to, n } satisfies Message)
-          ref.tell('hear', { from: me, n, on: n % 3 === 0 ? new Date(n) : null })
+          ref.tell('hear', { from: me, to, n, on: n % 3 === 0 ? new Date(n) : null })
         }
       }
       context.after(context.random.below(160), 'talk')
     },
-    hear: ({ from, n }) => {
-      node.note('heard', { from, to: me, n } satisfies Message)
+    hear: ({ from, to, n }) => {
+      // Each run of this node has its own numbers.
+      node.note('heard', { from, to: firstUidOf(to) === me ? to : me, n } satisfies Message)
     },
     echo: (n) => n,
   }
@@ -73,7 +75,7 @@ export const inOrder: Checker = {
   name: 'pair-order',
   check(history) {
     const pairs = new Map<string, Pair>()
-    const connected = new Set<string>()
+    const lastNotes = new Map<string, string>()
     const pairOf = (from: string, to: string): Pair => {
       const key = `${from} ${to}`
       const pair = pairs.get(key) ?? new Pair()
@@ -91,10 +93,9 @@ export const inOrder: Checker = {
       } else if (event.f === 'lost' || event.f === 'down' || event.f === 'up') {
         const { run, peer } = event.value as LinkNote
         const key = `${run} ${peer}`
-        // A new connection may replace one whose loss was not noticed.
-        if (event.f !== 'up' || connected.has(key)) pairOf(run, peer).lostAt = at
-        if (event.f === 'up') connected.add(key)
-        else connected.delete(key)
+        // A new connection may replace one whose loss was not noticed. Until a rejoin, messages to a node that is down are dead letters.
+        if (event.f !== 'up' || (lastNotes.get(key) ?? 'lost') !== 'lost') pairOf(run, peer).lostAt = at
+        lastNotes.set(key, event.f)
       }
     }
     return { verdict: 'ok' }

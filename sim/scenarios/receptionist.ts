@@ -1,6 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
+import { nodeOf, remoteIdOf } from '@troupe/core/internal'
 import type { SimulatedCluster } from '@troupe/testkit'
-import { askAll, isLinked, noteLinks, runOf } from '../checks/link-notes.ts'
+import { askAll, isLinked, noteLinks } from '../checks/link-notes.ts'
 import { scenario } from '../scenario.ts'
 
 interface Room {
@@ -52,7 +53,7 @@ function listAlike({ nodes }: SimulatedCluster): boolean {
     const truth = new Map(systems.map((system) => [system.uid, idsOf(system.findAll(kind), system.uid)]))
     return systems.every((system) => {
       const known = new Set([system.uid, ...system.peers.map(({ uid }) => uid)])
-      if (system.findAll(kind).some((ref) => !known.has(runOf(ref)))) return false
+      if (system.findAll(kind).some((ref) => !known.has(nodeOf(ref)))) return false
       const seen = listed(system, kind)
       return systems.every(({ uid }) => seen.get(uid) === (known.has(uid) ? truth.get(uid) : ''))
     })
@@ -61,8 +62,8 @@ function listAlike({ nodes }: SimulatedCluster): boolean {
 
 function idsOf(refs: readonly Ref<Room>[], uid: string): string {
   return refs
-    .filter((ref) => runOf(ref) === uid)
-    .map(({ id }) => id)
+    .filter((ref) => nodeOf(ref) === uid)
+    .map(remoteIdOf)
     .sort()
     .join()
 }
@@ -85,7 +86,7 @@ export const receptionist = scenario({
   },
   converged(cluster) {
     for (const { system } of cluster.nodes.values()) {
-      for (const ref of system.findAll(Landlord)) if (runOf(ref) === system.uid) ref.tell('rest')
+      for (const ref of system.findAll(Landlord)) if (nodeOf(ref) === system.uid) ref.tell('rest')
     }
     return isLinked(cluster) && listAlike(cluster)
   },

@@ -7,9 +7,10 @@ import {
   type Terminated,
   type Transport,
 } from '@troupe/core'
+import { nodeOf, remoteIdOf } from '@troupe/core/internal'
 import type { Dialect } from '@troupe/core/testing'
 import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
-import { isLinked, noteLinks, noteStalls, notingDials, runOf } from '../checks/link-notes.ts'
+import { isLinked, noteLinks, noteStalls, notingDials } from '../checks/link-notes.ts'
 import { type Notice, type Seen, type Terms, Watches } from '../checks/watches.ts'
 import { scenario } from '../scenario.ts'
 
@@ -49,7 +50,7 @@ const subject = actor(Subject, (context, node: SimulatedNode) => {
   context.after(context.random.below(200), 'live')
   const say = (): void => {
     n++
-    for (const ref of observers) ref.tell('message', { subject: me, n })
+    for (const ref of observers) ref.tell('message', { subject: remoteIdOf(context.self), n })
   }
   const end = (how: 'stopped' | 'failed'): void => {
     for (let last = 0; last < 3; last++) say()
@@ -70,12 +71,12 @@ const subject = actor(Subject, (context, node: SimulatedNode) => {
   }
 })
 
-/** Watches every subject once, and cancels some of the watches. */
+/** Watches every subject once in each run of its own node, and cancels some of the watches. */
 const observer = actor(Observer, (context, node: SimulatedNode) => {
-  const run = runOf(context.self)
-  const watched = new Map<string, Ref<Subject>>()
+  const watched = new Map<string, { readonly ref: Ref<Subject>; readonly run: string }>()
   const watch = (ref: Ref<Subject>): void => {
-    watched.set(ref.id, ref)
+    const run = nodeOf(context.self)
+    watched.set(ref.id, { ref, run })
     node.note('watched', { run, subject: ref.id } satisfies Seen)
     context.watch(ref, 'gone')
   }
@@ -83,20 +84,23 @@ const observer = actor(Observer, (context, node: SimulatedNode) => {
   context.subscribe(Subject, 'known')
   return {
     known: (refs) => {
-      for (const ref of refs) if (!watched.has(ref.id)) watch(ref)
+      for (const ref of refs) {
+        const last = watched.get(ref.id)
+        if (last?.run !== nodeOf(context.self) && last?.ref !== ref) watch(ref)
+      }
     },
     message: ({ subject, n }) => {
-      node.note('message', { run, subject })
-      const ref = watched.get(subject)
-      if (n !== 4 || ref === undefined || context.random.below(4) > 0) return
-      context.unwatch(ref)
-      node.note('unwatched', { run, subject } satisfies Seen)
+      node.note('message', { run: nodeOf(context.self), subject })
+      const last = watched.get(subject)
+      if (n !== 4 || last === undefined || context.random.below(4) > 0) return
+      context.unwatch(last.ref)
+      node.note('unwatched', { run: last.run, subject } satisfies Seen)
     },
     gone: ({ ref, reason }) => {
-      node.note('notice', { run, subject: ref.id, reason } satisfies Notice)
+      node.note('notice', { run: watched.get(ref.id)!.run, subject: ref.id, reason } satisfies Notice)
     },
     again: () => {
-      for (const ref of watched.values()) watch(ref)
+      for (const { ref, run } of watched.values()) if (run === nodeOf(context.self)) watch(ref)
     },
   }
 })
@@ -188,6 +192,6 @@ export const remoteWatch = scenario({
 
 function rest({ nodes }: SimulatedCluster): void {
   for (const { system } of nodes.values()) {
-    for (const ref of system.findAll(Keeper)) if (runOf(ref) === system.uid) ref.tell('rest')
+    for (const ref of system.findAll(Keeper)) if (nodeOf(ref) === system.uid) ref.tell('rest')
   }
 }

@@ -1,5 +1,6 @@
+import { nodeOf } from '@troupe/core/internal'
 import type { Checker, HistoryEvent, SimulatedCluster } from '@troupe/testkit'
-import { isLinked, type LinkNote, runOf, systemsOf } from '../checks/link-notes.ts'
+import { isLinked, type LinkNote, systemsOf } from '../checks/link-notes.ts'
 import { SystemWire, systemTap } from '../checks/system-wire.ts'
 import { lingering, tapped } from '../checks/wire-tap.ts'
 import { scenario } from '../scenario.ts'
@@ -28,7 +29,7 @@ const sequence: Checker = {
 
 function watchAgain(cluster: SimulatedCluster): void {
   for (const system of systemsOf(cluster)) {
-    for (const ref of system.findAll(Observer)) if (runOf(ref) === system.uid) ref.tell('again')
+    for (const ref of system.findAll(Observer)) if (nodeOf(ref) === system.uid) ref.tell('again')
   }
 }
 
@@ -39,8 +40,8 @@ function unacknowledged(history: readonly HistoryEvent[], runs: readonly string[
   for (const event of history) {
     wire.add(event)
     if (event.f !== 'down') continue
-    const { run, peer } = event.value as LinkNote
-    down.add(run).add(peer)
+    const { uid, peer } = event.value as LinkNote
+    down.add(uid).add(peer)
   }
   return wire.unacknowledged((run) => runs.includes(run) && !down.has(run))
 }

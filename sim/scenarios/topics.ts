@@ -1,5 +1,6 @@
 import { actor, protocol } from '@troupe/core'
 import { topic, topics as topicsOf } from '@troupe/core/cluster'
+import { firstUidOf } from '@troupe/core/internal'
 import type { Checker, SimulatedCluster } from '@troupe/testkit'
 import { isLinked, noteLinks, systemsOf } from '../checks/link-notes.ts'
 import { scenario } from '../scenario.ts'
@@ -97,7 +98,7 @@ function silentPair(cluster: SimulatedCluster, since: number): string | null {
     pairs.add(`${reader.slice(0, reader.lastIndexOf('/'))} ${from}`)
   }
   for (const { uid, peers } of systemsOf(cluster)) {
-    const silent = [uid, ...peers.map((peer) => peer.uid)].find((from) => !pairs.has(`${uid} ${from}`))
+    const silent = [uid, ...peers.map((peer) => peer.uid)].find((from) => !pairs.has(`${firstUidOf(uid)} ${from}`))
     if (silent !== undefined) return `${uid} reads no bulletin of ${silent}`
   }
   return null

@@ -181,8 +181,8 @@ function warnOfRefusal(event: PeerEvent, system: LocalSystem, { discovery, role,
   if (event.type !== 'link-refused' || event.code === 'busy') return
   // Visitors who have not signed in are normal for a server.
   if (event.code === 'denied' && role === 'node') return
-  // A node with a store needs no restart, and logs by itself that it is down.
-  if (event.code === 'quarantined' && membership !== null && system.hasStore) return
+  // A node that rejoins needs no restart, and logs that by itself.
+  if (event.code === 'quarantined' && role === 'node' && (membership === null || system.rejoinsWhenDown)) return
   // A lookup of seeds finds the node itself too. A member table lists its earlier run until that lease expires.
   if (event.code === 'self' && (discovery !== null || membership?.table !== undefined)) return
   system.logger('/').warn(`connection with ${event.peer} refused (${event.code}): ${event.message}`)

@@ -18,7 +18,7 @@ export { isInternal, type TracedMessage, type WorkSpan } from './actor/cell/trac
 export { ClusterRef } from './actor/cluster-ref.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { isRestarting, overloadOf } from './actor/queued-for.ts'
-export { ActorRef, nodeOf } from './actor/ref.ts'
+export { ActorRef, nodeOf, remoteIdOf } from './actor/ref.ts'
 export { hostedSupervision, isStopping, mayBeDowned, retire, timeToStopMs } from './actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from './actor/threading.ts'
 export type { Watcher } from './actor/watcher.ts'

@@ -32,8 +32,8 @@ export interface CreateSystemOptions {
   /**
    * Selects the defaults of a release. Set the newest one in a new program. With `'0.3'` failed actors restart, errors block a run
    * instead of undoing it, clients see only replied errors, a cluster starts with a majority of its seeds, and a type without a disk is
-   * refused in production. `'0.4'` includes that, but an actor resumes after a failed request. Explicit options win.
-   * Default: the behaviour of 0.2.
+   * refused in production. `'0.4'` includes that, but an actor resumes after a failed request, and every member that
+   * is marked as down rejoins. Explicit options win. Default: the behaviour of 0.2.
    */
   readonly defaults?: DefaultsRelease
   /** Connects the system with other nodes. Default: none, and no other nodes. */
@@ -178,7 +178,7 @@ export interface CreateSystemOptions {
   /**
    * Stops this node and ends the process when the node is marked as down in its cluster. The status is 1, so that a process
    * manager starts it again. Other systems of the process with `stopOnSignals` stop first. Used with `membership`. Default false:
-   * a node with a store then rejoins as a new member, and any other node stops.
+   * the node then rejoins as a new member. Before `defaults: '0.4'`, a node without a store stops.
    */
   readonly exitWhenDown?: boolean
 }

@@ -35,6 +35,7 @@ export interface RemotingHost extends CellHost {
   readonly rates: RateLimits | null
   /** Logs that a function of the user has failed, at a decreasing rate. */
   threw(line: string, error: unknown): void
+  renewUid(): void
   local(to: To): LocalTarget | null
   ownRef(uid: number, path: string): ActorRef<never>
   whyStopped(message: string): Error | undefined

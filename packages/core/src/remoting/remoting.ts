@@ -12,6 +12,7 @@ import { Acceptor } from './handshake/accept.ts'
 import { Connection } from './handshake/connection.ts'
 import { Dialer } from './handshake/dial.ts'
 import { Introductions } from './handshake/greeting.ts'
+import { Reconciliation } from './handshake/reconciliation.ts'
 import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
@@ -37,6 +38,7 @@ export class Remoting implements RemotingContext {
   readonly runs: PeerRuns
   readonly dialer: Dialer
   readonly tunnels: Tunnels = new Tunnels(this)
+  readonly reconciliation: Reconciliation = new Reconciliation(this)
   readonly traffic: Traffic = new Traffic()
   readonly openFrames: OpenFrames = new OpenFrames()
   readonly waitGraph: WaitGraph = new WaitGraph()
@@ -200,9 +202,10 @@ export class Remoting implements RemotingContext {
     this.runs.declareDown(uid)
   }
 
-  /** Ends all associations, and forgets which nodes are down, because this node is about to get a new uid. */
-  dropPeers(): void {
+  /** Ends all associations, forgets which nodes are down, and continues under a new uid. */
+  rejoin(): void {
     this.runs.dropAll()
+    this.node.renewUid()
     this.#seeds.retry()
   }
 

@@ -138,7 +138,7 @@ for (const [what, oneWay] of [
     await world.time.advance(20_000)
     for (const node of [a, b]) t.like(eventsOf(node, 'peer-down'), [{ reason: 'node-down' }])
     network.heal()
-    await t.throwsAsync(world.connect(b, a), { message: /quarantined/ })
+    await world.connect(b, a)
     await world.time.advance(20_000)
     t.deepEqual(reasons, ['node-down'])
     await world.stop()

@@ -29,7 +29,7 @@ export interface Extension<T> {
 /** One node: actors, their names, and connections to other nodes. Made by {@link createSystem}. */
 export interface ActorSystem {
   readonly name: string
-  /** Identity of this run, 21 random characters. It changes when a node with a store rejoins its cluster as a new member. */
+  /** Identity of this run, 21 random characters. It changes when the node rejoins after it was marked as down. */
   readonly uid: string
   /** The address of this node; an empty string if it does not listen. */
   readonly address: string

@@ -18,6 +18,8 @@ export interface Defaults {
   readonly throwFailsReply: boolean
   /** Whether `ctx.ask` after an await inherits the pending handler's deadline, although an interleaved handler may be the caller. */
   readonly sharesDeadline: boolean
+  /** Whether a member without a store rejoins when it is marked as down, instead of stopping. */
+  readonly plainMembersRejoin: boolean
   readonly clientErrors: 'replied' | undefined
   readonly blockOnErrors: boolean
   /** `resume`: a blocked run frees its slot, and repeats its failing step by itself. */
@@ -41,6 +43,7 @@ const ORIGINAL: Defaults = {
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
   sharesDeadline: true,
+  plainMembersRejoin: false,
   clientErrors: undefined,
   blockOnErrors: false,
   blockedRuns: 'wait',
@@ -58,6 +61,7 @@ const OF_0_3: Defaults = {
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
   sharesDeadline: true,
+  plainMembersRejoin: false,
   clientErrors: 'replied',
   blockOnErrors: true,
   blockedRuns: 'resume',
@@ -76,6 +80,7 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
   superviseHosted: resumeAfterRequest,
   throwFailsReply: true,
   sharesDeadline: false,
+  plainMembersRejoin: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }

@@ -281,7 +281,12 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return this.members.length === 1 && this.#seeds.some((seed) => seed !== this.#address)
   }
 
-  /** Gives this node the uid of a new member. It must have no peers. */
+  /** Whether this member continues under a new uid when it is marked as down. */
+  get rejoinsWhenDown(): boolean {
+    return this.hasStore || (this.defaults.plainMembersRejoin && !this.exitsWhenDown)
+  }
+
+  /** Gives this node the uid of a new run. It must have no peers. */
   renewUid(): void {
     this.uid = returnedUid(this.firstUid, ++this.#rejoins)
   }

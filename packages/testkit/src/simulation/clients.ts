@@ -126,7 +126,7 @@ export class Clients {
     return (await node.createClient({ seeds, ...(options === true ? {} : options) })) as ActorSystem
   }
 
-  /** Restarts a client that was quarantined, as a page reloads. A client with the role `node` is refused for good. */
+  /** Restarts a client that was quarantined, as a page reloads. */
   #restart(name: string): void {
     this.#world.at(this.#world.nowMs, () => {
       this.#world.crash(name)

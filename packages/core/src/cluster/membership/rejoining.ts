@@ -7,8 +7,8 @@ import type { LocalSystem } from '../../system/local-system.ts'
 const PARTING_MS = 100
 
 /**
- * Decides what happens to a node that is marked as down. A node without a store stops, because its actors may rely on being the only
- * ones. Quorums and fences protect the data of a store, so a node with one continues as a new member.
+ * Decides what happens to a member that is marked as down: it continues as a new member. Before `defaults: '0.4'` a member without a
+ * store stops instead, because its actors may rely on being the only ones.
  *
  * To the other nodes this looks like a restart at the same address. To this node it looks as if they had all gone and come back: its
  * watchers are told, and registrations vanish and return. So every protocol between two nodes begins anew on both sides.
@@ -43,7 +43,7 @@ export class Rejoining {
   down(why: string, mayExit = true): void {
     const system = this.#system
     const what = `this node is marked as down in its cluster${why}`
-    if (!system.hasStore || system.isStopping) {
+    if (!system.rejoinsWhenDown || system.isStopping) {
       this.#log.error(`${what}. It is stopping; restart it to rejoin`)
       return void system.stopAsDown()
     }
@@ -53,8 +53,7 @@ export class Rejoining {
     this.#phase = 'parting'
     this.#parting = system.timers.after(PARTING_MS, () => {
       this.#phase = 'joining'
-      this.#remoting.dropPeers()
-      system.renewUid()
+      this.#remoting.rejoin()
       this.#join()
       // Even a node that exits rejoins first, so that its stop can save the results of finished jobs.
       if (exits) system.stopAsDown()

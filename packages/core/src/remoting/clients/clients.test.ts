@@ -284,8 +284,9 @@ const lostAfter =
 
     t.like(eventsOf(server, 'peer-down'), [{ reason: 'node-down', peer: { uid: peer.system.uid } }])
     world.network.restore('memory://server', 'memory://peer')
-    if (role === 'node') await t.throwsAsync(world.connect(peer, server), { message: /quarantined/ })
-    else await t.notThrowsAsync(world.connect(peer, server))
+    const { uid } = peer.system
+    await world.connect(peer, server)
+    t.is(peer.system.uid !== uid, role === 'node')
     await world.stop()
   }
 
@@ -330,7 +331,8 @@ slowTest('a node that is down stays down however many clients connect [release]'
   t.is(eventsOf(server, 'peer-down').length, 10_002)
 
   world.network.restore('memory://a', 'memory://b')
-  await t.throwsAsync(world.connect(node, server), { message: /quarantined/ })
+  await world.connect(node, server)
+  t.like(eventsOf(server, 'link-refused'), [{ peer: 'b', code: 'quarantined' }])
   await world.stop()
 })
 

@@ -238,6 +238,7 @@ export class Acceptor {
       ...(isClient && known === null && { isNew: true }),
       ...(uid !== hello.uid && { session: uid }),
       ...(callerHash !== undefined && { callerHash }),
+      ...this.#remoting.reconciliation.answerTo(hello),
       epoch,
     })
     if (!isClient) this.#remoting.checkMembership(peer, hello.rules ?? '')
@@ -269,6 +270,7 @@ export class Acceptor {
       last.isNew === welcome.isNew &&
       last.session === welcome.session &&
       last.callerHash === welcome.callerHash &&
+      last.peerCount === welcome.peerCount &&
       last.address === welcome.address
     if (!isSame) {
       this.#lastWelcome = welcome
@@ -321,8 +323,12 @@ export class Acceptor {
       return this.#refusal('membership', `${why}; set the same values in \`membership\` on both`)
     }
     if (hello.role === 'client' && !canReturn(hello)) this.#remoting.runs.pardon(hello.uid, caller?.id)
+    const { reconciliation } = this.#remoting
+    if (reconciliation.yieldsTo(hello)) return this.#refusal('busy', `${name} is rejoining`)
     if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
-      return this.#refusal('quarantined', `${name} has marked ${hello.name} as down; restart ${hello.name}`)
+      const wayOut = hello.down === undefined ? `; restart ${hello.name}, unless it rejoins by itself` : ''
+      const why = `${name} has marked ${hello.name} as down${wayOut}`
+      return { ...this.#refusal('quarantined', why), ...reconciliation.answerTo(hello) }
     }
     // If the run still exists, it tries again over a younger connection.
     if (hello.role !== 'client' && this.#remoting.runs.isOver(hello, connection)) {

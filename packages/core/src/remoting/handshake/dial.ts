@@ -159,7 +159,7 @@ export class Dialer {
     const connection = new Connection(link, this.#remoting)
     const hello = {
       ...introductions.hello(known?.links.epoch ?? 0, connection.sureWire, token),
-      ...(this.#isClient && this.#lastVisit(address)),
+      ...(this.#isClient ? this.#lastVisit(address) : this.#remoting.reconciliation.helloTo(address)),
       ...(!this.#isClient && known?.peer.address === address && { seeks: address }),
     }
     return new Promise((resolve, reject) => {
@@ -197,6 +197,8 @@ export class Dialer {
     if (runs.quarantine.has(uid)) {
       // Behind a balancer, the hello has named another server. The next one makes this server start a new session.
       if (this.#isClient && hello.down !== uid) return new RefusedError(address, 'busy', `${name} has an old session`)
+      if (this.#remoting.reconciliation.resolve(welcome, address))
+        return new RefusedError(address, 'busy', `this node had marked ${name} as down`)
       const error = new RefusedError(address, 'quarantined', `this node has marked ${name} as down; restart ${name}`)
       // The server runs a release that cannot start a new session.
       if (this.#isClient) this.#emitRefused(address, error.reason, error.message)
@@ -232,8 +234,12 @@ export class Dialer {
     if (answer.code === 'protocol') return this.#mismatch(answer, address)
     const letIn = this.#letIn.get(address)
     if (answer.code === 'quarantined' && letIn !== undefined) letIn.callerHash = undefined
+    if (answer.code === 'quarantined' && this.#remoting.reconciliation.resolve(answer, address)) {
+      this.#emitRefused(address, answer.code, answer.message)
+      return new RefusedError(address, 'busy', answer.message)
+    }
     if (answer.code !== 'duplicate') {
-      // A node that resumes after a pause gives up the healthy ones, and its advice to restart them is wrong.
+      // A member that resumes after a pause gives up the healthy ones, and its advice to restart them is wrong.
       const isMutual =
         answer.code === 'quarantined' && !this.#isClient && this.#remoting.runs.quarantine.has(answer.uid)
       const mutual = 'the two nodes have marked each other as down; restart the one that was paused or partitioned'

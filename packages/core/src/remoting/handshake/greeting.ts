@@ -57,6 +57,8 @@ export interface Hello {
   /**
    * Set for a client that can start a new session: the uid of the server at this address if the client has marked it as down, and
    * otherwise empty. A client without it is refused once it is down.
+   *
+   * Between nodes: the uid of the node at this address if that has to rejoin. Otherwise it is empty, or absent if the dialler cannot yield.
    */
   readonly down?: string
   /** The `callerHash` of the last welcome from this address. If `admit` names another one, the client is refused, and omits it. */
@@ -97,6 +99,8 @@ export interface Welcome {
   readonly session?: string
   /** Set for a client with a caller: a hash of the caller's id. */
   readonly callerHash?: string
+  /** Sent to nodes by a node that can yield in a `Reconciliation`: the number of its other connected nodes. */
+  readonly peerCount?: number
   /** Number of this link between the two nodes, one more than either knew. */
   readonly epoch: number
 }
@@ -146,6 +150,8 @@ export interface Refusal {
   readonly message: string
   /** Uid of the node that refuses. It finds a peer that is connected under another address. Empty without a proof. */
   readonly uid: string
+  /** As in a welcome, with the code `quarantined`. */
+  readonly peerCount?: number
   readonly min: number
   readonly max: number
 }
@@ -190,7 +196,7 @@ const textOrNone: Check = (value) => value === undefined || text(value)
 /** Absent for a node. */
 const roleOrNone: Check = (value) => value === undefined || value === 'client'
 const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
-const bits: Check = (value) => value === undefined || count(value)
+const countOrNone: Check = (value) => value === undefined || count(value)
 /** Every node accepts at least this much. */
 const limit: Check = (value) => value === undefined || (count(value) && (value as number) >= MIN_LIMIT_BYTES)
 const nonce: Check = (value) => typeof value === 'string' && value.length >= 16 && value.length <= 64
@@ -204,7 +210,7 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
     {
       min: count,
       max: count,
-      features: bits,
+      features: countOrNone,
       messageBytes: limit,
       frameBytes: limit,
       cluster: text,
@@ -227,7 +233,7 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
     'welcome',
     {
       version: count,
-      features: bits,
+      features: countOrNone,
       messageBytes: limit,
       frameBytes: limit,
       name: text,
@@ -238,11 +244,12 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       isNew: (value) => value === undefined || value === true,
       session: textOrNone,
       callerHash: textOrNone,
+      peerCount: countOrNone,
       epoch: count,
     },
   ],
   // Nodes of all versions must understand these fields. The others are for nodes with a common version.
-  ['refusal', { code: text, message: words, min: count, max: count }],
+  ['refusal', { code: text, message: words, peerCount: countOrNone, min: count, max: count }],
 ])
 
 /** @param versions the versions of the node that refuses */

@@ -236,13 +236,12 @@ export class Association {
     else this.end('node-down', this.#adviceAfterGrace())
   }
 
-  /** Members stop themselves when they are down, and clients start a new run. Other nodes need an operator. */
+  /** Members and clients have their own reports. */
   #adviceAfterGrace(): string | undefined {
     const { role, rules, disconnectGraceMs } = this.#remoting.settings
     if (role === 'client' || this.peer.role === 'client' || rules !== null) return undefined
     const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and is marked as down`
-    const wayOut = 'To prevent this, raise disconnectGraceMs, or use membership with exitWhenDown'
-    return `${what}. If that node is still running, you must restart it or this node to reconnect. ${wayOut}`
+    return `${what}. If it is still running, one of the two rejoins at their next connection. To wait longer, raise disconnectGraceMs`
   }
 
   undelivered(reason: DeadLetterReason, { target, name, payload, pending }: OutgoingMessage): void {

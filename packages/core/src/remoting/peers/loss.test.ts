@@ -118,14 +118,13 @@ for (const seed of [1, 2, 3]) {
     t.true(world.time.clock.now() - cutMs < 10_010)
 
     world.network.restore(A, B)
-    await t.throwsAsync(world.connect(b, a), { message: /quarantined/ })
-    await t.throwsAsync(world.connect(a, b), { message: /quarantined/ })
+    await world.connect(b, a)
     await world.time.advance(60_000)
     t.deepEqual(
       watchers.map(({ reasons }) => reasons.length),
       [1, 1, 0],
     )
-    t.deepEqual([a.system.peers, b.system.peers], [[], []])
+    t.like([a.system.peers, b.system.peers], [[{ name: 'b' }], [{ name: 'a' }]])
 
     remote.tell('note', 1)
     const late = watcher(b, remote)
@@ -138,7 +137,7 @@ for (const seed of [1, 2, 3]) {
   })
 }
 
-test('two nodes without membership that lose each other say in an event and in the log to restart one', async (t) => {
+test('two nodes without membership that lose each other say so in an event and in the log', async (t) => {
   const { world, a } = await linked()
   const lines = []
   const c = await world.node('c', { log: (_level, _path, message) => lines.push(message) })
@@ -146,7 +145,7 @@ test('two nodes without membership that lose each other say in an event and in t
   world.network.cut(A, c.system.address)
   await world.time.advance(11_000)
   const [{ advice }] = eventsOf(c, 'peer-down')
-  t.regex(advice, /^node a was unreachable for 10000 ms.* restart it or this node/)
+  t.regex(advice, /^node a was unreachable for 10000 ms.* one of the two rejoins/)
   t.deepEqual(lines, [advice])
   t.regex(eventsOf(a, 'peer-down')[0].advice, /^node c /)
 

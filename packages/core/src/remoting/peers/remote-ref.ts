@@ -25,6 +25,8 @@ export class RemoteRef<P> extends ActorRef<P> {
   readonly path: string
   readonly uid: number
   readonly #remoting: Remoting
+  /** Whether a watcher was told that the actor's node is down. A rejoin of this node forgets the quarantine, but must not undo that. */
+  #hasEnded = false
 
   constructor(remoting: Remoting, parts: RefParts) {
     super()
@@ -37,7 +39,7 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   /** The association with its node; null without a connection. */
   get connected(): Association | null {
-    const association = this.#remoting.runs.book.byUid(this.nodeUid)
+    const association = this.#known
     return association?.connected ? association : null
   }
 
@@ -47,7 +49,7 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   /** Calls `listener` once its node is silent for so long, or not connected. @returns ends the wait */
   whenSilent(limitMs: number, listener: () => void): () => void {
-    const association = this.#remoting.runs.book.byUid(this.nodeUid)
+    const association = this.#known
     if (association !== null) return association.whenSilent(limitMs, listener)
     listener()
     return () => {}
@@ -127,8 +129,9 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   addWatcher(watcher: Watcher): void {
     const association = this.#association()
-    if (association !== null) association.watches.watch(this.#to, watcher)
-    else watcher.terminated('node-down')
+    if (association !== null) return void association.watches.watch(this.#to, watcher, () => this.#end())
+    this.#end()
+    watcher.terminated('node-down')
   }
 
   removeWatcher(watcher: Watcher): void {
@@ -197,8 +200,17 @@ export class RemoteRef<P> extends ActorRef<P> {
     return this.uid === 0 ? this.path : this.uid
   }
 
+  /** A client's refs work again in its next session. */
+  #end(): void {
+    this.#hasEnded = this.#remoting.settings.role === 'node'
+  }
+
+  get #known(): Association | null {
+    return this.#hasEnded ? null : this.#remoting.runs.book.byUid(this.nodeUid)
+  }
+
   #association(): Association | null {
-    return this.#remoting.runs.associationFor(this.nodeUid, this.address)
+    return this.#hasEnded ? null : this.#remoting.runs.associationFor(this.nodeUid, this.address)
   }
 }
 

@@ -14,6 +14,8 @@ const WATCH_BYTES = 200
 interface Outward {
   readonly to: To
   readonly watcher: Watcher
+  /** Called before the watcher is told that the peer is down. */
+  readonly onDown: (() => void) | undefined
 }
 
 /** A watch by an actor of the peer. */
@@ -51,14 +53,14 @@ export class RemoteWatches {
     this.#local = local
   }
 
-  watch(to: To, watcher: Watcher): void {
+  watch(to: To, watcher: Watcher, onDown?: () => void): void {
     if (this.#isOver) return void watcher.terminated('node-down')
     if (this.#outward.size === 0) {
       this.#outward = new Map()
       this.#ids = new Map()
     }
     const id = ++this.#lastId
-    this.#outward.set(id, { to, watcher })
+    this.#outward.set(id, { to, watcher, onDown })
     this.#ids.set(watcher, id)
     this.#sender.pushSystem([Kind.watch, to, id, watcher.uid ?? 0])
   }
@@ -124,6 +126,7 @@ export class RemoteWatches {
     this.#inward.clear()
     this.#outward.clear()
     this.#ids.clear()
+    for (const { onDown } of outward) onDown?.()
     for (const { watcher } of outward) watcher.terminated(reason)
   }
 

@@ -1,0 +1,142 @@
+import { AskError, type CreateSystemOptions } from '@troupe/core'
+import test from 'ava'
+import { type Node, Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
+
+/** Nodes that have each other as seeds, and register one actor each. */
+async function mesh(world: World, names: string, options: Partial<CreateSystemOptions> = {}): Promise<Node[]> {
+  const seeds = [...names].map((name) => `memory://${name}`)
+  const nodes: Node[] = []
+  for (const name of names) nodes.push(await world.node(name, { seeds, ...options }))
+  for (const node of nodes) node.system.register(Recorder, recorder(node).ref)
+  await world.time.advance(6_000)
+  return nodes
+}
+
+/** Cuts the links between two groups of nodes for 30 s, and then waits for 5 s. */
+async function partition(world: World, left: string, right: string): Promise<void> {
+  const links = [...left].flatMap((a) => [...right].map((b) => [`memory://${a}`, `memory://${b}`] as const))
+  for (const [a, b] of links) world.network.cut(a, b)
+  await world.time.advance(30_000)
+  for (const [a, b] of links) world.network.restore(a, b)
+  await world.time.advance(5_000)
+}
+
+/** The number of registered actors that answer each node. */
+async function answers(world: World, nodes: readonly Node[]): Promise<number[]> {
+  const asks = nodes.map(({ system }) => Promise.all(system.findAll(Recorder).map((ref) => ref.ask('echo', 1))))
+  return (await world.during(Promise.all(asks))).map(({ length }) => length)
+}
+
+function rejoined(nodes: readonly Node[]): string {
+  return nodes.flatMap(({ system }) => (system.uid.includes('~') ? system.name : [])).join('')
+}
+
+for (const [small, large] of [
+  ['a', 'bc'],
+  ['c', 'ab'],
+  ['bd', 'ace'],
+] as const)
+  test(`only the smaller side of a partition rejoins, each time: ${small} | ${large}`, async (t) => {
+    const world = new World()
+    const nodes = await mesh(world, [...small, ...large].sort().join(''))
+    for (let round = 0; round < 2; round++) {
+      await partition(world, small, large)
+      t.deepEqual(new Set(await answers(world, nodes)), new Set([nodes.length]))
+      t.is(rejoined(nodes), small)
+    }
+    await world.stop()
+  })
+
+test('a ref whose watcher was told node-down stays dead on both sides, and find returns a new one', async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'ab')
+  const refs = nodes.map(({ system }) => system.findAll(Recorder).find(({ address }) => address !== system.address)!)
+  const watchers = nodes.map((node, i) => watcher(node, refs[i]!))
+  await partition(world, 'a', 'b')
+
+  t.deepEqual(await answers(world, nodes), [2, 2])
+  for (const { reasons } of watchers) t.deepEqual(reasons, ['node-down'])
+  for (const ref of refs)
+    t.like(await t.throwsAsync(world.during(ref.ask('echo', 1)), { instanceOf: AskError }), { reason: 'node-down' })
+  await world.stop()
+})
+
+test('a node that has not noticed that it is down rejoins when the other one dials it', async (t) => {
+  const world = new World()
+  const back = await world.node('b', { disconnectGraceMs: 600_000 })
+  const transport = world.network.transport('memory://a')
+  // Without an address, it cannot be dialled.
+  const listen: typeof transport.listen = (...args) => transport.listen(...args).then(() => null)
+  const dialling = { name: 'dialling', listen, dial: transport.dial.bind(transport), close: () => transport.close() }
+  const front = await world.node('a', { seeds: ['memory://b'], transport: dialling })
+  back.system.register(Recorder, recorder(back).ref)
+  await world.time.advance(100)
+  await partition(world, 'a', 'b')
+
+  t.deepEqual(await answers(world, [front]), [1])
+  t.is(rejoined([front, back]), 'b')
+  await world.stop()
+})
+
+test('a node that rejoins connects again to a peer that is not its seed', async (t) => {
+  const world = new World()
+  const server = await world.node('a')
+  const worker = await world.node('b', { disconnectGraceMs: 600_000 })
+  server.system.register(Recorder, recorder(server).ref)
+  await world.connect(worker, server)
+  await partition(world, 'a', 'b')
+  await world.time.advance(12_000)
+
+  t.deepEqual(await answers(world, [worker]), [1])
+  await world.stop()
+})
+
+test('a node rejoins for a dialler of 0.3, which cannot', async (t) => {
+  const world = new World()
+  const node = await world.node('a')
+  const old = await world.raw('b')
+  await old.join(node.system.address)
+  await partition(world, 'a', 'b')
+
+  t.like((await old.join(node.system.address)).frames[0], { code: 'busy' })
+  t.is(rejoined([node]), 'a')
+  t.like((await old.join(node.system.address)).frames[0], { troupe: 'welcome', uid: node.system.uid })
+  await world.stop()
+})
+
+test('a node without membership rejoins for a member, which stays up', async (t) => {
+  const world = new World()
+  const member = await world.node('a', { membership: true })
+  const outsider = await world.node('b', { seeds: ['memory://a'] })
+  member.system.register(Recorder, recorder(member).ref)
+  await world.time.advance(100)
+  await partition(world, 'a', 'b')
+
+  t.deepEqual(await answers(world, [outsider]), [1])
+  t.is(rejoined([member, outsider]), 'b')
+  t.like(member.system.members[0], { name: 'a', state: 'up' })
+  await world.stop()
+})
+
+test("a member without a store rejoins with defaults '0.4'", async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'abc', { membership: true, defaults: '0.4' })
+  await partition(world, 'a', 'bc')
+
+  for (const { system } of nodes) t.is(system.members.filter(({ state }) => state === 'up').length, 3)
+  t.deepEqual(await answers(world, nodes), [3, 3, 3])
+  t.is(rejoined(nodes), 'a')
+  await world.stop()
+})
+
+test("a member without a store stops with defaults '0.3'", async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'abc', { membership: true, defaults: '0.3' })
+  await partition(world, 'a', 'bc')
+
+  t.deepEqual(
+    nodes.map(({ system }) => system.stopped),
+    [true, false, false],
+  )
+  await world.stop()
+})
