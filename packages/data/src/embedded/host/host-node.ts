@@ -65,7 +65,9 @@ export class HostNode {
     options.growth.view = () => ({ map: this.map.latest, hosts: this.report.hosts })
     const replicas = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
-      if (event.type === 'actor-failed' && event.path.startsWith(replicas)) this.problems.record(event.error.message)
+      if (event.type !== 'actor-failed' || !event.path.startsWith(replicas)) return
+      this.problems.record(event.error.message)
+      if (event.directive === 'restart') this.replicas.restarts(event.path)
     })
     ctx.onStop(unsubscribe)
   }

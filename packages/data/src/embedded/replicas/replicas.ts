@@ -259,12 +259,8 @@ export class Replicas {
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)
         if (running === undefined) return
-        this.#hasChanged = true
-        running.leader = leader
-        running.differsFrom = null
-        const leads = leader === id
-        if (number !== 0) this.#options.lead(number, leads)
-        if (leads && (number === 0 || (running.isBehind && !this.isStarting))) this.#ctx.self.tell('$tick')
+        this.#setLeader(running, leader)
+        if (leader === id && (number === 0 || (running.isBehind && !this.isStarting))) this.#ctx.self.tell('$tick')
       },
       onDifference: (other: string): void => {
         const running = this.#running.get(number)
@@ -299,6 +295,23 @@ export class Replicas {
     // Its vote could elect a leader that lacks acknowledged writes. It stops before it has loaded its log, and so counts as broken.
     this.#ctx.log.error(`the replica of group ${number} stays stopped`, new HistoryLostError(id, {}))
     this.#ctx.stop(ref)
+  }
+
+  #setLeader(running: Running, leader: string | null): void {
+    this.#hasChanged = true
+    running.leader = leader
+    running.differsFrom = null
+    if (running.number !== 0) this.#options.lead(running.number, isLeader(running))
+  }
+
+  /**
+   * Called when the actor at `path` restarts. A replica reports no leader until it has loaded its log again, which a full disk prevents.
+   * Meanwhile this node would keep taking the shard's entities from the new leader.
+   */
+  restarts(path: string): void {
+    // A voting replica has its Raft member as a child.
+    for (const running of this.#running.values())
+      if (path === running.ref.path || path === `${running.ref.path}/member`) this.#setLeader(running, null)
   }
 
   /** Called when a child of the host has failed permanently. Records a replica that has lost its history, so that it stays stopped. */
@@ -394,7 +407,7 @@ export class Replicas {
     const { number, file } = replica
     const running = this.#running.get(number)
     if (running?.file === file) {
-      running.leader = null
+      this.#setLeader(running, null)
       if (running.state !== 'ending') {
         running.state = 'broken'
         return
