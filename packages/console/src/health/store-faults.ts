@@ -86,7 +86,7 @@ function lackOfQuorum(subject: string, { engine, isReady, withoutMajority = 0 }:
     return [{ ...fault, cause, remedy: `check ${engine}, and the connections of the nodes to it` }]
   }
   const remedy =
-    'start the offline nodes with their folders, or check the network if they are running; ' +
+    'start the offline nodes with their folders, or check the network and the disks if they are running; ' +
     'if the folders are lost, use "troupe recover" or "troupe restore"'
   return [{ ...fault, cause: `keyspace ${subject} has ${counted(withoutMajority, 'shard')} without a quorum`, remedy }]
 }

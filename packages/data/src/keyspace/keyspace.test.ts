@@ -583,6 +583,31 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
   t.deepEqual([atRisk('a', 'b', 'c'), atRisk('a', 'b'), atRisk('a')], [0, 1, 0])
 })
 
+test('withoutMajority counts a shard whose move has changed its voters, and has left it without a leader', (t) => {
+  const copies: Replica[] = [
+    { node: 'a', id: 'a' },
+    { node: 'b', id: 'b' },
+    { node: 'c', id: 'c', isLeaving: true },
+    { node: 'd', id: 'd', isJoining: true },
+  ]
+  const map: ShardMap = { ...emptyMap(), shards: [{ number: 2, founders: [], first: null, copies }] }
+  // The map still has a quorum in a and c, but the group may need b or d.
+  const count = (a: object, c: object): number => {
+    const hosts = Object.entries({ a, c }).map(
+      ([name, facts]) => [name, { name, holdsCopies: true, ...facts }] as const,
+    )
+    return statusOf(map, consensus(), new Map(hosts)).withoutMajority
+  }
+  const leaderless = { leading: [], leaderless: [2] }
+  const following = { leading: [], leaderless: [] }
+
+  t.is(count(leaderless, leaderless), 1)
+  t.is(count(leaderless, following), 1, 'a removed replica keeps its last leader')
+  t.is(count({ leading: [2], leaderless: [] }, leaderless), 0)
+  t.is(count(following, following), 0, 'an election')
+  t.is(count(leaderless, {}), 0, 'a node of 0.3.0 may lead')
+})
+
 test('one node leads the shards that it has copies of, until it has much to do', (t) => {
   const present = ['a', 'b', 'c', 'd']
   const { map: planned } = settled(emptyMap(), { present })

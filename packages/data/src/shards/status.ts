@@ -34,7 +34,7 @@ export interface KeyspaceStatus {
   readonly moves: readonly SlowMove[]
   /**
    * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them
-   * wait until enough nodes are back.
+   * wait until enough nodes are back. A shard that has had no leader for 10 s counts too, whatever the cause.
    *
    * `primaryBackup` needs `acks` + 1 replicas. `synchronous`, `asynchronous` and `multiWriter` need one replica.
    */

@@ -62,6 +62,10 @@ export interface HostFacts {
   readonly behind: readonly number[]
   /** The numbers of the groups whose replica on that node has stopped itself. */
   readonly broken: readonly number[]
+  /** The numbers of the groups whose replica on that node is their leader. This field and the next are absent in 0.3.0. */
+  readonly leading?: readonly number[]
+  /** The numbers of the groups whose replica on that node has known no leader for 10 s. */
+  readonly leaderless?: readonly number[]
   /** The replicas on other nodes that lag behind its leaders. */
   readonly lagging: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */

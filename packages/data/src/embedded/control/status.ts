@@ -16,6 +16,8 @@ export interface LiveNode {
   readonly broken?: readonly number[]
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
+  readonly leading?: readonly number[]
+  readonly leaderless?: readonly number[]
   readonly lagging?: readonly LaggingReplica[]
   readonly problem?: string | null
   readonly setAside?: SetAsideStatus | null
@@ -45,7 +47,15 @@ export function statusOf(
     const host = present.get(node)
     return isPresent(node) && host?.standing !== 'loading' && !host?.broken?.includes(number)
   }
-  const lacksQuorum = (group: Group): boolean => hasTooFew(group, neededCopies, (node) => runs(group, node))
+  /** The map does not show the voters of a group during a move, nor whether its replicas work. A missing leader shows both. */
+  const lacksLeader = (group: Group): boolean => {
+    const hosts = group.copies.flatMap(({ node }) => (runs(group, node) ? present.get(node)! : []))
+    // A node of 0.3.0 does not say what it leads.
+    if (hosts.some(({ leading }) => leading?.includes(group.number) ?? true)) return false
+    return hosts.some(({ leaderless }) => leaderless?.includes(group.number))
+  }
+  const lacksQuorum = (group: Group): boolean =>
+    hasTooFew(group, neededCopies, (node) => runs(group, node)) || lacksLeader(group)
   // The report of a leader that is offline is outdated.
   const lagging = new Set(
     [...present].flatMap(([node, host]) => (isPresent(node) ? (host.lagging ?? []) : []).map(([, id]) => id)),

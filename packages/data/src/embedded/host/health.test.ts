@@ -435,3 +435,19 @@ slowTest(
     t.deepEqual(await cluster.ask('x', 'read'), ['second'])
   },
 )
+
+slowTest('a shard without a leader lacks a quorum in the status, although all its nodes are online', async (t) => {
+  const { world, on, during } = await simulated<number>(ABC, () => ({}))
+  const withoutMajority = (): Promise<number[]> =>
+    during(Promise.all(ABC.map(async (name) => (await on(name).status()).withoutMajority)))
+  await during(on('a').put('n', 0, ASK))
+  for (const name of ['b', 'c']) world.setDisk(name, { capacityBytes: 0 })
+  const put = on('a').put('n', 1, ASK)
+  await world.advance(20_000)
+  t.deepEqual(await withoutMajority(), [1, 1, 1])
+
+  for (const name of ['b', 'c']) world.setDisk(name, { capacityBytes: 2 ** 30 })
+  await during(put)
+  await world.advance(3_000)
+  t.deepEqual(await withoutMajority(), [0, 0, 0])
+})

@@ -59,6 +59,8 @@ export class HostReport {
       isStopping: shutdown !== null,
       behind: replicas.behind,
       broken: replicas.broken,
+      leading: replicas.leading,
+      leaderless: replicas.leaderless,
       lagging: replicas.lagging,
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,

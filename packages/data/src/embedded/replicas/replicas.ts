@@ -57,6 +57,8 @@ interface Running extends EndedReplica {
   machine: RowsMachine | null
   /** The id of the replica that leads its group; null without one. */
   leader: string | null
+  /** When `leader` has last changed or the replicas were loaded, in ms of the clock. */
+  leaderSinceMs: number
   /** The id of a replica whose results differ from those of this leader, while no majority decides; null otherwise. */
   differsFrom: string | null
   /** Null unless the replica leads its shard. */
@@ -194,6 +196,19 @@ export class Replicas {
     return running?.state === 'running' && !running.isBehind ? running.leader : null
   }
 
+  /** The numbers of the groups whose replica is their leader. */
+  get leading(): readonly number[] {
+    return [...this.#running.values()].filter(isLeader).map(({ number }) => number)
+  }
+
+  /** The numbers of the groups whose replica has known no leader for longer than an election. */
+  get leaderless(): readonly number[] {
+    if (this.isStarting) return []
+    const overdueMs = this.#ctx.clock.now() - LEADERLESS_MS
+    const isOverdue = ({ leader, leaderSinceMs }: Running): boolean => leader === null && leaderSinceMs <= overdueMs
+    return [...this.#running.values()].filter(isOverdue).map(({ number }) => number)
+  }
+
   /** The numbers of the groups whose replica has stopped itself. */
   get broken(): readonly number[] {
     return [...this.#running.values()].filter(({ state }) => state === 'broken').map(({ number }) => number)
@@ -285,6 +300,7 @@ export class Replicas {
       isBehind: false,
       machine: null,
       leader: null,
+      leaderSinceMs: this.#ctx.clock.now(),
       differsFrom: null,
       meter: null,
       lag: null,
@@ -299,6 +315,7 @@ export class Replicas {
 
   #setLeader(running: Running, leader: string | null): void {
     this.#hasChanged = true
+    if (running.leader !== leader) running.leaderSinceMs = this.#ctx.clock.now()
     running.leader = leader
     running.differsFrom = null
     if (running.number !== 0) this.#options.lead(running.number, isLeader(running))
@@ -484,6 +501,7 @@ export class Replicas {
     // A replica that stops meanwhile counts as broken.
     void Promise.allSettled(shards.map(load)).then(() => {
       this.isStarting = false
+      for (const running of this.#running.values()) running.leaderSinceMs = this.#ctx.clock.now()
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     })
   }
@@ -602,8 +620,9 @@ export class Replicas {
     const hasChanged = this.#hasChanged
     this.#hasChanged = false
     if (hasChanged || this.#handing.size > 0) return true
-    for (const { state, isBehind, meter, lag } of this.#running.values()) {
-      if (state !== 'running' || isBehind || meter?.isRead === true || lag?.isLevel === false) return true
+    for (const { state, isBehind, leader, meter, lag } of this.#running.values()) {
+      if (state !== 'running' || isBehind || leader === null) return true
+      if (meter?.isRead === true || lag?.isLevel === false) return true
       if (meter?.nextExpiryMs != null && meter.nextExpiryMs - this.#options.clock.wall() < withinMs) return true
     }
     return false
@@ -646,6 +665,8 @@ function isLeader({ id, leader }: Running): boolean {
 
 /** Longer than the largest replicas take to start. */
 const LOAD_MS = 3_600_000
+/** Longer than a failover takes. */
+const LEADERLESS_MS = 10_000
 /** The interval for retrying a failed disk. */
 const RETRY_MS = 1_000
 
