@@ -192,13 +192,13 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'primary-backup is not linearizable: a primary that was replaced still answers reads',
     replicatedList('primary-backup', new PrimaryBackup(), () => 2, [oneSet], ['partition']),
     'one-set',
-    513,
+    624,
   ],
   [
     'synchronous replication is not linearizable: a primary that was replaced still answers reads',
     replicatedList('synchronous', new Synchronous(), (viewSize) => viewSize, [oneSet], ['partition']),
     'one-set',
-    409,
+    624,
   ],
   [
     'a register with regular reads is not linearizable',
@@ -384,7 +384,7 @@ for (const seed of SITUATION_SEEDS) {
     for (const events of office.events.values()) t.false(events.some((event) => event.startsWith('peer-down')))
   })
 
-  test(`a partition longer than the grace period is one death for each pair, until the nodes restart (seed ${seed}) (law 11)`, async (t) => {
+  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin (seed ${seed}) (law 11)`, async (t) => {
     const office = await Office.open(seed, 'a', 'b', 'c', 'd')
     const { world } = office
     const watched = ['a', 'b'].map((here) => office.watcher(here, office.desk(here, 'c')))
@@ -394,8 +394,6 @@ for (const seed of SITUATION_SEEDS) {
       ['a', 'b'],
       ['c', 'd'],
     ])
-    await world.advance(10_000)
-    world.network.heal()
     await world.advance(10_000)
 
     t.deepEqual(
@@ -408,8 +406,8 @@ for (const seed of SITUATION_SEEDS) {
         ['peer-down node-down', 'peer-down node-down'],
       )
     }
-    for (const name of ['c', 'd']) world.crash(name)
-    await world.start()
+    world.network.heal()
+    await world.advance(10_000)
     await office.linked()
     t.is(await world.during(office.desk('a', 'c').ask('echo', 7)), 7)
     t.deepEqual(

@@ -24,7 +24,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
     'system messages are numbered without a gap, and not repeated after their acknowledgement (law 10)',
     'system-messages',
   ],
-  ['a short connection loss has no effect, and a long one is one death, for good (law 11)', 'remote-watch'],
+  ['a short connection loss has no effect, and a long one is one death of that run (law 11)', 'remote-watch'],
   ['a node that was stalled accuses no other (law 15)', 'remote-watch'],
   ['each overflow policy drops the message it says, and offers keep their order (law 12)', 'mailboxes'],
   ['an answered ask was handled once, an unsent one never, and none outlives its deadline (law 13)', 'remote-asks'],
