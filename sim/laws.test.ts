@@ -192,13 +192,13 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'primary-backup is not linearizable: a primary that was replaced still answers reads',
     replicatedList('primary-backup', new PrimaryBackup(), () => 2, [oneSet], ['partition']),
     'one-set',
-    513,
+    624,
   ],
   [
     'synchronous replication is not linearizable: a primary that was replaced still answers reads',
     replicatedList('synchronous', new Synchronous(), (viewSize) => viewSize, [oneSet], ['partition']),
     'one-set',
-    409,
+    624,
   ],
   [
     'a register with regular reads is not linearizable',
@@ -384,7 +384,7 @@ for (const seed of SITUATION_SEEDS) {
     for (const events of office.events.values()) t.false(events.some((event) => event.startsWith('peer-down')))
   })
 
-  test(`a partition longer than the grace period is one death for each pair, until the nodes restart (seed ${seed}) (law 11)`, async (t) => {
+  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin (seed ${seed}) (law 11)`, async (t) => {
     const office = await Office.open(seed, 'a', 'b', 'c', 'd')
     const { world } = office
     const watched = ['a', 'b'].map((here) => office.watcher(here, office.desk(here, 'c')))
@@ -394,8 +394,6 @@ for (const seed of SITUATION_SEEDS) {
       ['a', 'b'],
       ['c', 'd'],
     ])
-    await world.advance(10_000)
-    world.network.heal()
     await world.advance(10_000)
 
     t.deepEqual(
@@ -408,8 +406,8 @@ for (const seed of SITUATION_SEEDS) {
         ['peer-down node-down', 'peer-down node-down'],
       )
     }
-    for (const name of ['c', 'd']) world.crash(name)
-    await world.start()
+    world.network.heal()
+    await world.advance(10_000)
     await office.linked()
     t.is(await world.during(office.desk('a', 'c').ask('echo', 7)), 7)
     t.deepEqual(
@@ -704,7 +702,7 @@ test('mutants rejects an unknown name', async (t) => {
   await t.throwsAsync(mutantsCommand(['--only', 'no-such-bug'], nowhere), { message: /known: .*timers-late/ })
 })
 
-test('nodes that have given up each other do not each log that they have to restart', async (t) => {
+test('nodes that have given up each other reconnect, and none logs that it has to restart', async (t) => {
   const world = new World({ seed: 1 })
   const lines: string[] = []
   for (const name of ['a', 'b'])
@@ -722,6 +720,7 @@ test('nodes that have given up each other do not each log that they have to rest
   world.network.heal()
   await world.advance(30_000)
 
-  t.regex(lines.join('\n'), /have marked each other as down/)
-  t.notRegex(lines.join('\n'), /^([ab]): .* has marked \1 as down/m)
+  for (const { system } of world.nodes.values()) t.is(system.peers.length, 1)
+  t.regex(lines.join('\n'), /is rejoining/)
+  t.notRegex(lines.join('\n'), /restart/)
 })
