@@ -66,6 +66,8 @@ export interface Replica {
   readonly isJoining?: boolean
   /** Whether it will be removed once the others have caught up. */
   readonly isLeaving?: boolean
+  /** Whether it keeps its data, but has no vote until the joining replicas have caught up. 0.3.0 ignores it. See `Shutdown`. */
+  readonly isDemoted?: boolean
 }
 
 export interface Shard extends Group {
@@ -172,6 +174,10 @@ export function leaving(replica: Replica): Replica {
   return { ...replica, isLeaving: true }
 }
 
+export function isVoter({ isJoining, isDemoted }: Replica): boolean {
+  return !isJoining && !isDemoted
+}
+
 /** Marks the replicas of some groups on a node as leaving. @returns the same map if none is left to mark */
 export function withLeaving(map: ShardMap, node: string, isMeant: (group: Group) => boolean): ShardMap {
   const isMarked = (group: Group): boolean =>
@@ -209,9 +215,9 @@ export function plainTerms({ terms, release }: ShardMap): Terms {
   return { ...terms, replicate: terms.replicate.slice(0, terms.replicate.lastIndexOf(NEEDS)) }
 }
 
-/** Whether a replica is joining or leaving. */
+/** Whether a replica is joining, leaving or demoted. */
 export function isMoving({ copies }: Group): boolean {
-  return copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)
+  return copies.some((replica) => !isVoter(replica) || replica.isLeaving)
 }
 
 /** Whether replicas or spans are moving. */

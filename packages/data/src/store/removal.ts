@@ -4,7 +4,7 @@ import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import type { JoinedKeyspace } from '../local/local-data.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'
-import { type Group, groupsOf, nodesOf } from '../shards/shard-map.ts'
+import { type Group, groupsOf, isVoter, nodesOf } from '../shards/shard-map.ts'
 import type { KeyspaceStatus } from '../shards/status.ts'
 import { sleep } from '../time/sleep.ts'
 
@@ -120,7 +120,7 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
   if (!nodesOf(map).has(node)) return
   const present = status.nodes.filter(({ holdsCopies }) => holdsCopies)
   const isStuck = ({ number, copies }: Group): boolean => {
-    const voters = copies.filter(({ isJoining }) => !isJoining)
+    const voters = copies.filter(isVoter)
     const left = voters.filter((copy) => present.some(({ id }) => id === copy.node)).length
     const needed = (number === 0 ? undefined : replicate.neededCopies) ?? Math.floor(voters.length / 2) + 1
     return left < Math.min(needed, voters.length)

@@ -261,8 +261,9 @@ export class Controller {
     const name = groupName(this.#options.name, map, number)
     // A group that cannot change now must not block the others.
     const joining = copies.filter(({ isJoining, isLeaving }) => isJoining && !isLeaving).map(({ id }) => id)
+    const demoted = copies.filter(({ isDemoted }) => isDemoted).map(({ id }) => id)
     const mayMove = (): Promise<boolean> => drainShards(this.#system, this.#options.name, [number])
-    const isSettled = await strategy.settle(this.#system, name, wanted, joining, mayMove).catch((error) => {
+    const isSettled = await strategy.settle(this.#system, name, wanted, joining, mayMove, demoted).catch((error) => {
       this.#moves.failed(number, error)
       return false
     })

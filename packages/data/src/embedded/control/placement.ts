@@ -1,5 +1,6 @@
 import {
   type Group,
+  isVoter,
   leaving,
   nodesOf,
   type Replica,
@@ -198,7 +199,7 @@ class Placement {
     // A group gains nothing by shrinking from three voters to two, but it may need the third one when that returns.
     // Beside a single other replica, a lost one would block every change.
     const lacksThird = wanted >= MIN_VOTERS && good.length + added.length === MIN_VOTERS - 1
-    const third = lacksThird ? bad.find(({ node, isJoining }) => !isJoining && spareVoters.has(node)) : undefined
+    const third = lacksThird ? bad.find((replica) => isVoter(replica) && spareVoters.has(replica.node)) : undefined
     const going = new Set(bad.filter((replica) => replica !== third))
     for (let i = good.length; i > wanted; i--) {
       const surplus = this.#worstFirst(good.filter((replica) => !going.has(replica)))[0]!

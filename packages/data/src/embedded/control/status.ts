@@ -1,4 +1,4 @@
-import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
+import { type Group, groupsOf, isVoter, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus, SetAsideStatus, SlowMove, ZoneStatus } from '../../shards/status.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, type LaggingReplica, type Standing, successorsOf } from './hosts.ts'
@@ -144,10 +144,10 @@ export function hasTooFew(
   isPresent: (node: string) => boolean,
 ): boolean {
   const isLost = (voters: readonly Replica[]): boolean => {
-    const present = voters.filter(({ node, isJoining }) => !isJoining && isPresent(node)).length
+    const present = voters.filter((replica) => isVoter(replica) && isPresent(replica.node)).length
     return needed === undefined ? 2 * present <= voters.length : present < Math.max(1, Math.min(needed, voters.length))
   }
-  return isLost(copies.filter(({ isJoining }) => !isJoining)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))
+  return isLost(copies.filter(isVoter)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))
 }
 
 /** The number of revisions by which the first host's replicas lag behind the others, as far as it knows. */

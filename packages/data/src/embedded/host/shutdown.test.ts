@@ -1,6 +1,7 @@
 // [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 import { Shutdown } from './shutdown.ts'
 
@@ -88,7 +89,8 @@ async function leavesAmong(nodes) {
       map = change(map)
     },
   }
-  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => 0 }, true, null)
+  const options = { disk: {}, replicate: {} }
+  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => 0 }, options, null)
   shutdown.step(() => ({ map, hosts }))
   await answered
   return map.shards[0].copies[0].isLeaving === true
@@ -97,4 +99,52 @@ async function leavesAmong(nodes) {
 test('a stopping node does not take the rebuild of a lost replica for its own replacement', async (t) => {
   t.false(await leavesAmong(['a', 'b', 'c']))
   t.true(await leavesAmong(['a', 'b', 'c', 'd']))
+})
+
+const ROWS = 30
+const BYTES = new Uint8Array(150_000)
+
+/** One shard, whose copy takes over 30 s. @returns also the names of its three nodes, and of the other ones */
+async function withSlowCopies(names) {
+  const cluster = await StoreCluster.start(names)
+  for (let i = 0; i < ROWS; i++) await cluster.during(cluster.on('a').put(`k${i}`, BYTES, ASK))
+  const nodes = await untilWhole(cluster)
+  const namesWith = (count) => nodes.filter(({ copies }) => copies === count).map(({ name }) => name)
+  const [holders, spares] = [namesWith(1), namesWith(0)]
+  for (const from of holders) for (const to of spares) cluster.world.shapeLink(from, to, { bytesPerSecond: 150_000 })
+  return { cluster, world: cluster.world, holders, spares }
+}
+
+async function stopAsDocker(cluster, name) {
+  void cluster.system(name).stop()
+  await cluster.world.advance(10_000)
+  cluster.world.crash(name)
+}
+
+slowTest('two quick scale-ins keep the quorum, although the platform kills the second node after 10 s', async (t) => {
+  const { cluster, world, holders, spares } = await withSlowCopies('abcde')
+  const [first, second, last] = holders
+  await cluster.stop(first)
+  await stopAsDocker(cluster, second)
+
+  await cluster.during(cluster.on(last).put('later', 1, ASK))
+  t.like(await cluster.during(cluster.on(last).status()), { withoutMajority: 0, atRisk: 1 })
+
+  await world.advance(100_000)
+  world.crash(last)
+  t.is(await cluster.count(spares[0]), ROWS + 1)
+})
+
+slowTest('a restart during the rebuild after a scale-in keeps the quorum, and the replica [release]', async (t) => {
+  const { cluster, world, holders } = await withSlowCopies('abcd')
+  const [first, second, last] = holders
+  await cluster.stop(first)
+  await world.advance(95_000)
+  await stopAsDocker(cluster, second)
+  await cluster.during(cluster.on(last).put('later', 1, ASK))
+
+  await cluster.start(second)
+  await world.advance(80_000)
+  world.crash(last)
+  t.is(await cluster.count(second), ROWS + 1)
 })

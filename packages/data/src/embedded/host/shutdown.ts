@@ -1,14 +1,27 @@
 import type { Clock, Deferred } from '@troupe/core'
-import { type Group, groupsOf, type ShardMap, withDraining, withLeaving } from '../../shards/shard-map.ts'
+import {
+  type Group,
+  groupsOf,
+  isVoter,
+  leaving,
+  type Replica,
+  type Shard,
+  type ShardMap,
+  withDraining,
+  withLeaving,
+} from '../../shards/shard-map.ts'
 import type { MapEditor } from '../control/control-group.ts'
 import { type HostView, successorsOf, withoutSuccessors } from '../control/hosts.ts'
 import { hasTooFew } from '../control/status.ts'
 import type { Peers } from './peers.ts'
+import type { HostOptions } from './protocol.ts'
 
 /** The sum of the default limits of all phases of a stop. A process manager is told to wait longer. */
 const STOP_MS = 64_000
 /** A handover always gets this time. No replica moves while the shard map has no quorum, so it waits no longer for one. */
 const MIN_MS = 4_500
+/** A handover that lasts longer gives up its votes. That leaves time before `MIN_MS`, and before Docker kills a process after 10 s. */
+const DEMOTE_MS = 3_000
 /** A handover is stuck if the shard map has not changed for this time. */
 const STUCK_MS = 30_000
 
@@ -24,6 +37,9 @@ type StepDown = (map: ShardMap, staying: readonly string[]) => boolean
  * The graceful stop of a node. Its replicas first move to other nodes: all in-memory replicas, and those on disk without which a
  * group would have no quorum until this node is back.
  *
+ * A copy may outlast the stop, and the process may be killed at any time. So after `DEMOTE_MS`, this node and the absent ones give up
+ * their votes in such a shard, and its remaining replicas are a quorum. Demoted replicas keep their data until the copy is complete.
+ *
  * A node announces its stop before it asks the others about theirs. So if two nodes stop together, at least one sees the other.
  */
 export class Shutdown {
@@ -32,6 +48,8 @@ export class Shutdown {
   readonly #editor: MapEditor
   readonly #clock: Clock
   readonly #hasDisk: boolean
+  readonly #canDemote: boolean
+  readonly #startMs: number
   readonly #stepDown: StepDown
   /** The nodes that answered the latest poll; null until the first poll has finished. */
   #answered: ReadonlySet<string> | null = null
@@ -46,15 +64,17 @@ export class Shutdown {
     peers: Peers,
     editor: MapEditor,
     clock: Clock,
-    hasDisk: boolean,
+    { disk, replicate }: Pick<HostOptions, 'disk' | 'replicate'>,
     stepDown: StepDown,
   ) {
     this.#reply = reply
     this.#peers = peers
     this.#editor = editor
     this.#clock = clock
-    this.#quorumMs = clock.now()
-    this.#hasDisk = hasDisk
+    this.#startMs = clock.now()
+    this.#quorumMs = this.#startMs
+    this.#hasDisk = disk !== null
+    this.#canDemote = replicate.canDemote === true
     this.#stepDown = stepDown
   }
 
@@ -107,8 +127,10 @@ export class Shutdown {
       canHaveQuorum(group, withoutSuccessors(heirs, group.copies, successors))
     if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others)
     const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
-    if (withLeaving(map, node, mayLeave) !== map)
-      this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, mayLeave))
+    const isLate = this.#canDemote && this.#clock.now() - this.#startMs >= DEMOTE_MS
+    const shrunk = (shard: Shard): Shard => (isLate && isNeeded(shard) ? demoted(shard, node, heirs, others) : shard)
+    const handedOver = (old: ShardMap): ShardMap => withShards(withLeaving(old, node, mayLeave), shrunk)
+    if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
     return false
   }
 }
@@ -138,6 +160,30 @@ function hasReplacement({ copies }: Group, others: readonly string[]): boolean {
   const joining = copies.filter(({ isJoining }) => isJoining).length
   // More joining replicas than leaving ones only bring the group up to its size.
   return free > Math.max(0, leaving - joining)
+}
+
+/**
+ * Leaves the votes of a shard that is being copied to the replicas on the `heirs`. Those of absent nodes are replaced immediately.
+ *
+ * @param answering the heirs that are known to run
+ * @returns the same shard if no voter would remain, or one that may not run
+ */
+function demoted(shard: Shard, own: string, heirs: readonly string[], answering: readonly string[]): Shard {
+  const voters = shard.copies.filter(isVoter)
+  const remaining = voters.filter(({ node }) => heirs.includes(node))
+  const isSafe = remaining.length > 0 && remaining.every(({ node }) => answering.includes(node))
+  if (!isSafe || remaining.length === voters.length || !shard.copies.some(({ isJoining }) => isJoining)) return shard
+  const changed = (replica: Replica): Replica => {
+    if (!voters.includes(replica) || remaining.includes(replica)) return replica
+    return { ...(replica.node === own ? replica : leaving(replica)), isDemoted: true }
+  }
+  return { ...shard, copies: shard.copies.map(changed) }
+}
+
+/** @returns the same map if `change` returns each shard as it is */
+function withShards(map: ShardMap, change: (shard: Shard) => Shard): ShardMap {
+  const shards = map.shards.map(change)
+  return shards.every((shard, i) => shard === map.shards[i]) ? map : { ...map, shards }
 }
 
 /** A stop is not a removal: the node counts as missing until another node takes its place. */

@@ -178,7 +178,7 @@ export class Upkeep {
   leave(): Deferred<boolean> {
     const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<boolean>()
-    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options.disk !== null, (map, staying) =>
+    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, (map, staying) =>
       replicas.stepDown(system, map, staying),
     )
     this.#stepShutdown()

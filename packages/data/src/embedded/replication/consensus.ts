@@ -44,6 +44,7 @@ export class Consensus implements Replication {
   readonly name: string
   readonly guarantee: Guarantee = raftGuarantee
   readonly copies: number
+  readonly canDemote = true
   readonly #reads: 'index' | 'lease'
   readonly #snapshotEvery: number | undefined
 
@@ -90,6 +91,7 @@ export class Consensus implements Replication {
     wanted: readonly string[],
     joining: readonly string[] = [],
     mayMove?: () => Promise<boolean>,
+    demoted: readonly string[] = [],
   ): Promise<boolean> {
     const { members, answers } = await statuses(system, group)
     const known = answers.filter((answer) => answer !== null)
@@ -109,7 +111,7 @@ export class Consensus implements Replication {
       return finished.length > wanted.length / 2 && joining.every((id) => finished.includes(id))
     }
     const current = known.filter((member) => isCurrent(system, group, leader, member)).map(({ id }) => id)
-    const step = nextStep(leader, wanted, known, current)
+    const step = nextStep(leader, wanted, known, current, demoted)
     if (step !== null && deposes(step, leader) && (await mayMove?.()) === false) return false
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)
@@ -208,12 +210,14 @@ function deposes(step: ConfigurationChange | string, leader: RaftStatus): boolea
  *
  * @param known the statuses of the members that have answered
  * @param current the ids of those that have the data
+ * @param demoted see `Replication.settle`
  */
 function nextStep(
   { id, configuration: { voters, learners } }: RaftStatus,
   wanted: readonly string[],
   known: readonly RaftStatus[],
   current: readonly string[],
+  demoted: readonly string[],
 ): ConfigurationChange | string | null {
   const hasAnswered = (one: string): boolean => known.some((answer) => answer.id === one)
   const hasData = (one: string): boolean => current.includes(one)
@@ -221,7 +225,7 @@ function nextStep(
   const asLearners = absent.map((one): MemberChange => ({ to: 'learner', id: one }))
   if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
-  if (!added.every(hasData)) return null
+  if (!added.every(hasData)) return demotion(id, voters, demoted, current)
   // The wanted voters need a quorum. The leader checks that too, but it still counts a replica that has just stopped.
   if (wanted.filter(hasAnswered).length <= wanted.length / 2) return null
   // Remove the leader last, or the others would have to wait for an election.
@@ -233,4 +237,17 @@ function nextStep(
     ...removed.map((one): MemberChange => ({ to: 'removed', id: one })),
   ]
   return { steps, transition: 'auto' }
+}
+
+/** The next step that makes learners of the demoted voters, as for `nextStep`. The voters that remain must all have the data. */
+function demotion(
+  leader: string,
+  voters: readonly string[],
+  demoted: readonly string[],
+  current: readonly string[],
+): ConfigurationChange | string | null {
+  const remaining = voters.filter((one) => !demoted.includes(one))
+  const steps = voters.filter((one) => demoted.includes(one)).map((one): MemberChange => ({ to: 'learner', id: one }))
+  if (steps.length === 0 || remaining.length === 0 || !remaining.every((one) => current.includes(one))) return null
+  return remaining.includes(leader) ? { steps, transition: 'auto' } : remaining[0]!
 }

@@ -51,6 +51,8 @@ export interface Replication {
   readonly validatesWrites?: boolean
   /** The number of live replicas that a shard needs to stay available. Default: a majority. */
   readonly neededCopies?: number
+  /** Whether `settle` can take the votes of replicas, so that the others are a quorum. Default false. */
+  readonly canDemote?: boolean
   /** An actor that runs one replica, and also accepts requests. */
   copy(options: RowsCopyOptions): Actor<RowsClient>
   /**
@@ -71,6 +73,7 @@ export interface Replication {
    *
    * @param joining those of the wanted replicas that do not count yet
    * @param mayMove see `lead`
+   * @param demoted the replicas that must not vote while the joining ones lack the data. See `canDemote`
    * @returns whether the group now has exactly these replicas, and the joining ones have the data
    */
   settle(
@@ -79,6 +82,7 @@ export interface Replication {
     wanted: readonly string[],
     joining?: readonly string[],
     mayMove?: () => Promise<boolean>,
+    demoted?: readonly string[],
   ): Promise<boolean>
   /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
   hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
