@@ -106,11 +106,12 @@ const historyTest = existsSync(join(root, '.git')) ? test : test.skip
 
 historyTest('each page and section of a released manual still leads somewhere', (t) => {
   const previews = readFileSync(join(manual, 'upgrading.md'), 'utf8').match(/(?<=^\| \d \| )\w+/gm)!
+  const releases = [RELEASE, '438be059']
   const addresses = [
-    ...[RELEASE, ...previews].flatMap(
+    ...[...releases, ...previews].flatMap(
       (commit) => git('ls-tree', '-r', '--name-only', commit, 'docs').match(/^docs\/(?!decisions\/).+\.md$/gm)!,
     ),
-    ...sectionsAt(RELEASE, 'docs/*.md'),
+    ...releases.flatMap((commit) => sectionsAt(commit, 'docs/*.md')),
     ...previews.flatMap((commit) => sectionsAt(commit, 'docs/operations.md')),
   ]
 

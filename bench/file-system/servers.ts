@@ -25,7 +25,7 @@ const START_MS = 120_000
 export async function releasedServe(folder: string): Promise<string> {
   await mkdir(folder)
   for (const program of PROGRAMS) {
-    const bundle = await releasedProgram(join(folder, 'packages/demo/src', program), folder)
+    const bundle = await releasedProgram(join(folder, 'packages/demo/src', program), folder, '438be059')
     await rename(bundle, join(folder, program.replace('nodes/', '').replace('.ts', '.mjs')))
   }
   return join(folder, 'main.mjs')

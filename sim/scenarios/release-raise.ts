@@ -3,7 +3,7 @@ import { keyspace, store } from '@troupe/data'
 import { clusterRelease } from '@troupe/data/internal'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { localData } from '../../packages/data/src/local/local-data.ts'
-import { CURRENT, OLDEST, releaseName } from '../../packages/data/src/shards/versions.ts'
+import { CURRENT, releaseName, UNNAMED } from '../../packages/data/src/shards/versions.ts'
 import { join } from '../checks/members.ts'
 import { storeScenario } from '../checks/true-status.ts'
 import { faultyEngine } from '../faults/engine.ts'
@@ -66,7 +66,7 @@ async function start(node: SimulatedNode): Promise<void> {
   else update.updated.add(name)
   const engine = update.hasEngine ? faultyEngine(node, 15_000, 2_000) : null
   const system = await join(node, {}, engine === null ? {} : { seeds: [], membership: engine.membership })
-  const keepRelease = releaseName(isOld ? OLDEST : CURRENT)
+  const keepRelease = releaseName(isOld ? UNNAMED : CURRENT)
   store(system, { ...(engine === null ? { disk: node.disk } : { engine }), keepRelease })
   system.register(Desk, system.spawn(desk(keyspace(system, 'rows', { shards: 1 }), node), { name: 'desk' }))
 }

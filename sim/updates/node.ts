@@ -1,4 +1,4 @@
-/** A node of the test of updates. It runs on this version and on the previous release. */
+/** A node of the test of updates. It runs on this version and on the last two releases. */
 import { protocol } from '@troupe/core'
 import { entities, entity, keyspace, type StoreStatus, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'

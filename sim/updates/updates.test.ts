@@ -1,5 +1,5 @@
 // [slow] [release] [real time]
-import { rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -7,12 +7,14 @@ import { startProcesses } from '@troupe/server'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { commandRunner } from '@troupe/test-tools/commands'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
-import { releasedProgram } from '@troupe/test-tools/released-program'
+import { RELEASE, releasedProgram } from '@troupe/test-tools/released-program'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import type { Commands } from './node.ts'
 
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
+/** The release before the previous one: 0.2.0. */
+const OUTDATED_RELEASE = '438be059'
 const PATIENT_MS = 180_000
 const run = commandRunner<Commands>()
 
@@ -25,7 +27,12 @@ async function build() {
   const folder = dirname(path(NODE))
   const launcher = join(folder, 'launcher.mjs')
   writeFileSync(launcher, 'await import(process.env.PROGRAM)')
-  return { launcher, remove, NEW: { PROGRAM: path(NODE) }, OLD: { PROGRAM: await releasedProgram(NODE, folder) } }
+  const released = async (commit) => {
+    mkdirSync(join(folder, commit))
+    return { PROGRAM: await releasedProgram(NODE, join(folder, commit), commit) }
+  }
+  const [OLD, OUTDATED] = [await released(RELEASE), await released(OUTDATED_RELEASE)]
+  return { launcher, remove, NEW: { PROGRAM: path(NODE) }, OLD, OUTDATED }
 }
 
 /** Repeats `read` until its result is as wanted. */
@@ -71,67 +78,95 @@ function startLoad(nodes) {
 async function updateWithRollback(t, DATABASE_URL) {
   t.timeout(4 * PATIENT_MS)
   built ??= build()
-  const { launcher, OLD, NEW } = await built
+  const { launcher, OUTDATED, OLD, NEW } = await built
   const options = { env: { ...OLD, DATABASE_URL }, execArgv: [], log: false, timeoutMs: PATIENT_MS }
   const cluster = await startProcesses(launcher, ['a', 'b', 'c'], options)
   t.teardown(() => cluster.stop())
   const [a, b, c] = cluster.processes
-  const statusOf = (node) => () => run(node, 'status')
-  const isWhole = ({ isReady, missing, withoutMajority }) => isReady && missing + withoutMajority === 0
   const load = startLoad(cluster.processes)
   t.teardown(load.stop)
   const replace = async (node, version) => {
     await node.kill('SIGTERM')
     await node.restart(version)
-    await until(statusOf(node), isWhole)
+    await untilWhole(node)
     await load.continues()
   }
-  await until(statusOf(a), isWhole)
+  await untilWhole(a)
   await load.continues()
 
   for (const node of [a, b]) await replace(node, NEW)
-  const { release } = await until(statusOf(a), ({ release }) => release?.waitingFor.join() === 'c')
-  t.like(release, { name: '0.2', canRollBack: true })
   for (const node of [b, a]) await replace(node, OLD)
   for (const node of [a, b, c]) await replace(node, NEW)
+  await replace(c, OLD)
   const numbers = await load.stop()
-  await until(statusOf(c), ({ release }) => release?.name === '0.3' && !release.canRollBack)
+  t.like(await run(a, 'status'), { release: { name: '0.3' } })
 
-  const sorted = (list) => list.toSorted((x, y) => x - y)
-  const losesNothing = async () => {
-    const lists = await until(
-      () => run(a, 'read'),
-      ({ worked }) => worked.length >= numbers.length,
-    )
-    t.deepEqual(Object.values(lists).map(sorted), [numbers, numbers, numbers])
-  }
+  const losesNothing = () => checkLists(t, a, numbers)
   await losesNothing()
   await c.kill('SIGTERM')
-  return { node: c, OLD, losesNothing }
+  return { node: c, OUTDATED, losesNothing }
+}
+
+function untilWhole(node) {
+  const isWhole = ({ isReady, missing, withoutMajority }) => isReady && missing + withoutMajority === 0
+  return until(() => run(node, 'status'), isWhole)
+}
+
+async function checkLists(t, node, numbers) {
+  const lists = await until(
+    () => run(node, 'read'),
+    ({ worked }) => worked.length >= numbers.length,
+  )
+  const sorted = (list) => list.toSorted((x, y) => x - y)
+  t.deepEqual(Object.values(lists).map(sorted), [numbers, numbers, numbers])
+}
+
+/** Starts a node of this version beside outdated ones, and then follows the advice that it gives. */
+async function updateFromOutdated(t, DATABASE_URL) {
+  t.timeout(4 * PATIENT_MS)
+  built ??= build()
+  const { launcher, OUTDATED, NEW } = await built
+  const options = { env: { ...OUTDATED, DATABASE_URL }, execArgv: [], log: false, timeoutMs: PATIENT_MS }
+  const cluster = await startProcesses(launcher, ['a', 'b', 'c'], options)
+  t.teardown(() => cluster.stop())
+  const [a, , c] = cluster.processes
+  await untilWhole(a)
+  const load = startLoad([a])
+  await load.continues()
+  const numbers = await load.stop()
+
+  await c.kill('SIGTERM')
+  await c.restart(NEW)
+  await c.waitFor(/before 0\.3\.0, .* or stop all nodes and start them with this version/)
+  await Promise.all(cluster.processes.map((node) => node.kill('SIGTERM')))
+  await Promise.all(cluster.processes.map((node) => node.restart(NEW)))
+
+  await checkLists(t, c, numbers)
 }
 
 const TITLE =
-  'a rolling update from the previous release and a rollback halfway lose nothing, and a later one is refused'
+  'a rolling update from the previous release and its rollbacks lose nothing, and an outdated node is refused'
+const OUTDATED_TITLE = 'a node refuses to work beside outdated ones, and opens their data after a stop of all'
 
 slowTest(`on disks, ${TITLE}`, async (t) => {
-  const { node, OLD, losesNothing } = await updateWithRollback(t, '')
-  await node.restart(OLD)
+  const { node, OUTDATED, losesNothing } = await updateWithRollback(t, '')
+  await node.restart(OUTDATED)
   await node.waitFor(/run the newer version again/)
   await node.kill('SIGTERM')
   rmSync(node.folder, { recursive: true })
-  await node.restart(OLD)
+  await node.restart(OUTDATED)
   await node.waitFor(/needs Troupe 0\.3 or later: update this node/)
   await losesNothing()
 })
 
+slowTest(`on disks, ${OUTDATED_TITLE}`, (t) => updateFromOutdated(t, ''))
+
 if (noPostgres !== null) test.skip(`on PostgreSQL, ${TITLE} [${noPostgres}]`, () => {})
-else
+else {
   slowTest(`on PostgreSQL, ${TITLE}`, async (t) => {
-    const server = await PostgresServer.start()
-    t.teardown(() => server.stop())
-    const { node, OLD, losesNothing } = await updateWithRollback(t, server.url)
+    const { node, OUTDATED, losesNothing } = await updateWithRollback(t, await databaseFor(t))
     // The node never joins.
-    node.restart(OLD).catch(() => {})
+    node.restart(OUTDATED).catch(() => {})
     await until(
       async () => node.output,
       (output) => output.includes('run the newer version again'),
@@ -139,3 +174,12 @@ else
     await node.kill()
     await losesNothing()
   })
+
+  slowTest(`on PostgreSQL, ${OUTDATED_TITLE}`, async (t) => updateFromOutdated(t, await databaseFor(t)))
+}
+
+async function databaseFor(t) {
+  const server = await PostgresServer.start()
+  t.teardown(() => server.stop())
+  return server.url
+}

@@ -6,7 +6,7 @@ import { InvalidOptionError } from './errors.ts'
 import { Guard } from './remoting/handshake/proofs.ts'
 import type { Peer, PeerEvent } from './remoting/peers/peer.ts'
 import { Remoting } from './remoting/remoting.ts'
-import { DIALECT, type Dialect } from './remoting/wire/dialect.ts'
+import { DIALECT, type Dialect, Feature } from './remoting/wire/dialect.ts'
 import type { ActorSystem } from './system/actor-system.ts'
 import { mustBeAwaited } from './system/awaited.ts'
 import { LocalSystem } from './system/local-system.ts'
@@ -105,7 +105,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
       return remoting.lagMs
     },
     declareDown: (uid: string) => remoting.declareDown(uid),
-    lacksMetering: (uid: string) => remoting.runs.book.byUid(uid)?.link?.meter === null,
+    lacksRoomReports: (uid: string) => remoting.runs.book.byUid(uid)?.link?.has(Feature.roomReports) === false,
     linkTrouble(uid?: string) {
       // A member of a table is running while it renews its lease. With gossip, it is while any member reaches it.
       const isRunning = ({ state, reachable }: Member): boolean =>

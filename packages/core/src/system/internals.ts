@@ -12,7 +12,7 @@ export type SystemInternals = Pick<
   | 'declareStore'
   | 'defaults'
   | 'hasMemberTable'
-  | 'lacksMetering'
+  | 'lacksRoomReports'
   | 'clientKey'
   | 'hiddenErrors'
   | 'holdsData'

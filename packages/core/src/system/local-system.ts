@@ -91,7 +91,7 @@ interface Remote {
   readonly lagMs: number
   linkTrouble(uid?: string): string | null
   declareDown(uid: string): void
-  lacksMetering(uid: string): boolean
+  lacksRoomReports(uid: string): boolean
   stats(): RemoteStats
   stakeChanged(): void
   refTo(parts: RefParts): AnyRef
@@ -330,9 +330,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#remote?.declareDown(uid)
   }
 
-  /** Whether this node has a link to that one without the feature `metering`, which nodes have since 0.2.0. */
-  lacksMetering(uid: string): boolean {
-    return this.#remote?.lacksMetering(uid) ?? false
+  /** Whether this node has a link to that one without the feature `roomReports`, which nodes have since 0.3.0. */
+  lacksRoomReports(uid: string): boolean {
+    return this.#remote?.lacksRoomReports(uid) ?? false
   }
 
   get isolation(): string | null {

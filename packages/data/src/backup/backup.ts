@@ -152,7 +152,7 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<Sn
       id: id!,
       partition,
       revision,
-      ...(replicate !== undefined && { replicate }),
+      replicate,
       ...(isKept && { isDropped: true }),
     }
   }

@@ -256,12 +256,7 @@ export class Keeper extends DroppedTypes {
       ...(await agent.ask('$inspect', name, options)),
     })
     const nodes = await Promise.all(system.findAll(Agent).map(inspect))
-    // A node of 0.2.0 has no keeper.
-    const older = system
-      .findAll(hostProtocol(name))
-      .map(nodeOf)
-      .filter((uid) => nodes.every((node) => node.uid !== uid))
-    const users = [...nodes.filter(({ isOpen }) => isOpen).map(({ uid }) => uid), ...older]
+    const users = nodes.filter(({ isOpen }) => isOpen).map(({ uid }) => uid)
     if (users.length > 0) throw stillOpen(name, users.map(nameOf))
     const holders = new Set(nodes.flatMap((node) => node.holders))
     if (holders.size === 0) throw notStored(name)

@@ -178,7 +178,7 @@ export interface Finding {
 export const CLOSED = -1
 /** A node that has stopped or is lost holds the release back for this long. The tables then forget it. */
 export const AWAITED_MS = 3_600_000
-/** Among the offers of a node. Nodes of 0.2.0 take one without it for outdated. */
+/** Among the offers of a node. Nodes of 0.2.0 take one without it for outdated, and would give the wrong advice. */
 export const LARGE_VALUES = -1
 /** Among the offers of a node, it says that the node can relay the calls of the outbox. */
 export const RELAYS = -2

@@ -41,10 +41,10 @@ export interface KnownKeyspace {
   /** The id of its map; null while this node knows of no shards. */
   readonly id: string | null
   readonly partition: string
-  /** The release that its map requires. Absent up to release 0.2. */
+  /** The release that its map requires. Absent if the map names none. */
   readonly release?: number
-  /** The name of its replication, and whether the program has dropped it. Absent up to release 0.2. */
-  readonly replicate?: string
+  /** The name of its replication, and whether the program has dropped it. */
+  readonly replicate: string
   readonly isKept?: boolean
 }
 

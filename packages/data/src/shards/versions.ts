@@ -1,21 +1,21 @@
 /*
  * The releases that may share data, and the formats that each one adds. A node works beside its own release and the one before it.
  *
- * A release is a number here, and does not follow `package.json`: the code between two releases already counts as the later one.
+ * A release is a number here, and does not follow `package.json`: it rises with the first format that the previous release cannot read.
  */
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { type Named, titleOf } from '../rows/errors.ts'
 
-/** The release of this code. */
+/** The release whose formats this code writes. */
 export const CURRENT = 3
 /** The oldest release whose nodes work beside this one. */
-export const OLDEST = 2
-/** The release of all nodes and data that name none. */
+export const OLDEST = 3
+/** The release of all data that name none. `keepRelease` can keep it. */
 export const UNNAMED = 2
 
 /**
- * The formats that `OLDEST` cannot read, each with the first release that can. Code asks `ClusterRelease.allows` before it stores or
+ * The formats that `UNNAMED` cannot read, each with the first release that can. Code asks `ClusterRelease.allows` before it stores or
  * sends one, and always reads the former format too.
  */
 export const FORMATS = {
@@ -36,24 +36,24 @@ export function releaseName(release: number): string {
 
 /** @returns undefined unless this code can work as that release */
 export function releaseNamed(name: unknown): number | undefined {
-  return [OLDEST, CURRENT].find((release) => releaseName(release) === name)
+  return [UNNAMED, CURRENT].find((release) => releaseName(release) === name)
 }
 
 /** Checks an option. @returns the expected values; null if it is valid */
 export function isRelease(value: unknown): string | null {
-  return releaseNamed(value) === undefined ? `"${releaseName(OLDEST)}" or "${releaseName(CURRENT)}"` : null
+  return releaseNamed(value) === undefined ? `"${releaseName(UNNAMED)}" or "${releaseName(CURRENT)}"` : null
 }
 
 // Nodes before `OLDEST`
 
 /** Whether a host of the embedded store is outdated. That field has been in its facts since `OLDEST`. */
-export function isOutdatedHost(facts: { readonly broken?: unknown }): boolean {
-  return facts.broken === undefined
+export function isOutdatedHost(facts: { readonly release?: unknown }): boolean {
+  return facts.release === undefined
 }
 
 /** Whether a connected node is outdated. The tables of an engine do not show that. */
 export function isOutdatedPeer(system: ActorSystem, uid: string): boolean {
-  return internalsOf(system).lacksMetering(uid)
+  return internalsOf(system).lacksRoomReports(uid)
 }
 
 /** The cause and the way out. */

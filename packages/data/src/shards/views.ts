@@ -110,7 +110,6 @@ export interface EntitiesView {
   readonly failing?: number
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]
-  /** Absent in 0.2.0. */
   readonly hotKeys?: readonly HotKey[]
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>

@@ -156,7 +156,7 @@ export interface Page {
   readonly jobs: readonly JobInfo[]
   /** For each job, the position at which it was added. Absent for completed jobs. */
   readonly places?: readonly number[]
-  /** The active jobs that have a replacement. Absent in 0.2.0. */
+  /** The active jobs that have a replacement. */
   readonly replaced?: readonly JobName[]
   readonly next: Cursor | null
 }
@@ -248,7 +248,7 @@ export interface PartitionMessages {
   /** From a schedule or an outbox. It fails if the partition is full, and a durable message then becomes a dead letter. */
   addScheduled: (job: NewJob) => void
   /**
-   * For the first partition. The `omitted` options keep their stored values, except on 0.2.0.
+   * For the first partition. The `omitted` options keep their stored values.
    *
    * @returns the options from now on, and the different ones that they replace; null if there are none
    */

@@ -53,7 +53,6 @@ interface Scheduler {
   phase: () => Phase
 }
 
-/** A node of 0.2.0 lacks this protocol. */
 interface Maker {
   isUnverified: (backup: string) => boolean
 }

@@ -43,7 +43,7 @@ export interface Measurement {
   readonly node: string
   /** The shards that it leads. */
   readonly loads: readonly ShardLoad[]
-  /** Null for a node of 0.2.0, and for one that holds no replicas. */
+  /** Null for a node that holds no replicas. */
   readonly usage: Usage | null
 }
 
@@ -327,10 +327,10 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
-    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread, reportsUsage = false } = host
+    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
     const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
-    return { node, name, priority, isHealthy, cpu, reportsUsage, needsSpread: isUp ? needsSpread : null }
+    return { node, name, priority, isHealthy, cpu, needsSpread: isUp ? needsSpread : null }
   }
   return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

@@ -33,21 +33,21 @@ export interface HostFacts {
   /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
   readonly elsewhere: string | null
   readonly holdsCopies: boolean
-  /** Whether it will hold replicas once it is admitted, and nothing has gone wrong so far. Absent in 0.2.0. */
-  readonly isArriving?: boolean
+  /** Whether it will hold replicas once it is admitted, and nothing has gone wrong so far. */
+  readonly isArriving: boolean
   readonly hasDisk: boolean
   /** See `Location`. */
   readonly zone: string | null
   /** See `Location`. */
   readonly machine: string | null
-  /** Nodes of 0.2.0 take a host without it for outdated. */
+  /** Nodes of 0.2.0 take a host without it for outdated, and would give their operator the wrong advice. */
   readonly allowsLargeValues: true
-  /** See `ClusterRelease.accepted`. This field and the next two are absent in 0.2.0. */
-  readonly release?: number
+  /** See `ClusterRelease.accepted`. */
+  readonly release: number
   /** The release that its saved map requires. */
-  readonly savedRelease?: number
+  readonly savedRelease: number
   /** Whether any keyspace of its node waits for a node to accept the release. */
-  readonly awaitsRelease?: boolean
+  readonly awaitsRelease: boolean
   /** The number of replicas that its program requests. */
   readonly copies: number
   /** See `LeaderOptions`. */
@@ -70,8 +70,8 @@ export interface HostFacts {
   readonly revisions: readonly (readonly [shard: number, revision: number])[]
   /** See `NodeStatus`. */
   readonly problem: string | null
-  /** See `NodeStatus`. Absent in 0.2.0. */
-  readonly setAside?: SetAsideStatus | null
+  /** See `NodeStatus`. */
+  readonly setAside: SetAsideStatus | null
   readonly shortage: Shortage | null
   /** The same for the disk of the keyspace. */
   readonly diskShortage: Shortage | null
@@ -79,8 +79,8 @@ export interface HostFacts {
   readonly moves: readonly SlowMove[]
   /** Null if its runtime does not measure the load. */
   readonly cpu: CpuLoad | null
-  /** Whether it answers `$usage` and `$reserve`. Absent in 0.2.0. */
-  readonly reportsUsage?: true
+  /** Nodes of 0.3.0 send `$usage` and `$reserve` only to a host that has it. */
+  readonly reportsUsage: true
   /** Whether the load calls for spread leaders; null unless it is the controller. */
   readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */

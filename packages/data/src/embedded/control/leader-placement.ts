@@ -39,7 +39,6 @@ export interface Holder {
   readonly cpu: CpuLoad | null
   /** See `HostFacts`. */
   readonly needsSpread: boolean | null
-  readonly reportsUsage: boolean
 }
 
 /** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
@@ -97,7 +96,7 @@ export class LeaderPlacement {
   /** Whether `WorkBalance` places the leaders, instead of `rebalance`. */
   get isPlacedByLoad(): boolean {
     if (!this.#need.isSpread || this.#options.leaders === 'together') return false
-    const isMeasured = this.#holders.every(({ cpu, reportsUsage }) => cpu !== null && reportsUsage)
+    const isMeasured = this.#holders.every(({ cpu }) => cpu !== null)
     return isMeasured && this.#system.clock.now() >= this.#countsUntilMs
   }
 

@@ -10,7 +10,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
 import { nodesOf, releaseOf, type ShardMap, withRelease } from '../../shards/shard-map.ts'
-import { CURRENT, UNNAMED } from '../../shards/versions.ts'
+import { CURRENT } from '../../shards/versions.ts'
 import { membersBehind } from '../folder/witness.ts'
 import type { HostView } from './hosts.ts'
 
@@ -49,7 +49,7 @@ export class ReleaseRaise {
     this.#cluster.report(this.#keyspace, { stored, waitingFor, isLoading: hosts[0]!.standing === 'loading' })
     // One raised keyspace ends the rollback of its nodes, so the first one also waits for the nodes of all others.
     const isFirst = this.#cluster.required !== CURRENT
-    const isHeldBack = isFirst && hosts.some(({ isConnected, awaitsRelease }) => isConnected && awaitsRelease === true)
+    const isHeldBack = isFirst && hosts.some(({ isConnected, awaitsRelease }) => isConnected && awaitsRelease)
     if (waitingFor.length > 0 || isHeldBack) this.#agreedMs = null
     else this.#agreedMs ??= this.#system.clock.now()
   }
@@ -76,8 +76,7 @@ export class ReleaseRaise {
   #nodesBehind(map: ShardMap | null, hosts: readonly HostView[]): readonly string[] {
     // A node that cannot start its replicas with this release may need the rollback.
     const hasShards = map !== null && map.shards.length > 0
-    const accepts = ({ release = UNNAMED, isStarting }: HostView): boolean =>
-      release >= CURRENT && !(hasShards && isStarting)
+    const accepts = ({ release, isStarting }: HostView): boolean => release >= CURRENT && !(hasShards && isStarting)
     const others = this.#cluster.required === CURRENT ? [] : membersBehind(this.#system)
     return [...namesWithout(map, hosts, accepts), ...others]
   }

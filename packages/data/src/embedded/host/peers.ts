@@ -130,8 +130,8 @@ export class Peers {
 
   /** Polls the other nodes for the controller. Unresponsive hosts are omitted. */
   async measure(request: UsageRequest): Promise<readonly Measurement[]> {
-    const ask = async ({ node, ref, reportsUsage, holdsCopies }: KnownHost): Promise<Measurement> => {
-      if (!reportsUsage || !holdsCopies) return { node, loads: await ref.ask('$loads'), usage: null }
+    const ask = async ({ node, ref, holdsCopies }: KnownHost): Promise<Measurement> => {
+      if (!holdsCopies) return { node, loads: await ref.ask('$loads'), usage: null }
       const { loads, usage, cpu } = await ref.ask('$usage', request)
       // The rotation of `ask` takes a second for each node.
       const host = this.#known.get(ref.id)
@@ -142,7 +142,7 @@ export class Peers {
   }
 
   async reserve(node: string, reservation: Reservation): Promise<boolean> {
-    const host = this.known.find((one) => one.node === node && one.reportsUsage && this.#connected.has(one.ref.id))
+    const host = this.known.find((one) => one.node === node && this.#connected.has(one.ref.id))
     return (await host?.ref.ask('$reserve', reservation).catch(() => false)) ?? false
   }
 

@@ -136,7 +136,7 @@ export class Shutdown {
 }
 
 function mayTakeOver({ isAvailable, isArriving, isStopping, isReachable }: HostView): boolean {
-  return isReachable && (isAvailable || (isArriving === true && !isStopping))
+  return isReachable && (isAvailable || (isArriving && !isStopping))
 }
 
 /** Whether a group would lose its quorum without a node. */

@@ -143,7 +143,7 @@ export type PackedRequest = readonly [
   stagedBytes?: number | null,
   /** Present for an HTTP request: its digest, or empty if it has no id. */
   fingerprint?: string | undefined,
-  /** Present for a {@link TRACKED_ASK}. Nodes up to 0.2.0 ignore it, and so never report a read. */
+  /** Present for a {@link TRACKED_ASK}. */
   isTracked?: true,
 ]
 

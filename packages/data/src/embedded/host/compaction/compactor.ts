@@ -27,7 +27,7 @@ export interface CompactionReport {
 interface CompactorAgent {
   /** Returns the titles of the keyspaces that could not be compacted. */
   compact: () => readonly string[]
-  /** Deletes all files that are set aside. Absent in 0.2.0. */
+  /** Deletes all files that are set aside. */
   clearLoss: () => void
 }
 

@@ -13,7 +13,7 @@ export interface Writer extends GroupClient<RowOperation, RowResult, RowQuery, R
   $meet: (replica: string) => Meeting
   /** Merges changes. Returns when they are stored. */
   $merge: (page: SentPage & { readonly from: string }) => void
-  /** Asks for all rows, including those that came from the caller. Replicas of 0.2.0 do not know it. */
+  /** Asks for all rows, including those that came from the caller. */
   $resend: (to: Ref<Writer>) => void
   $status: () => WriterStatus
 }
