@@ -137,7 +137,11 @@ async function updateFromOutdated(t, DATABASE_URL) {
 
   await c.kill('SIGTERM')
   await c.restart(NEW)
-  await c.waitFor(/before 0\.3\.0, .* or stop all nodes and start them with this version/)
+  const advice = /before 0\.3\.0, .* or stop all nodes and start them with this version/
+  await until(
+    () => run(c, 'status'),
+    ({ nodes }) => nodes.some(({ problem }) => advice.test(problem)),
+  )
   await Promise.all(cluster.processes.map((node) => node.kill('SIGTERM')))
   await Promise.all(cluster.processes.map((node) => node.restart(NEW)))
 
