@@ -52,7 +52,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   if (!deployed.includes(node.name) || site.idle.includes(node.name)) return
   const system = await node.createSystem({
     seeds: deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
-    membership: { ...HALF_DEFAULTS, minMembers: (deployed.length >> 1) + 1, foundAfterMs: 100 },
+    membership: { ...HALF_DEFAULTS, minMembers: site.minMembers, foundAfterMs: 100 },
     exitWhenDown: true,
     runtime: withFullMemory(node),
   })

@@ -25,6 +25,8 @@ export interface Account {
   /** Adds a number to the state and to the rows of a diary, which is an account without transfers. */
   note: (number: number) => void
   notes: () => Notes
+  /** Stores a row of that size, which makes a copy of the shard slow. */
+  carry: (bytes: number) => void
 }
 
 export interface Notes {
@@ -53,6 +55,7 @@ export function account(ledger: Ledger, node: string, hasClockTie: () => boolean
       notes: [] as number[],
     })
     const notes = ctx.rows<number, number>('notes')
+    const cargo = ctx.rows<Uint8Array, number>('cargo')
     const send = (transfer: Transfer): void => ctx.tell(ctx.entity(Account, transfer.to), 'deposit', transfer)
     const setAlarm = (afterMs: number): void => {
       state.isAlarmLate = hasClockTie()
@@ -69,6 +72,7 @@ export function account(ledger: Ledger, node: string, hasClockTie: () => boolean
         }
         return state
       },
+      carry: (bytes) => void cargo.put(0, new Uint8Array(bytes)),
       pay: () => {
         if (ledger.isEarly(state.dueMs))
           ledger.violate('something expires early', node, `the alarm of ${ctx.key} is due at ${state.dueMs} ms`)

@@ -5,8 +5,7 @@ import { shuffled } from '../../packages/testkit/src/nemesis/shuffle.ts'
 import { damageLogEnd } from '../faults/log-end.ts'
 import { lastRowFaultMs } from '../faults/row-files.ts'
 import { Inspector } from './inspection.ts'
-import { mounted, randomOf, replaceCluster, start } from './procedures.ts'
-import { FAULTS_MS } from './site.ts'
+import { afterFaults, mounted, randomOf, replaceCluster, start } from './procedures.ts'
 
 const WRITES = 3
 /** A node has recorded what it has synced after this time. */
@@ -129,11 +128,6 @@ export async function loseWrites(cluster: SimulatedCluster): Promise<void> {
   site.idle = []
   await replaceCluster(operator, all, recovery.backup())
   await operator.audit()
-}
-
-/** Waits until the nemesis has ended, where one more crash or a stalled disk would be more than any store survives. */
-function afterFaults(cluster: SimulatedCluster): Promise<void> {
-  return cluster.sleep(Math.max(0, FAULTS_MS + 1 - cluster.nowMs))
 }
 
 async function write(operator: Inspector, name: string): Promise<void> {

@@ -5,6 +5,7 @@ import { shuffled } from '../../packages/testkit/src/nemesis/shuffle.ts'
 import { countReplicasOf } from '../checks/true-status.ts'
 import { startNode } from './application.ts'
 import { Inspector } from './inspection.ts'
+import { FAULTS_MS } from './site.ts'
 
 /** Time for the users of a cluster that is about to change again, in ms. */
 const USE_MS = 1_000
@@ -164,6 +165,11 @@ export async function mounted(cluster: SimulatedCluster, names: readonly string[
   return disks
 }
 
+/** Waits until the nemesis has ended, where one more crash or a stalled disk would be more than any store survives. */
+export function afterFaults(cluster: SimulatedCluster): Promise<void> {
+  return cluster.sleep(Math.max(0, FAULTS_MS + 1 - cluster.nowMs))
+}
+
 export function randomOf({ world, nowMs }: SimulatedCluster): Random {
   return world.random.stream(`procedure ${nowMs}`)
 }
@@ -231,7 +237,7 @@ function reboot({ world }: SimulatedCluster, name: string): void {
 }
 
 /** Machines outside of the scenario's nodes. The nemesis leaves them alone. */
-function spareMachines({ world }: SimulatedCluster, count: number): string[] {
+export function spareMachines({ world }: SimulatedCluster, count: number): string[] {
   const names = Array.from({ length: count }, (_, i) => `${SPARE}${i + 1}`)
   const startSpare = (node: SimulatedNode): Promise<void> => {
     countReplicasOf(node)

@@ -39,6 +39,8 @@ export class Site {
   hasDrafts = false
   /** Whether users send requests. */
   isOpen = true
+  /** Keeps `minMembers` while nodes come and go, because running members must agree on it. */
+  fixedMinMembers: number | null = null
 
   constructor(clock: Clock) {
     this.ledger = new Ledger(clock)
@@ -59,6 +61,10 @@ export class Site {
       fullDisks: fullPhaseOf(random.stream('full disks')),
     }
     return site
+  }
+
+  get minMembers(): number {
+    return this.fixedMinMembers ?? (this.deployed.length >> 1) + 1
   }
 
   /** The zone of a deployed machine; undefined if the site has no zones. */

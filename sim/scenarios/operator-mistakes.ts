@@ -5,13 +5,17 @@ import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
 import { dropType } from '../operator-mistakes/dropped-type.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
 import { damageLog, deleteFiles, loseWrites } from '../operator-mistakes/last-copy.ts'
+import { replaceMachines } from '../operator-mistakes/platform.ts'
 import { loseZone, recover, remove, resize, restore } from '../operator-mistakes/procedures.ts'
 import { FAULTS_MS, Site } from '../operator-mistakes/site.ts'
 
+/** The nemesis starts few procedures, so some runs also end with a replacement. Row files and memory still have their faults then. */
+const PLATFORM_ONE_IN = 4
+
 /**
  * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, doubtful row files,
- * damaged logs, deleted files, dropped types, partitions, lost zones and simultaneous stops. Nothing acknowledged is lost or expires
- * early, a wrong node does not serve, and the cluster recovers.
+ * damaged logs, deleted files, dropped types, partitions, lost zones, replaced machines and simultaneous stops. Nothing acknowledged is
+ * lost or expires early, a wrong node does not serve, and the cluster recovers.
  */
 export const operatorMistakes = storeScenario({
   name: 'operator-mistakes',
@@ -41,6 +45,7 @@ export const operatorMistakes = storeScenario({
     'delete-files': deleteFiles,
     'lose-writes': loseWrites,
     'drop-type': dropType,
+    'replace-machines': replaceMachines,
   },
   start: startNode,
   // The ledger judges each answer when it arrives.
@@ -49,6 +54,7 @@ export const operatorMistakes = storeScenario({
     return null
   },
   async settle(cluster) {
+    if (cluster.world.random.stream('platform').below(PLATFORM_ONE_IN) === 0) await replaceMachines(cluster)
     const inspector = await Inspector.of(cluster)
     inspector.site.isOpen = false
     await inspector.untilHealthy()
