@@ -16,6 +16,8 @@ export interface ShardWork {
   readonly calls: number
   /** In ascending order. Empty unless they were requested. */
   readonly cuts: readonly Cut[]
+  /** Whether it refuses optional moves, because it runs long jobs. Absent in 0.3.0. */
+  readonly isPinned?: boolean
 }
 
 /** A position at which a shard can be split, and the share of its recent busy time that lies before that position. */

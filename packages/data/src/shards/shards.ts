@@ -76,6 +76,12 @@ export interface Shards {
   expectJobs?(): void
 }
 
+/**
+ * The answer of a shard to a planned move. `granted`: its jobs have ended and are saved, or their time is over. `draining`: ask again.
+ * `refused`: give the move up for now.
+ */
+export type Clearance = 'granted' | 'draining' | 'refused'
+
 export interface ShardListener {
   /**
    * Reports the shards, and the positions that each owns or is about to own.
@@ -90,9 +96,9 @@ export interface ShardListener {
   /**
    * Announces a planned move, split or merge, so that the shard starts no more jobs. Repeat it at least every second until the move.
    *
-   * @returns whether the move can happen now: the running jobs have ended and are saved, or their time is over
+   * @param isOptional whether the move only balances. It then never aborts a job, and is refused while the shard runs long ones
    */
-  drain?(shard: number): boolean
+  drain?(shard: number, isOptional: boolean): Clearance
   /** The work of the shards that this node has claimed. */
   work?(withCuts: boolean): readonly ShardWork[]
   /** Reports a claim that the storage has published. */

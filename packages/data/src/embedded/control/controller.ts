@@ -16,7 +16,7 @@ import type { SlowMove } from '../../shards/status.ts'
 import { Absences, presentHosts } from './absences.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
-import { drainShards } from './drains.ts'
+import { drainShards, runsJobs } from './drains.ts'
 import { isGettingShards, lacksShards } from './first-shards.ts'
 import { type HostView, successorsOf } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
@@ -72,8 +72,8 @@ export class Controller {
   readonly #splitMerge: SplitMerge
   /** The replicas that each group last confirmed to this node, by group number. They may have changed since. */
   readonly #settled = new Map<number, string>()
-  /** See `PlanOptions`. */
-  #pinned: ReadonlyMap<number, string> = new Map()
+  /** The shards and their leaders; null until this node has measured them as the controller. */
+  #loads: readonly LedShard[] | null = null
   /** Whether a replica should move to an emptier node. */
   #isUneven = false
   #isPlacing = false
@@ -121,7 +121,10 @@ export class Controller {
   balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
     this.#leaders.takeOver(map, leaderOf).catch((error) => this.#log.debug('retrying a leadership transfer', error))
-    if (control === null) this.#isUneven = false
+    if (control === null) {
+      this.#isUneven = false
+      this.#loads = null
+    }
     if (control === null || this.#isResizing) return
     this.#isResizing = true
     this.#balance(control, map, hosts, nodes)
@@ -134,22 +137,23 @@ export class Controller {
   async #balance(control: ControlClient, map: ShardMap, hosts: readonly HostView[], nodes: Nodes): Promise<void> {
     const leaders = this.#leaders
     const answers = await nodes.measure({ withCuts: leaders.needsSpread, withWeight: hosts.length > map.terms.copies })
-    const loads = answers.flatMap(({ node, loads }) => loads.map((load): LedShard => ({ ...load, leader: node })))
+    const loads = answers.flatMap(ledShardsOf)
     const usages = new Map(answers.flatMap(({ node, usage }) => (usage === null ? [] : [[node, usage] as const])))
     leaders.observeLoad(map, loads, this.#work.observe(usages))
     const { isPlacedByLoad, needsSpread } = leaders
-    this.#pinned = new Map(isPlacedByLoad ? loads.map(({ shard, leader }) => [shard, leader]) : [])
+    this.#loads = loads
     this.#isUneven = false
     const needsMoreShards = this.#needsMoreShards(map, hosts)
     await this.#splitMerge.step(control, map, loads, needsMoreShards, needsSpread ? this.#work.surplus(map) : null)
     // A move before the last split would restart entities for nothing. And if all nodes are stopping, it would interrupt their jobs.
-    if (needsMoreShards || internalsOf(this.#system).stopPhases.isFinishing) return
+    const awaitsSplits = needsMoreShards && !loads.some(({ isPinned }) => isPinned)
+    if (awaitsSplits || internalsOf(this.#system).stopPhases.isFinishing) return
     if (isPlacedByLoad) await this.#work.step(control, map, loads, nodes.reserve)
     else await leaders.rebalance(map, loads)
     const targets = new Set(leaders.targets(map))
     const weights = new Map<string, number>()
     for (const [node, { weight }] of usages) if (weight !== null && targets.has(node)) weights.set(node, weight)
-    const moves = weighedMoves(map, loads, weights, needsSpread)
+    const moves = weighedMoves(map, loads, weights, needsSpread || this.#pinned(map).size > 0)
     this.#isUneven = moves.length > 0
     await startFirst(control, map, moves, nodes.reserve)
   }
@@ -194,10 +198,19 @@ export class Controller {
     const needsMajority = this.#options.replicate.neededCopies === undefined
     const { copies } = map.terms
     const order = present.length > copies ? rotated(present, this.#options.earlierReplicas) : present.toSorted()
+    const pinned = this.#pinned(map)
+    const mayImprove = this.#loads !== null || !runsJobs(this.#system, this.#options.name)
+    return { copies, present, order, pinned, mayImprove, lost: new Set(lost), successors, mayReturn, needsMajority }
+  }
+
+  /** See `PlanOptions`. The move of a replica cannot be given up if a long job starts, so a type with jobs moves followers if it has any. */
+  #pinned(map: ShardMap): ReadonlyMap<number, string> {
+    const loads = new Map(this.#loads?.map((load) => [load.shard, load]))
+    const keepsLeaders =
+      this.#leaders.isPlacedByLoad || (map.terms.copies > 1 && runsJobs(this.#system, this.#options.name))
+    const staying = map.shards.filter(({ number }) => keepsLeaders || loads.get(number)?.isPinned === true)
     // A new shard has not reported its leader yet.
-    const leaderOf = ({ number, copies }: Shard) => [number, this.#pinned.get(number) ?? copies[0]!.node] as const
-    const pinned = new Map(this.#pinned.size === 0 ? [] : map.shards.map(leaderOf))
-    return { copies, present, order, pinned, lost: new Set(lost), successors, mayReturn, needsMajority }
+    return new Map(staying.map(({ number, copies }) => [number, loads.get(number)?.leader ?? copies[0]!.node]))
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
@@ -210,7 +223,7 @@ export class Controller {
     const named = withNames(withDeparted(withReplicaCount(planned, hosts, awaited), hosts, options), hosts)
     const next = this.release.step(named, hosts, mayBootstrap)
     if (next !== map) return replace(client, map, next)
-    const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
+    const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group, options)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
     const cleared = <G extends Group>(group: G): G =>
       done.has(group) && isMoving(group) ? { ...group, copies: group.copies.flatMap(joined) } : group
@@ -251,7 +264,7 @@ export class Controller {
   }
 
   /** @returns whether the group consists of exactly its target replicas */
-  async #settle(map: ShardMap, group: Group): Promise<boolean> {
+  async #settle(map: ShardMap, group: Group, { present }: PlanOptions): Promise<boolean> {
     const { number, copies } = group
     const wanted = copies.filter(({ isLeaving }) => isLeaving !== true).map(({ id }) => id)
     const key = wanted.join()
@@ -261,7 +274,8 @@ export class Controller {
     const name = groupName(this.#options.name, map, number)
     // A group that cannot change now must not block the others.
     const joining = copies.filter(({ isJoining, isLeaving }) => isJoining && !isLeaving).map(({ id }) => id)
-    const mayMove = (): Promise<boolean> => drainShards(this.#system, this.#options.name, [number])
+    const mayMove = async (): Promise<boolean> =>
+      (await drainShards(this.#system, this.#options.name, [number], isOptionalMove(map, group, present))) === 'granted'
     const isSettled = await strategy.settle(this.#system, name, wanted, joining, mayMove).catch((error) => {
       this.#moves.failed(number, error)
       return false
@@ -273,6 +287,17 @@ export class Controller {
 
 async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<void> {
   await client.ask('write', { epoch: map.epoch, map: next })
+}
+
+function ledShardsOf({ node, loads, usage }: Measurement): readonly LedShard[] {
+  const pinned = new Set(usage?.work.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
+  return loads.map((load) => ({ ...load, leader: node, isPinned: pinned.has(load.shard) }))
+}
+
+/** Whether a group only exchanges replicas between nodes that all stay. */
+function isOptionalMove({ draining }: ShardMap, { copies }: Group, present: readonly string[]): boolean {
+  const areStaying = copies.every(({ node }) => present.includes(node) && !draining.includes(node))
+  return areStaying && copies.some(({ isJoining }) => isJoining)
 }
 
 function rotated<T>(items: readonly T[], by: number): readonly T[] {

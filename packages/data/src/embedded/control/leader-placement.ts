@@ -215,9 +215,9 @@ export class LeaderPlacement {
   }
 
   async #drain(shard: number): Promise<boolean> {
-    const isDrained = await drainShards(this.#system, this.#options.name, [shard])
-    if (!isDrained) this.#drainingMs = this.#system.clock.now()
-    return isDrained
+    const clearance = await drainShards(this.#system, this.#options.name, [shard], true)
+    if (clearance === 'draining') this.#drainingMs = this.#system.clock.now()
+    return clearance === 'granted'
   }
 }
 
@@ -257,7 +257,7 @@ export function togetherMoves(
   if (!targets.includes(home)) return []
   const workOf = new Map<string, number>()
   for (const load of loads) workOf.set(load.leader, (workOf.get(load.leader) ?? 0) + work(load))
-  const candidates = candidatesOf(map, targets)
+  const candidates = candidatesOf(map, loads, targets)
   const copiesOf = ({ shard }: LedShard): readonly Replica[] => candidates.get(shard) ?? []
   const sorted = [...loads].sort((a, b) => work(a) - work(b))
   let homeWork = workOf.get(home) ?? 0
@@ -292,7 +292,7 @@ function gatherMoves(
   home: string | undefined = busiestOf(targets, loads),
 ): readonly LeadMove[] {
   if (!isSettled(map, loads)) return []
-  const candidates = candidatesOf(map, targets)
+  const candidates = candidatesOf(map, loads, targets)
   const moves = loads.flatMap(({ shard, leader }): readonly LeadMove[] => {
     const replica = candidates.get(shard)!.find(({ node }) => node === home)
     return replica === undefined || leader === home || !targets.includes(leader) ? [] : [{ shard, copy: replica.id }]
@@ -323,7 +323,7 @@ export function spreadMoves(
   targets: readonly string[],
 ): readonly LeadMove[] {
   if (!isSettled(map, loads)) return []
-  const candidates = candidatesOf(map, targets)
+  const candidates = candidatesOf(map, loads, targets)
   const led = new Map(targets.map((node): [string, number[]] => [node, []]))
   for (const { shard, leader } of [...loads].sort((a, b) => work(a) - work(b))) led.get(leader)?.push(shard)
   const weight = (node: string): number => led.get(node)!.length * targets.length + targets.indexOf(node)
@@ -361,12 +361,17 @@ interface Handover {
   readonly to: Replica
 }
 
-/** The replicas on `targets`, by shard; none for a shard that is rebalancing. */
-function candidatesOf({ shards }: ShardMap, targets: readonly string[]): ReadonlyMap<number, readonly Replica[]> {
+/** The replicas on `targets`, by shard; none for a shard that is rebalancing or pinned. */
+function candidatesOf(
+  { shards }: ShardMap,
+  loads: readonly LedShard[],
+  targets: readonly string[],
+): ReadonlyMap<number, readonly Replica[]> {
+  const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
   return new Map(
     shards.map((shard) => [
       shard.number,
-      isMoving(shard) ? [] : shard.copies.filter(({ node }) => targets.includes(node)),
+      isMoving(shard) || pinned.has(shard.number) ? [] : shard.copies.filter(({ node }) => targets.includes(node)),
     ]),
   )
 }

@@ -31,8 +31,10 @@ export interface PlanOptions {
   readonly needsMajority?: boolean
   /** The live nodes, in the order in which they get replicas if they are otherwise equal. Default: by id. */
   readonly order?: readonly string[]
-  /** The leader's node, by shard, if the leaders are placed by load. Those replicas do not move only to even out the counts. */
+  /** The leader's node, by shard, where the leader has to stay. Those replicas do not move only for a better placement. */
   readonly pinned?: ReadonlyMap<number, string>
+  /** Whether replicas may move for a better placement. Default true. */
+  readonly mayImprove?: boolean
 }
 
 export interface ReplicaMove {
@@ -60,9 +62,10 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   const isRefilling = [...nodesOf(map)].some((node) => !present.includes(node))
   if (!isRefilling) control = placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
-  for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {
+  for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling && options.mayImprove !== false; moves++) {
     const next =
-      withFirstChanged(shards, (shard) => placement.separated(shard)) ?? placement.balanced(shards, options.pinned)
+      withFirstChanged(shards, (shard) => placement.separated(shard, options.pinned?.get(shard.number))) ??
+      placement.balanced(shards, options.pinned)
     if (next === null) break
     shards = next
   }
@@ -213,11 +216,12 @@ class Placement {
   }
 
   /** Moves one replica of a settled group to a zone or machine in which the group has fewer. @returns the same group if there is none */
-  separated<G extends Group>(group: G): G {
+  separated<G extends Group>(group: G, pinned?: string): G {
     const { copies } = group
     // A group with an offline node cannot spare a replica, and that node may return in another place.
     if (copies.some(({ node, isJoining, isLeaving }) => isJoining || isLeaving || !this.#load.has(node))) return group
     for (const { node: from } of this.#worstFirst(copies)) {
+      if (from === pinned) continue
       const to = this.#best(without(copies, from), copies)
       if (to !== undefined && this.#overlapChange(copies, from, to) < 0) return this.moved(group, from, to)
     }

@@ -1,5 +1,6 @@
 import type { Clock } from '@troupe/core'
 import type { ExportPage, RowOperation, RowQuery, SourceState, TargetState, Transfer } from '../../rows/operations.ts'
+import type { Clearance } from '../../shards/shards.ts'
 
 /** Requests to a shard. Writes and reads must be linearizable. A rejection leaves the transfer where it is. */
 export interface ShardClient {
@@ -13,8 +14,8 @@ export interface TransferOptions {
    * target.
    */
   readonly onOwned?: () => Promise<void>
-  /** Asked before the source stops serving the span. With false the transfer copies the latest changes, and asks again. */
-  readonly mayFence?: () => Promise<boolean>
+  /** Asked before the source stops serving the span. With `draining` the transfer copies the latest changes, and asks again. */
+  readonly clearance?: () => Promise<Clearance>
   /** Default 200, which keeps each shard busy for about 2 ms per page. */
   readonly pageRows?: number
   /** With a clock, pages also grow while the shards answer slowly. */
@@ -44,14 +45,14 @@ function nextLimit(usual: number, tookMs: number, changes: number): number {
  * page are left to move. Call it again if it rejects or its node fails: it resumes, even while another node runs the same
  * transfer.
  *
- * @returns whether the source has given the span to the target; false if the transfer was cancelled, the source did not own the
+ * @returns whether the source has given the span to the target; false if the transfer was cancelled or refused, the source did not own the
  * whole span, or another transfer of the span is newer or in progress
  */
 export async function transferSpan(
   transfer: Transfer,
   source: ShardClient,
   target: ShardClient,
-  { onOwned, mayFence, pageRows = 200, clock }: TransferOptions = {},
+  { onOwned, clearance, pageRows = 200, clock }: TransferOptions = {},
 ): Promise<boolean> {
   const begin = async (): Promise<SourceState> => (await source.write({ kind: 'begin', ...transfer })) as SourceState
   const id = { transfer: transfer.transfer }
@@ -86,8 +87,10 @@ export async function transferSpan(
       else if (next !== after) to = (await target.write({ kind: 'import', ...id, after, next, rows })) as TargetState
       limit = nextLimit(pageRows, (clock?.now() ?? 0) - startMs, recorded - (recordedBefore ?? recorded))
       recordedBefore = recorded
-      if (isLast && revision === null && (await mayFence?.()) !== false)
-        from = (await source.write({ kind: 'fence', ...id })) as SourceState
+      if (!isLast || revision !== null) continue
+      const answer = (await clearance?.()) ?? 'granted'
+      if (answer === 'refused') return false
+      if (answer === 'granted') from = (await source.write({ kind: 'fence', ...id })) as SourceState
     }
   }
   return from === 'moved'

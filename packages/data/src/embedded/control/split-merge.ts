@@ -5,6 +5,7 @@ import type { Span } from '../../rows/operations.ts'
 import type { RowsClient } from '../../shards/group-client.ts'
 import type { Relief } from '../../shards/relief.ts'
 import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
+import type { Clearance } from '../../shards/shards.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
@@ -37,6 +38,8 @@ export class SplitMerge {
   /** The numbers of the transfers that this node is working on. */
   readonly #running = new Set<number>()
   readonly #failed: (source: number, error: unknown) => void
+  /** The shards whose split is no longer optional. */
+  #oversized: ReadonlySet<number> = new Set()
   #hasWarned = false
 
   /** @param failed called when a transfer was interrupted. The next step resumes it */
@@ -64,12 +67,15 @@ export class SplitMerge {
         map,
         'its replication strategy cannot split or merge shards; to change their number, copy the rows to a new keyspace',
       )
+    this.#oversized = new Set(
+      loads.filter(({ bytes }) => bytes > OVERSIZED * this.#options.bytes).map(({ shard }) => shard),
+    )
     for (const transfer of map.transfers) this.#resume(control, map, transfer)
     // The rows of a rebalancing replica would be copied twice.
     const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
-    const known = loads.filter(
-      ({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard),
-    )
+    const known = loads
+      .filter(({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard))
+      .filter(({ shard, isPinned }) => isPinned !== true || this.#oversized.has(shard))
     if (!isCalm) return
     if (lacksShards(map, this.#options)) {
       // The write rate does not count: more shards on the same node only make smaller batches.
@@ -130,14 +136,15 @@ export class SplitMerge {
 
   async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
     const onOwned = (): Promise<void> => changeMap(control, (latest) => spanMoved(latest, transfer))
-    const mayFence = async (): Promise<boolean> => {
+    const clearance = async (): Promise<Clearance> => {
       // The claims of both shards end.
-      const isDrained = await drainShards(this.#system, this.#options.name, [transfer.source, transfer.target])
-      if (!isDrained) await sleep(this.#system, DRAIN_POLL_MS)
-      return isDrained
+      const shards = [transfer.source, transfer.target]
+      const answer = await drainShards(this.#system, this.#options.name, shards, !this.#oversized.has(transfer.source))
+      if (answer === 'draining') await sleep(this.#system, DRAIN_POLL_MS)
+      return answer
     }
     const isMoved = await this.#with(map, [transfer.source, transfer.target], async ([source, target]) => {
-      if (await transferSpan(transfer, source!, target!, { onOwned, mayFence, clock: this.#system.clock })) return true
+      if (await transferSpan(transfer, source!, target!, { onOwned, clearance, clock: this.#system.clock })) return true
       return !(await cancelTransfer(transfer, source!, target!))
     })
     const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)
@@ -181,6 +188,8 @@ export interface ShardLoad {
   readonly readsPerSecond: number
   /** Whether a restore has locked the shard. */
   readonly isRestoring?: boolean
+  /** See `ShardWork`. */
+  readonly isPinned?: boolean
 }
 
 export interface ResizeLimits {
@@ -199,6 +208,8 @@ const FIRST_SPLIT = 1 / 64
 
 /** A shard of this many times the size limit does not wait for the split of another one. */
 const OVERDUE = 1.25
+/** A shard of this many times the size limit is split even if that aborts jobs. Otherwise overlapping jobs would let it grow for ever. */
+const OVERSIZED = 2
 /** Concurrent splits share the event loop with the requests. */
 const MAX_SPLITS = 8
 

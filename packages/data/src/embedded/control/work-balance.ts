@@ -107,6 +107,7 @@ export class WorkBalance {
   #plan(map: ShardMap, loads: readonly LedShard[], targets: readonly string[]): readonly Relief[] {
     if (loads.some(({ isRestoring }) => isRestoring)) return []
     const leaders = new Map(loads.map(({ shard, leader }) => [shard, leader]))
+    const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
     const maySplit = targets.length >= Math.min(map.terms.copies, map.control.copies.length)
     const hasRoom = map.shards.length < MAX_SHARDS_PER_NODE * targets.length
     const prepared = (shard: BusyShard): BusyShard => ({
@@ -121,7 +122,7 @@ export class WorkBalance {
     const usable = (nodes: readonly MeasuredNode[]): readonly MeasuredNode[] =>
       nodes
         .filter((one) => isSettled(one) && !awaiting.has(one.node) && (targets.includes(one.node) || one.busy >= BUSY))
-        .map((one) => ({ ...one, shards: one.shards.map(prepared) }))
+        .map((one) => ({ ...one, shards: one.shards.filter(({ shard }) => !pinned.has(shard)).map(prepared) }))
     const compared = usable(this.#measured(this.#calmPolls))
     const nowMs = this.#system.clock.now()
     if (compared.length > 0) this.#roundEndMs = nowMs + MAX_ROUND_MS
@@ -137,7 +138,8 @@ export class WorkBalance {
     if (copy === null) return !isLate && isHandingOver(map, shard)
     // A transfer of leadership waits for running jobs.
     if (isLate && !this.#leaders.isDraining) return false
-    return this.#leaders.targets(map).includes(to) && loads.some((load) => load.shard === shard && load.leader === from)
+    const isMovable = loads.some((load) => load.shard === shard && load.leader === from && load.isPinned !== true)
+    return isMovable && this.#leaders.targets(map).includes(to)
   }
 
   /** @param polls the maximum length of each measurement */

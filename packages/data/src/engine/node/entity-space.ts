@@ -1,7 +1,7 @@
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError, titleOf } from '../../rows/errors.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'
-import type { ShardListener } from '../../shards/shards.ts'
+import type { Clearance, ShardListener } from '../../shards/shards.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type Move, RELAYS, type ShardPart, type ShardState } from '../engine.ts'
 import { adoptionsOf, movesOf } from '../placement/assignment.ts'
@@ -104,8 +104,10 @@ export class EntitySpace extends EngineSpace {
     this.#reviewOrders()
     // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
     const due = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
-    const moves = due.filter((move) => this.#isDrained(move))
-    this.isDraining = moves.length < due.length
+    const answers = due.map((move) => this.#drain(move))
+    const moves = due.filter((_, i) => answers[i] === 'granted')
+    this.isDraining = answers.includes('draining')
+    for (const [i, { shard }] of due.entries()) if (answers[i] === 'refused') this.#orders.delete(shard)
     const given = new Set(moves.map(({ shard }) => shard))
     const kept = new Set(this.#ownedBy(system.uid).filter((shard) => !given.has(shard)))
     for (const shard of new Set([...this.#assigned, ...kept])) this.#assign(shard, kept.has(shard))
@@ -121,8 +123,10 @@ export class EntitySpace extends EngineSpace {
   }
 
   /** A node that offers nothing is isolated, or has already waited for its jobs in its stop. */
-  #isDrained({ shard, from }: Move): boolean {
-    return from !== this.lease.system.uid || !this.isOffered || this.listener?.drain?.(shard) !== false
+  #drain({ shard, from }: Move): Clearance {
+    if (from !== this.lease.system.uid || !this.isOffered) return 'granted'
+    const isOptional = this.candidates.includes(from)
+    return this.listener?.drain?.(shard, isOptional) ?? 'granted'
   }
 
   #plan(): void {

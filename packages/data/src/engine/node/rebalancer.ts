@@ -108,11 +108,13 @@ export class Rebalancer {
     this.#busyUntil.set(id, this.#round + QUIET_ROUNDS)
   }
 
-  /** This node, with those shards of a type that it has not given away. */
+  /** This node, with those shards of a type that it may still give away. */
   #describe(space: EntitySpace, load: MeasuredLoad, busy: number, withCuts: boolean = busy >= BUSY): BusyNode {
     const node = this.#lease.system.uid
     const owned = new Set(space.shardsOf(node))
-    const cuts = new Map(space.work(withCuts && space.maySplit).map(({ shard, cuts }) => [shard, cuts]))
+    const work = space.work(withCuts && space.maySplit)
+    for (const { shard, isPinned } of work) if (isPinned) owned.delete(shard)
+    const cuts = new Map(work.map(({ shard, cuts }) => [shard, cuts]))
     const shards = (load.shards.get(space.id) ?? []).filter(({ shard }) => owned.has(shard))
     return { node, busy, shards: shards.map((shard) => ({ ...shard, cuts: cuts.get(shard.shard) ?? [] })) }
   }

@@ -46,7 +46,7 @@ export class Permit {
     const work = type.system.extension(restartScheduler).begin(guard?.restartOf(this.#slot) ?? null)
     if (work === null) return false
     this.#phase = work
-    shard.drain.jobStarted()
+    shard.drain.jobStarted(work)
     return true
   }
 
@@ -63,7 +63,7 @@ export class Permit {
     if (typeof work === 'string') return
     const { shard, type } = this.#activation
     this.#phase = 'free'
-    shard.drain.jobEnded()
+    shard.drain.jobEnded(work)
     type.system.extension(restartScheduler).end(work)
   }
 

@@ -4,7 +4,7 @@ import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'
 import type { Range } from '../../shards/shard-map.ts'
-import type { ShardListener } from '../../shards/shards.ts'
+import type { Clearance, ShardListener } from '../../shards/shards.ts'
 import { fire } from '../activation/alarms.ts'
 import { type Claim, decodeDescription, encodeDescription, type Region } from '../format/region-protocol.ts'
 import { ClaimedShard, type ShardOwner } from '../shard/claimed-shard.ts'
@@ -79,17 +79,18 @@ export class Claims implements ShardListener, ShardOwner {
     this.#shardOf(number)?.confirm()
   }
 
-  drain(number: number): boolean {
+  drain(number: number, isOptional: boolean): Clearance {
     const shard = this.#shardOf(number)
-    if (shard !== undefined) return shard.drain.poll()
+    if (shard !== undefined) return shard.drain.poll(isOptional)
     if (this.#assigned.has(number) || this.#claiming.has(number)) this.#drainedMs.set(number, this.#type.clock.now())
-    return true
+    return 'granted'
   }
 
   work(withCuts: boolean): readonly ShardWork[] {
-    return Array.from(this.claimed.values(), ({ shard: { number, fence, busy } }) => {
+    return Array.from(this.claimed.values(), ({ shard: { number, fence, busy, drain } }) => {
       busy.update()
-      return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts: withCuts ? busy.cuts : [] }
+      const cuts = withCuts ? busy.cuts : []
+      return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts, isPinned: drain.isPinned }
     })
   }
 
@@ -151,7 +152,7 @@ export class Claims implements ShardListener, ShardOwner {
     const drainedMs = this.#drainedMs.get(number)
     this.#drainedMs.delete(number)
     // The move that was allowed before the claim is on its way.
-    if (drainedMs !== undefined && type.clock.now() - drainedMs < HOLD_MS) shard.drain.poll()
+    if (drainedMs !== undefined && type.clock.now() - drainedMs < HOLD_MS) shard.drain.poll(true)
     shard.start()
     if (!type.isRehearsal) void entities.indexes?.fill()
     this.#checkSpans(shard)

@@ -66,6 +66,18 @@ for (const hasEngine of [false, true]) {
     t.deepEqual([repeated(site), latestHosts(site)], [[], ['a', 'b', 'c']])
   })
 
+  slowTest(`a new node neither aborts long jobs nor holds up short ones (P6), engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b'], { ...spread, copies: 2 })
+    await site.askAll('start', (i) => (i % 2 === 0 ? 1e9 : 1_000))
+    site.add('c')
+    await site.during(site.world.boot('c'))
+    await site.world.advance(13_000)
+    const before = site.starts.length
+    await site.world.advance(10_000)
+    t.deepEqual(repeated(site), [])
+    t.true(site.starts.length - before >= 8 * (KEYS.length / 2))
+  })
+
   slowTest(`the drain of a node repeats no job, engine: ${hasEngine}`, async (t) => {
     const site = await start(['a', 'b', 'c'], { ...spread, copies: 2 })
     await site.askAll('start', lengthOf)
@@ -97,6 +109,19 @@ slowTest('splits and merges of shards repeat no job', async (t) => {
   await site.world.advance(30_000)
   t.true(most > 2 && (await shards()) < most)
   t.deepEqual(repeated(site), [])
+})
+
+slowTest('a split that meets a long job is given up, until its shard has twice the maximum size (P6)', async (t) => {
+  const site = await start(['a'], { shards: 1, maxShardBytes: 40_000 })
+  const status = () => site.during(site.all.status())
+  await site.askAll('start', () => 1e9)
+  await site.askAll('pad', () => 4_000)
+  await site.world.advance(20_000)
+  t.like(await status(), { shards: 1, moving: 0 })
+  t.deepEqual(repeated(site), [])
+  await site.askAll('pad', () => 8_000)
+  await site.world.advance(20_000)
+  t.true((await status()).shards > 1)
 })
 
 slowTest('a shard whose move does not happen starts its jobs again', async (t) => {
@@ -132,11 +157,12 @@ slowTest('nodes that have run no job yet also hear of planned moves', async (t) 
   t.is(listening(), 3)
 })
 
-slowTest('a move that does not wait for a silent node is logged', async (t) => {
+slowTest('only a required move does not wait for a silent node, and is logged', async (t) => {
   const { world, askAll, during, log } = await start(['a', 'b', 'c'], { spread: true })
   await askAll('start', () => 1e9)
   await world.advance(1_000)
   world.pause('b')
-  t.true(await during(drainShards(world.nodes.get('a').system, 'importer', [99])))
+  const drain = (isOptional) => drainShards(world.nodes.get('a').system, 'importer', [99], isOptional)
+  t.deepEqual(await during(Promise.all([drain(true), drain(false)])), ['draining', 'granted'])
   t.regex(log.join(), /shard 99 of "importer" moves without waiting for node "b"/)
 })

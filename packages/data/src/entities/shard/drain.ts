@@ -1,4 +1,6 @@
 import type { Cancellable } from '@troupe/core'
+import type { Clearance } from '../../shards/shards.ts'
+import type { Work } from '../crashes/restart-scheduler.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
 /** New jobs wait this long after the latest poll. The move happens meanwhile, or it was abandoned. */
@@ -7,10 +9,16 @@ export const HOLD_MS = 5_000
 const MAX_DRAINED_MS = 10_000
 /** New jobs wait during a drain, so it is bounded even if `stopTimeoutMs` is not. */
 const MAX_DRAIN_MS = 5 * 60_000
+/** An optional move does not wait for a job that has run this long, so it holds new jobs for no longer. */
+const LONG_JOB_MS = 10_000
+/** After a long job has ended, the next jobs count as long for this time. Otherwise each of them would begin another hold. */
+const LONG_JOBS_LAST_MS = 30_000
 
 /** Times are in ms of the system's clock. */
 interface Hold {
   readonly sinceMs: number
+  /** Whether only optional moves have asked for it. */
+  isOptional: boolean
   /** When the move was first allowed; null before. */
   drainedMs: number | null
   expiry: Cancellable | null
@@ -19,8 +27,9 @@ interface Hold {
 /** Lets the running jobs of a shard finish before a planned move, and holds new ones for the next owner. */
 export class Drain {
   readonly #shard: ClaimedShard
-  /** The number of attempts that have started, and whose end is not saved. */
-  #working = 0
+  /** The attempts that have started, and whose end is not saved, the oldest first. */
+  readonly #working = new Set<Work>()
+  #longJobEndedMs = Number.NEGATIVE_INFINITY
   /** Null unless a move is planned. */
   #hold: Hold | null = null
   readonly #held = new Set<() => void>()
@@ -34,15 +43,26 @@ export class Drain {
   }
 
   get hasJobs(): boolean {
-    return this.#working > 0
+    return this.#working.size > 0
   }
 
-  jobStarted(): void {
-    if (this.#working++ === 0) this.#shard.type.shards.expectJobs?.()
+  /** Whether long jobs keep the shard from optional moves. */
+  get isPinned(): boolean {
+    const [oldest] = this.#working
+    if (oldest === undefined) return false
+    const nowMs = this.#shard.type.clock.now()
+    return nowMs - oldest.sinceMs >= LONG_JOB_MS || nowMs - this.#longJobEndedMs < LONG_JOBS_LAST_MS
   }
 
-  jobEnded(): void {
-    this.#working--
+  jobStarted(work: Work): void {
+    this.#working.add(work)
+    if (this.#working.size === 1) this.#shard.type.shards.expectJobs?.()
+  }
+
+  jobEnded(work: Work): void {
+    this.#working.delete(work)
+    const nowMs = this.#shard.type.clock.now()
+    if (nowMs - work.sinceMs >= LONG_JOB_MS) this.#longJobEndedMs = nowMs
   }
 
   /** Calls `retry` once, if the move does not happen. @returns cancels that */
@@ -52,26 +72,38 @@ export class Drain {
   }
 
   /** See `ShardListener.drain`. */
-  poll(): boolean {
+  poll(isOptional: boolean): Clearance {
+    if (isOptional && this.isPinned) {
+      if (this.#hold?.isOptional === true) this.#open()
+      return 'refused'
+    }
     const nowMs = this.#shard.type.clock.now()
-    this.#hold ??= { sinceMs: nowMs, drainedMs: null, expiry: null }
-    const hold = this.#hold
-    hold.expiry?.cancel()
-    hold.expiry = this.#shard.after(HOLD_MS, () => this.#open())
+    const hold = this.#renewHold(isOptional, nowMs)
+    if (isOptional && this.hasJobs) return 'draining'
     if (hold.drainedMs === null) {
       const timeoutMs = Math.min(this.#shard.type.stopTimeoutMs, MAX_DRAIN_MS)
-      if (this.#working > 0 && nowMs - hold.sinceMs < timeoutMs) return false
-      if (this.#working > 0) this.#warn(timeoutMs)
+      if (this.hasJobs && nowMs - hold.sinceMs < timeoutMs) return 'draining'
+      if (this.hasJobs) this.#warn(timeoutMs)
       hold.drainedMs = nowMs
     }
-    if (nowMs - hold.drainedMs < MAX_DRAINED_MS || this.#held.size === 0) return true
+    if (nowMs - hold.drainedMs < MAX_DRAINED_MS || this.#held.size === 0) return 'granted'
     this.#open()
-    return false
+    return 'draining'
+  }
+
+  #renewHold(isOptional: boolean, nowMs: number): Hold {
+    this.#hold ??= { sinceMs: nowMs, isOptional, drainedMs: null, expiry: null }
+    const hold = this.#hold
+    hold.isOptional &&= isOptional
+    const leftMs = hold.isOptional && this.hasJobs ? Math.max(0, hold.sinceMs + LONG_JOB_MS - nowMs) : HOLD_MS
+    hold.expiry?.cancel()
+    hold.expiry = this.#shard.after(Math.min(HOLD_MS, leftMs), () => this.#open())
+    return hold
   }
 
   #warn(waitedMs: number): void {
     const { type, number } = this.#shard
-    const jobs = `${this.#working} running ${this.#working === 1 ? 'job' : 'jobs'}`
+    const jobs = `${this.#working.size} running ${this.#working.size === 1 ? 'job' : 'jobs'}`
     const why = `it has waited ${waitedMs} ms (stopTimeoutMs)`
     type.warn(`shard ${number} of "${type.name}" moves with ${jobs}, which will run again: ${why}`, 'move')
   }

@@ -1,7 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { neverRefused } from '@troupe/core/internal'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
-import { type Draining, drainingProtocol } from '../../embedded/control/drains.ts'
+import { answerDrain, type Draining, drainingProtocol } from '../../embedded/control/drains.ts'
 import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
 import type { Growth } from '../../embedded/host/growth.ts'
 import { type ConsensusOptions, consensus } from '../../embedded/replication/consensus.ts'
@@ -101,7 +101,7 @@ export class ReplicatedShards implements Shards {
       this.#ctx = ctx
       ctx.subscribe(drainingProtocol(name), '$nodesWithJobs')
       return {
-        $drain: (shard) => this.#listener?.drain?.(shard) ?? true,
+        $drain: (request) => answerDrain(this.#listener, request),
         // The shards of such a node may arrive with jobs, and move on immediately.
         $nodesWithJobs: (nodes) => void (nodes.length > 0 && this.expectJobs()),
       }
