@@ -131,6 +131,15 @@ slowTest('a busy type on an engine uses added nodes without a failure, and stays
   t.deepEqual(await askAll('fence'), fences)
 })
 
+slowTest('a costly type on an engine gets two shards for each node at a low load (P8) [release]', async (t) => {
+  const { world, growTo, offer, status } = clusterOf()
+  await growTo(9)
+  await world.advance(3_000)
+  t.is((await status()).shards, 16)
+  await offer(2, 30_000)
+  t.like(await status(), { shards: 32, moving: 0 })
+})
+
 slowTest('neither light load nor a hot key splits a type on an engine, and the key is named (P4)', async (t) => {
   const { nodes, growTo, offer, status } = clusterOf({ options: { shards: 1 } })
   await growTo(2)

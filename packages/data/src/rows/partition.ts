@@ -44,6 +44,16 @@ export function evenStarts(parts: number): readonly string[] {
   return Array.from({ length: parts }, (_, i) => (i === 0 ? '' : hex(Math.ceil((i * 2 ** 32) / parts))))
 }
 
+/** The part of all hashes that lies before a position, from 0 to 1. */
+export function fractionOf(position: string): number {
+  return Number.parseInt(position.padEnd(8, '0').slice(0, 8), 16) / 2 ** 32
+}
+
+/** The inverse of `fractionOf`. */
+export function positionAt(fraction: number): string {
+  return hex(Math.floor(fraction * 2 ** 32))
+}
+
 const BYTES: readonly string[] = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, '0'))
 
 /** Five times as fast as `toString(16)`, which takes 5 % of a write because each replica also computes the key's position. */

@@ -16,6 +16,8 @@ export interface ShardWork {
   readonly calls: number
   /** In ascending order. Empty unless they were requested. */
   readonly cuts: readonly Cut[]
+  /** See `HandlerCost`. Absent in 0.3.0. */
+  readonly isCostly?: boolean
   /** Whether it refuses optional moves, because it runs long jobs. Absent in 0.3.0. */
   readonly isPinned?: boolean
 }
@@ -33,7 +35,6 @@ export interface HotKey {
 /** A handler that has returned a promise. */
 interface Waiting {
   readonly key: string
-  readonly isTurn: boolean
   /** The value of `NodeTime.sharedMs` up to which it is charged. */
   sharedMs: number
 }
@@ -52,6 +53,32 @@ const MAX_CUTS = 32
 /** A key is hot if it takes this share of the time, for `HOT_MS` or longer. */
 const HOT = 0.6
 const HOT_MS = 5_000
+/** A node that is busy for this share of the time is limited by its CPU. A type that takes less than `OWN_SHARE` is not the cause. */
+export const SATURATED = 0.8
+export const OWN_SHARE = 0.25
+/** With cheaper handlers most of the work is replication, which spreading multiplies by making batches smaller. */
+export const COSTLY_CALL_MS = 1
+/** Handlers are costly once a run of calls has taken this much more. One call counts for at most `MAX_CALL_MS`, as it may have met a pause. */
+const COSTLY_EXCESS_MS = 150
+const MAX_CALL_MS = 50
+/** A smaller estimate may be Troupe's own work for the call. */
+const MIN_ESTIMATE_MS = 10
+
+/** Tells whether the handlers of a type are costly on this node, at any rate of calls. It is a cumulative sum test (CUSUM). */
+export class HandlerCost {
+  #isCostly = false
+  #excessMs = 0
+
+  /** It stays true. */
+  get isCostly(): boolean {
+    return this.#isCostly
+  }
+
+  add(tookMs: number, calls: number): void {
+    this.#excessMs = Math.max(0, this.#excessMs + Math.min(tookMs, MAX_CALL_MS) - calls * COSTLY_CALL_MS)
+    this.#isCostly ||= this.#excessMs >= COSTLY_EXCESS_MS
+  }
+}
 
 /** The busy time of a node, divided at each start and end of a handler. */
 class NodeTime {
@@ -97,13 +124,25 @@ export function outsideOfShards<T>(system: ActorSystem, handler: () => Promise<T
   return result
 }
 
+interface KeyTime {
+  busyMs: number
+  /** The part that is no estimate, and its longest call. */
+  exactMs: number
+  longestMs: number
+}
+
 class Period {
   readonly sinceMs: number
-  /** `turnMs` leaves out jobs, which may wait for long while other code keeps the node busy. */
-  readonly keys: Map<string, { busyMs: number; turnMs: number }> = new Map()
+  /** The busy time of the node at the start. */
+  readonly nodeBusyMs: number
+  readonly keys: Map<string, KeyTime> = new Map()
+  /** The calls of the shard before the start. */
+  readonly calls: number
 
-  constructor(sinceMs: number) {
-    this.sinceMs = sinceMs
+  constructor(clock: Clock, calls: number) {
+    this.calls = calls
+    this.sinceMs = clock.now()
+    this.nodeBusyMs = clock.busyMs?.() ?? 0
   }
 }
 
@@ -113,21 +152,25 @@ export class BusyTime {
   calls = 0
   readonly #clock: Clock
   readonly #node: NodeTime
+  readonly #cost: HandlerCost
   readonly #waiting = new Set<Waiting>()
   #previous: Period
   #current: Period
   /** The number of calls for which a timed one stands. */
   #weight = 1
   #phase = 0
+  /** The value of `calls` at the last `age`. */
+  #agedCalls = 0
   /** The timed calls since `#weight` was chosen, and the totals at that time. */
   #timed = 0
   #before = { busyMs: 0, calls: 0 }
 
-  constructor(system: ActorSystem) {
+  constructor(system: ActorSystem, cost: HandlerCost) {
+    this.#cost = cost
     this.#clock = system.clock
     this.#node = system.extension(nodeTime)
-    this.#current = new Period(system.clock.now())
-    this.#previous = new Period(this.#current.sinceMs)
+    this.#current = new Period(system.clock, 0)
+    this.#previous = new Period(system.clock, 0)
   }
 
   /** Call it before a handler. @returns whether that call is timed; `returned` must then follow */
@@ -140,24 +183,54 @@ export class BusyTime {
   }
 
   /** Call it when a timed handler has returned or thrown. @param rest the promise that it has returned, if any */
-  returned(key: string, kind: 'turn' | 'job', rest: Promise<unknown> | null): void {
+  returned(key: string, rest: Promise<unknown> | null): void {
     const node = this.#node
-    const isTurn = kind === 'turn'
     const tookMs = node.take()
     // One slow call, or a pause of the garbage collector, must not count many times.
     if (tookMs > SAMPLING * CHEAP_MS) this.#weight = 1
-    this.#charge(key, isTurn, this.#weight * (CALL_MS + tookMs))
+    const exactMs = this.#weight * (CALL_MS + tookMs)
+    const time = this.#charge(key, exactMs)
+    time.exactMs += exactMs
+    time.longestMs = Math.max(time.longestMs, exactMs)
+    this.#cost.add(tookMs, this.#weight)
     if (++this.#timed === SAMPLING) this.#chooseWeight()
     if (rest === null) return
-    const waiting: Waiting = { key, isTurn, sharedMs: node.sharedMs }
+    const waiting: Waiting = { key, sharedMs: node.sharedMs }
+    const since = { atMs: this.#clock.now(), sharedMs: node.sharedMs }
     this.#waiting.add(waiting)
     node.waiting++
     const end = (): void => {
       if (!this.#waiting.delete(waiting)) return
       node.waiting--
-      this.#charge(key, isTurn, node.take() + node.sharedMs - waiting.sharedMs)
+      const sharedMs = node.take() + node.sharedMs
+      this.#charge(key, sharedMs - waiting.sharedMs)
+      this.#addEstimate(sharedMs - since.sharedMs, since.atMs)
     }
     rest.then(end, end)
+  }
+
+  /** A handler that only waits gets the usual work of its node too. So only the time beyond twice that counts as its cost. */
+  #addEstimate(estimateMs: number, sinceMs: number): void {
+    if (estimateMs < MIN_ESTIMATE_MS) return
+    const ownMs = estimateMs - 2 * this.#nodeBusy * (this.#clock.now() - sinceMs)
+    if (ownMs >= MIN_ESTIMATE_MS / 2) this.#cost.add(ownMs, 0)
+  }
+
+  /** Whether other code, or a lack of CPU, saturates the node of these shards. A call counts as at least `CHEAP_MS`, for its routing. */
+  static isStarved(shards: readonly BusyTime[]): boolean {
+    const shareOf = (shard: BusyTime): number => {
+      const { sinceMs, calls, keys } = shard.#previous
+      const busyMs = [...keys.values(), ...shard.#current.keys.values()].reduce((sum, time) => sum + time.busyMs, 0)
+      return Math.max(busyMs, CHEAP_MS * (shard.calls - calls)) / Math.max(1, shard.#clock.now() - sinceMs)
+    }
+    const share = shards.reduce((sum, shard) => sum + shareOf(shard), 0)
+    return share < OWN_SHARE && shards.some((shard) => shard.#nodeBusy >= SATURATED)
+  }
+
+  /** The share of the recent time in which the node was busy. */
+  get #nodeBusy(): number {
+    const { sinceMs, nodeBusyMs } = this.#previous
+    return ((this.#clock.busyMs?.() ?? 0) - nodeBusyMs) / Math.max(1, this.#clock.now() - sinceMs)
   }
 
   /** Call it when the claim has ended. Its handlers may never end. */
@@ -170,14 +243,17 @@ export class BusyTime {
   update(): void {
     const { sharedMs } = this.#node
     for (const waiting of this.#waiting) {
-      if (sharedMs > waiting.sharedMs) this.#charge(waiting.key, waiting.isTurn, sharedMs - waiting.sharedMs)
+      if (sharedMs > waiting.sharedMs) this.#charge(waiting.key, sharedMs - waiting.sharedMs)
       waiting.sharedMs = sharedMs
     }
   }
 
   /** Forgets the keys of earlier periods. Call it about every second while the shard has entities in memory. */
   age(nowMs: number): void {
-    if (nowMs - this.#current.sinceMs >= PERIOD_MS) this.#startPeriod(nowMs)
+    // Samples of a few calls would miss the costly ones.
+    if (this.calls - this.#agedCalls < SAMPLING) this.#weight = 1
+    this.#agedCalls = this.calls
+    if (nowMs - this.#current.sinceMs >= PERIOD_MS) this.#startPeriod()
   }
 
   /** About `MAX_CUTS` cuts at even steps of busy time, from the first key on. A key with more than one step has a cut on each side. */
@@ -199,29 +275,32 @@ export class BusyTime {
     return cuts
   }
 
+  /** Estimates do not count: on a node that is starved of CPU, a key that only waits gets all the time. Nor does one pause. */
   get hotKeys(): readonly HotKey[] {
     const elapsedMs = this.#clock.now() - this.#previous.sinceMs
     const isShort = elapsedMs < HOT_MS && this.#previous.keys.size < PERIOD_KEYS
     const periods = isShort ? [] : [this.#previous.keys, this.#current.keys]
     return [...new Set(periods.flatMap((keys) => [...keys.keys()]))].flatMap((key) => {
-      const busy = periods.reduce((sum, keys) => sum + (keys.get(key)?.turnMs ?? 0), 0) / elapsedMs
+      const times = periods.flatMap((keys) => keys.get(key) ?? [])
+      const exactMs = times.reduce((sum, time) => sum + time.exactMs, 0)
+      const busy = (exactMs - Math.max(...times.map(({ longestMs }) => longestMs))) / elapsedMs
       return busy >= HOT ? { key, busy: Math.min(1, busy) } : []
     })
   }
 
-  #charge(key: string, isTurn: boolean, busyMs: number): void {
+  #charge(key: string, busyMs: number): KeyTime {
     const { keys } = this.#current
-    const sum = keys.get(key) ?? { busyMs: 0, turnMs: 0 }
-    keys.set(key, sum)
+    const time = keys.get(key) ?? { busyMs: 0, exactMs: 0, longestMs: 0 }
+    keys.set(key, time)
     this.busyMs += busyMs
-    sum.busyMs += busyMs
-    if (isTurn) sum.turnMs += busyMs
-    if (keys.size === PERIOD_KEYS) this.#startPeriod(this.#clock.now())
+    time.busyMs += busyMs
+    if (keys.size === PERIOD_KEYS) this.#startPeriod()
+    return time
   }
 
-  #startPeriod(nowMs: number): void {
+  #startPeriod(): void {
     this.#previous = this.#current
-    this.#current = new Period(nowMs)
+    this.#current = new Period(this.#clock, this.calls)
   }
 
   #chooseWeight(): void {

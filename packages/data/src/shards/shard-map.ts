@@ -39,6 +39,8 @@ export interface ShardMap {
   readonly startedWithOneShard?: true
   /** The option `shards` for which shards were last split. Absent before that; 0.2.0 ignores it. */
   readonly askedShards?: number
+  /** Whether its entities use all nodes. It is never taken back; 0.3.0 ignores it. See `SpreadNeed`. */
+  readonly isSpread?: true
 }
 
 /** The place in which a node runs. Nodes in one zone, or on one machine, may fail together. */

@@ -2,6 +2,7 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { Named } from '../../rows/errors.ts'
 import type { RowStore } from '../../rows/table.ts'
+import type { BusyNode } from '../../shards/relief.ts'
 import {
   type Group,
   groupName,
@@ -15,7 +16,7 @@ import {
 import type { SlowMove } from '../../shards/status.ts'
 import { Absences, presentHosts } from './absences.ts'
 import { Checksums } from './checksums.ts'
-import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
+import { type ClusterView, CONTROL, type ControlClient, changeMap } from './control-group.ts'
 import { drainShards, runsJobs } from './drains.ts'
 import { isGettingShards, lacksShards } from './first-shards.ts'
 import { type HostView, successorsOf } from './hosts.ts'
@@ -25,6 +26,7 @@ import type { Reserve, Usage, UsageRequest } from './node-usage.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { ReleaseRaise } from './release-raise.ts'
 import { type ShardLoad, SplitMerge, type SplitMergeOptions } from './split-merge.ts'
+import { SpreadNeed, type TypeLoad } from './spread-need.ts'
 import { withLocations } from './topology.ts'
 import { startFirst, weighedMoves } from './weight-balance.ts'
 import { WorkBalance } from './work-balance.ts'
@@ -67,6 +69,7 @@ export class Controller {
   readonly #log: Logger
   readonly #absences: Absences
   readonly #leaders: LeaderPlacement
+  readonly #need = new SpreadNeed()
   readonly #work: WorkBalance
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
@@ -74,7 +77,7 @@ export class Controller {
   readonly #settled = new Map<number, string>()
   /** The shards and their leaders; null until this node has measured them as the controller. */
   #loads: readonly LedShard[] | null = null
-  /** Whether a replica should move to an emptier node. */
+  /** Whether a replica or work should move to an emptier node. */
   #isUneven = false
   #isPlacing = false
   #isResizing = false
@@ -139,10 +142,13 @@ export class Controller {
     const answers = await nodes.measure({ withCuts: leaders.needsSpread, withWeight: hosts.length > map.terms.copies })
     const loads = answers.flatMap(ledShardsOf)
     const usages = new Map(answers.flatMap(({ node, usage }) => (usage === null ? [] : [[node, usage] as const])))
-    leaders.observeLoad(map, loads, this.#work.observe(usages))
+    const typeLoads = typeLoadsOf(this.#work.observe(usages), usages, loads, hosts)
     const { isPlacedByLoad, needsSpread } = leaders
     this.#loads = loads
     this.#isUneven = false
+    const maySpread = !needsSpread && this.#options.leaders !== 'together'
+    if (maySpread && this.#need.observe(typeLoads, this.#system.clock.now()))
+      return changeMap(control, (latest) => (latest.isSpread === true ? latest : { ...latest, isSpread: true }))
     const needsMoreShards = this.#needsMoreShards(map, hosts)
     await this.#splitMerge.step(control, map, loads, needsMoreShards, needsSpread ? this.#work.surplus(map) : null)
     // A move before the last split would restart entities for nothing. And if all nodes are stopping, it would interrupt their jobs.
@@ -154,7 +160,7 @@ export class Controller {
     const weights = new Map<string, number>()
     for (const [node, { weight }] of usages) if (weight !== null && targets.has(node)) weights.set(node, weight)
     const moves = weighedMoves(map, loads, weights, needsSpread || this.#pinned(map).size > 0)
-    this.#isUneven = moves.length > 0
+    this.#isUneven = moves.length > 0 || (isPlacedByLoad && this.#work.isMoving)
     await startFirst(control, map, moves, nodes.reserve)
   }
 
@@ -294,6 +300,22 @@ function ledShardsOf({ node, loads, usage }: Measurement): readonly LedShard[] {
   return loads.map((load) => ({ ...load, leader: node, isPinned: pinned.has(load.shard) }))
 }
 
+/** A pinned shard does not count: it cannot move, and its waiting jobs get the estimated time of all other code. */
+function typeLoadsOf(
+  nodes: readonly BusyNode[],
+  usages: ReadonlyMap<string, Usage>,
+  loads: readonly LedShard[],
+  hosts: readonly HostView[],
+): readonly TypeLoad[] {
+  const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
+  return [...usages].map(([node, { work }]) => {
+    const { busy = 0, shards = [] } = nodes.find((one) => one.node === node) ?? {}
+    const isCostly = work.some((shard) => shard.isCostly)
+    const messageMs = hosts.find((host) => host.node === node)?.cpu?.messageMs ?? 0
+    return { node, busy, shards: shards.filter(({ shard }) => !pinned.has(shard)), isCostly, messageMs }
+  })
+}
+
 /** Whether a group only exchanges replicas between nodes that all stay. */
 function isOptionalMove({ draining }: ShardMap, { copies }: Group, present: readonly string[]): boolean {
   const areStaying = copies.every(({ node }) => present.includes(node) && !draining.includes(node))
@@ -351,10 +373,10 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
-    const { node, name, priority, isStarting, behind, problem, cpu, needsSpread, reportsUsage = false } = host
+    const { node, name, priority, isStarting, behind, problem, cpu, reportsUsage = false } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
     const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
-    return { node, name, priority, isHealthy, cpu, reportsUsage, needsSpread: isUp ? needsSpread : null }
+    return { node, name, priority, isHealthy, cpu, reportsUsage }
   }
   return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

@@ -81,7 +81,7 @@ export interface HostFacts {
   readonly cpu: CpuLoad | null
   /** Whether it answers `$usage` and `$reserve`. Absent in 0.2.0. */
   readonly reportsUsage?: true
-  /** Whether the load calls for spread leaders; null unless it is the controller. */
+  /** `ShardMap.isSpread`, for a next controller of 0.3.0; null unless it is the controller. */
   readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null

@@ -1,15 +1,14 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
-import type { BusyNode } from '../../shards/relief.ts'
 import { groupName, isMoving, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
 import { drainShards } from './drains.ts'
 import type { ShardLoad } from './split-merge.ts'
-import { type CpuLoad, isInDemand, SpreadNeed } from './spread-need.ts'
+import type { CpuLoad } from './spread-need.ts'
 
 export interface LeaderOptions {
   /**
    * `spread`: each node leads the same number of shards. `together`: one node leads them up to a rate of requests, which batches
-   * better. `by-need`: one node leads them unless its CPU is the limit; see `SpreadNeed`. Under such a load, `WorkBalance` takes
+   * better. `by-need`: one node leads them until `SpreadNeed` calls for all nodes. `WorkBalance` then takes
    * over from `spread` and `by-need`.
    */
   readonly leaders: 'spread' | 'together' | 'by-need'
@@ -37,15 +36,11 @@ export interface Holder {
   readonly isHealthy: boolean
   /** Null if it does not report its load. */
   readonly cpu: CpuLoad | null
-  /** See `HostFacts`. */
-  readonly needsSpread: boolean | null
   readonly reportsUsage: boolean
 }
 
 /** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
 const RECOVERY_MS = 5_000
-/** A new overload first spreads the leaders by count, which needs no measurement. That may take this long. */
-const COUNTING_MS = 15_000
 
 /** The number of shards of each keyspace whose leaders may be spread, by name. */
 const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('spread-shards', () => new Map())
@@ -54,7 +49,7 @@ const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('
 export class LeaderPlacement {
   readonly #system: ActorSystem
   readonly #options: PlacementOptions
-  readonly #need = new SpreadNeed()
+  #isSpread = false
   /** This node. */
   #own = ''
   #holders: readonly Holder[] = []
@@ -62,7 +57,6 @@ export class LeaderPlacement {
   readonly #unhealthyMs = new Map<string, number>()
   /** The time at which a move last had to wait for running jobs. */
   #drainingMs = Number.NEGATIVE_INFINITY
-  #countsUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(system: ActorSystem, options: PlacementOptions) {
     this.#system = system
@@ -75,8 +69,7 @@ export class LeaderPlacement {
     const gone = this.#holders.filter(({ node }) => holders.every((holder) => holder.node !== node))
     this.#own = own
     this.#holders = holders
-    for (const { node, needsSpread } of holders)
-      if (node !== own && needsSpread !== null) this.#need.follow(needsSpread)
+    this.#isSpread = map.isSpread === true && this.#options.leaders !== 'together'
     if (map.shards.length === 0) return
     this.#count(map.shards.length)
     const nowMs = this.#system.clock.now()
@@ -96,14 +89,13 @@ export class LeaderPlacement {
 
   /** Whether `WorkBalance` places the leaders, instead of `rebalance`. */
   get isPlacedByLoad(): boolean {
-    if (!this.#need.isSpread || this.#options.leaders === 'together') return false
     const isMeasured = this.#holders.every(({ cpu, reportsUsage }) => cpu !== null && reportsUsage)
-    return isMeasured && this.#system.clock.now() >= this.#countsUntilMs
+    return this.#isSpread && isMeasured
   }
 
   /** Whether the load has called for spread leaders. */
   get needsSpread(): boolean {
-    return this.#need.isSpread
+    return this.#isSpread
   }
 
   /** Whether each node should lead the same number of shards. */
@@ -111,7 +103,7 @@ export class LeaderPlacement {
     const { leaders } = this.#options
     if (leaders !== 'by-need') return leaders === 'spread'
     // Some runtimes measure no load.
-    return this.#need.isSpread || this.#holders.some(({ cpu }) => cpu === null)
+    return this.#isSpread || this.#holders.some(({ cpu }) => cpu === null)
   }
 
   /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
@@ -133,29 +125,9 @@ export class LeaderPlacement {
     }
   }
 
-  /** Decides whether the load calls for spread leaders. It runs on the controller. */
-  observeLoad(map: ShardMap, loads: readonly LedShard[], nodes: readonly BusyNode[]): void {
-    if (this.#options.leaders === 'together') return
-    const targets = this.targets(map)
-    const leaders: CpuLoad[] = []
-    const others: CpuLoad[] = []
-    for (const { node, cpu } of this.#holders) {
-      if (cpu === null) continue
-      if (loads.some(({ leader }) => leader === node)) leaders.push(cpu)
-      else if (targets.includes(node)) others.push(cpu)
-    }
-    const isUsed = loads.some((load) => work(load) >= MIN_WORK)
-    const nowMs = this.#system.clock.now()
-    const wasSpread = this.#need.isSpread
-    this.#need.observe(leaders, others, isUsed, nowMs, isInDemand(nodes, wasSpread))
-    if (this.#need.isSpread && !wasSpread) this.#countsUntilMs = nowMs + COUNTING_MS
-  }
-
   /** Makes the next moves. It runs on the controller. */
-  async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
-    const moves = this.#moves(map, loads)
-    if (moves.length === 0 && isSettled(map, loads)) this.#countsUntilMs = Number.NEGATIVE_INFINITY
-    return this.move(map, moves)
+  rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
+    return this.move(map, this.#moves(map, loads))
   }
 
   /**
@@ -236,8 +208,6 @@ export interface LeadMove {
 const MAX_WORK = 10_000
 /** The cost of a read, relative to a write. */
 const READ_WORK = 0.25
-/** A shard with less work counts as unused. */
-const MIN_WORK = 0.1
 /** Each move delays some requests of its shard. */
 const MAX_MOVES = 8
 

@@ -47,7 +47,7 @@ export interface HeldReplica {
 const REPLICA_BYTES = 64 * 1024
 /** A reserved move shows in the measurements after this time, or it was abandoned. */
 const RESERVED_MS = 3_000
-/** Fewer calls in a second leave a host quiescent. */
+/** Fewer cheap calls in a second leave a host quiescent. */
 const WAKING_CALLS = 5
 
 export function weightOf(bytes: number): number {
@@ -84,8 +84,9 @@ export class KeyspaceUsage {
   /** Whether handlers have run since the previous check. Those that only read change no replica, and must wake the host too. */
   hasCalls(): boolean {
     const before = this.#calls
-    this.#calls = this.#work(false).reduce((sum, { calls }) => sum + calls, 0)
-    return this.#calls - before >= WAKING_CALLS
+    const work = this.#work(false)
+    this.#calls = work.reduce((sum, { calls }) => sum + calls, 0)
+    return this.#calls - before >= (work.some(({ isCostly }) => isCostly) ? 1 : WAKING_CALLS)
   }
 
   read({ withCuts, withWeight }: UsageRequest): Usage {

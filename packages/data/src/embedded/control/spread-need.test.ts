@@ -4,57 +4,35 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { type Entities, type EntitiesOptions, entities, entity } from '../../index.ts'
 import { SimulatedRows } from '../../testing/simulated-rows.ts'
-import { type CpuLoad, SpreadNeed } from './spread-need.ts'
+import { SpreadNeed, type TypeLoad } from './spread-need.ts'
 
-const costly = (busy: number): CpuLoad => ({ busy, messageMs: 0.5 })
-const IDLE = costly(0.02)
+/** @param own the share of the node's time that the handlers of the type take, with 0.5 ms each */
+function loadOf(busy: number, own: number, messageMs = 0.3): TypeLoad {
+  const shards = [{ shard: 1, busy: own, callsPerSecond: 2_000 * own, cuts: [], standbys: [] }]
+  return { node: '', busy, shards, messageMs, isCostly: false }
+}
+const IDLE = loadOf(0.02, 0)
 
-/** Observes a load each second. @param loadAt the nodes' loads, the first one leading @returns the seconds of the changes */
-function changesIn(seconds: number, loadAt: (second: number, isSpread: boolean) => CpuLoad[], isUsed = true): number[] {
+/** Observes a load each second. @returns the second in which the type spreads; -1 for none */
+function spreadsAt(loadAt: (second: number) => TypeLoad[]): number {
   const need = new SpreadNeed()
-  const changes: number[] = []
-  for (let second = 0; second < seconds; second++) {
-    const { isSpread } = need
-    const others = loadAt(second, isSpread)
-    const leaders = others.splice(0, isSpread ? others.length : 1)
-    need.observe(leaders, others, isUsed, 1_000 * second)
-    if (need.isSpread !== isSpread) changes.push(second)
-  }
-  return changes
+  return Array.from({ length: 60 }).findIndex((_, second) => need.observe(loadAt(second), 1_000 * second))
 }
 
-/** Three nodes under a load that takes this many cores on one node, and a tenth more when it is spread. */
-function nodesUnder(cores: number, isSpread: boolean): CpuLoad[] {
-  if (!isSpread) return [costly(Math.min(1, cores)), IDLE, IDLE]
-  return [0.5, 0.25, 0.25].map((share) => costly(Math.min(1, 1.1 * share * cores)))
-}
-
-test('a steady load of any size moves the leaders at most once', (t) => {
-  for (let percent = 0; percent <= 400; percent += 5)
-    t.deepEqual(
-      changesIn(600, (_, isSpread) => nodesUnder(percent / 100, isSpread)),
-      percent < 80 ? [] : [3],
+test('a type with cheap handlers spreads after it has saturated its node for 3 s', (t) => {
+  for (let percent = 0; percent <= 100; percent += 5)
+    t.is(
+      spreadsAt(() => [loadOf(percent / 100, percent / 200), IDLE, IDLE]),
+      percent < 80 ? -1 : 3,
     )
 })
 
-test('leaders stay together in a burst, with cheap messages, without requests, and if no node has room', (t) => {
-  const bursts = changesIn(60, (second) => nodesUnder(second % 4 < 3 ? 1 : 0, false))
-  const cheap = changesIn(60, () => [{ busy: 1, messageMs: 0.02 }, IDLE, IDLE])
-  const unused = changesIn(60, () => nodesUnder(1, false), false)
-  const allBusy = changesIn(60, () => [costly(1), costly(0.9), costly(0.9)])
-  t.deepEqual({ bursts, cheap, unused, allBusy }, { bursts: [], cheap: [], unused: [], allBusy: [] })
-})
-
-test('the leaders of an unused type gather, although other work keeps the nodes busy', (t) => {
-  const need = new SpreadNeed()
-  need.follow(true)
-  for (let second = 0; second <= 30; second++) need.observe([costly(0.4), costly(0.4)], [], false, 1_000 * second)
-  t.false(need.isSpread)
-})
-
-test('a recurring overload lengthens the wait, until the leaders stay spread', (t) => {
-  const changes = changesIn(3_600, (second, isSpread) => nodesUnder(second % 100 < 10 ? 2 : 0, isSpread))
-  t.deepEqual(changes, [3, 40, 103, 170, 203])
+test('leaders stay together in a burst, with cheap messages, beside a busy neighbour, and if no node has room (P7)', (t) => {
+  const bursts = spreadsAt((second) => [second % 4 < 3 ? loadOf(1, 0.5) : IDLE, IDLE, IDLE])
+  const cheap = spreadsAt(() => [loadOf(1, 0.5, 0.02), IDLE, IDLE])
+  const neighbour = spreadsAt(() => [loadOf(1, 0.05), IDLE, IDLE])
+  const allBusy = spreadsAt(() => [loadOf(1, 0.5), loadOf(0.9, 0), loadOf(0.9, 0)])
+  t.deepEqual({ bursts, cheap, neighbour, allBusy }, { bursts: -1, cheap: -1, neighbour: -1, allBusy: -1 })
 })
 
 interface Worker {
@@ -118,19 +96,11 @@ async function cluster(options: EntitiesOptions, unmeasured: readonly string[] =
 const phasesOf = (places: readonly string[]): number[] =>
   places.filter((place, i) => place !== places[i - 1]).map((place) => place.length)
 
-slowTest('entities spread while reads saturate their node, and gather afterwards', async (t) => {
-  const { run } = await cluster({ shards: 4 })
-  t.deepEqual(phasesOf(await run(8, 0.6)), [1])
-  t.deepEqual(phasesOf(await run(8, 1)), [1, 3])
-  t.deepEqual(phasesOf(await run(40, 0.6)), [3])
-  t.deepEqual(phasesOf(await run(40, 0.1)), [3, 1])
-})
-
-slowTest('a type with one shard and no rows splits and spreads under overload [release]', async (t) => {
+slowTest('cheap entities stay together, and costly ones spread at a low load and stay so (P8)', async (t) => {
   const { run } = await cluster({})
-  t.deepEqual(phasesOf(await run(12, 1)), [1, 3])
-  t.deepEqual(phasesOf(await run(40, 0.6)), [3])
-  t.deepEqual(phasesOf(await run(40, 0.1)), [3, 1])
+  t.deepEqual(phasesOf(await run(8, 0.01)), [1])
+  t.is(phasesOf(await run(12, 0.1)).at(-1), 3)
+  t.deepEqual(phasesOf(await run(40, 0)), [3])
 })
 
 slowTest('entities with spread: false stay on a saturated node', async (t) => {
@@ -138,14 +108,13 @@ slowTest('entities with spread: false stay on a saturated node', async (t) => {
   t.deepEqual(phasesOf(await run(10, 1)), [1])
 })
 
-slowTest('the next controller keeps the entities spread [release]', async (t) => {
-  for (const crashed of NODES) {
-    const { world, run } = await cluster({ shards: 4 })
-    await run(10, 1)
-    world.crash(crashed)
-    const survivor = NODES.find((name) => name !== crashed)
-    t.deepEqual(phasesOf((await run(12, 0.6, survivor)).slice(3)), [2])
-  }
+slowTest('entities stay spread after a restart of all nodes (P8) [release]', async (t) => {
+  const { world, run } = await cluster({ shards: 4 })
+  await run(15, 0.1)
+  for (const name of NODES) world.crash(name)
+  await world.start()
+  await world.advance(60_000)
+  t.deepEqual(phasesOf(await run(3, 0)), [3])
 })
 
 slowTest('entities stay spread while a node reports no load [release]', async (t) => {

@@ -5,6 +5,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, store } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
+import { evenStarts } from '../../rows/partition.ts'
 import { WorkBalance } from './work-balance.ts'
 
 const COST_MS = 50
@@ -92,12 +93,12 @@ async function cluster(size, { types = 1, zones = 0, options = {} } = {}) {
 
 const keys = (count) => Array.from({ length: count }, (_, i) => `k${i}`)
 
-test('added nodes take their share of a busy type, which then stays in place, and shrinks when idle (P1, P2)', async (t) => {
+test('added nodes take their share of a busy type, which then stays in place, also when idle (P1, P2, P8)', async (t) => {
   const { world, answers, growTo, ask, maps, load, unload, coresIn } = await cluster(3, { zones: 3 })
   load(50)
   await world.advance(8_000)
   await growTo(5)
-  await world.advance(120_000)
+  await world.advance(45_000)
   const [settled] = maps()
   t.true((await coresIn(15)) >= 0.8 * 5)
   t.deepEqual(maps()[0].ranges, settled.ranges)
@@ -105,7 +106,8 @@ test('added nodes take their share of a busy type, which then stays in place, an
   for (const { copies } of settled.shards) t.is(new Set(copies.map(zoneOf)).size, 3)
   await unload()
   await world.advance(100_000)
-  t.is(maps()[0].shards.length, 4)
+  const places = await world.during(Promise.all(keys(300).map((key) => ask(0, key, 'where'))))
+  for (const name of world.nodes.keys()) t.true(places.filter((node) => node === name).length < (1.5 * 300) / 5)
   const counts = await world.during(Promise.all(keys(300).map((key) => ask(0, key, 'count'))))
   t.is(
     counts.reduce((sum, count) => sum + count),
@@ -120,39 +122,40 @@ test('a type whose handlers compute between two awaits uses every node (P1)', as
   for (const name of world.nodes.keys()) t.true(answers.slice(-200).filter((node) => node === name).length >= 60)
 })
 
-/** Node a is always busy, and its move to b never ends. @returns the targets of the open moves in each second */
-async function movesWhenCIsBusyFrom(fromMs) {
+/** The move from a to b never ends, and c runs long jobs at first. @returns the targets of the open moves in each second */
+async function movesWhenCMayMoveFrom(fromMs) {
   const nodes = ['a', 'b', 'c', 'd']
   const groups = ['ab', 'ab', 'cd', 'cd'].map((names) => [...names].map((node) => ({ node, id: node })))
   const shards = groups.map((copies, i) => ({ number: i + 1, copies }))
-  const map = { shards, transfers: [], terms: { copies: 2 }, control: shards[0] }
+  const ranges = evenStarts(4).map((from, i) => ({ from, shard: i + 1 }))
+  const map = { shards, ranges, transfers: [], terms: { copies: 2 }, control: shards[0] }
   const loads = shards.map(({ number, copies }) => ({ shard: number, leader: copies[0].node }))
   let atMs = 0
   const requested = []
   const leaders = { targets: () => nodes, isDraining: true, move: (_, moves) => requested.push(moves) }
   const balance = new WorkBalance({ clock: { now: () => atMs } }, leaders)
   const usageOf = (node) => {
-    const busyMs = { a: atMs, c: Math.max(0, atMs - fromMs) }[node] ?? 0
     const work = loads
       .filter(({ leader }) => leader === node)
-      .map(({ shard }) => ({ shard, fence: 1, busyMs: busyMs / 2, calls: busyMs / 2 / COST_MS, cuts: [] }))
-    return [node, { atMs, busyMs, work }]
+      .map(({ shard }) => ({ shard, fence: 1, busyMs: 0, calls: 0, cuts: [] }))
+    return [node, { atMs, busyMs: 0, work }]
   }
   for (; atMs < fromMs + 60_000; atMs += 1_000) {
     balance.observe(new Map(nodes.map(usageOf)))
-    await balance.step(null, map, loads, async () => true)
+    const current = loads.map((load) => ({ ...load, isPinned: load.leader === 'c' && atMs < fromMs }))
+    await balance.step(null, map, current, async () => true)
   }
   return requested.map((moves) => moves.map(({ copy }) => copy))
 }
 
-test('a move that waits for a long job does not keep another node from sharing its work (P1)', async (t) => {
-  const targets = await movesWhenCIsBusyFrom(6_000)
+test('a move that waits does not keep another node from sharing its work (P1)', async (t) => {
+  const targets = await movesWhenCMayMoveFrom(6_000)
   t.deepEqual([targets[5], targets[19]], [['b'], ['b', 'd']])
 })
 
 test('a round takes no further moves after two minutes', async (t) => {
-  t.deepEqual((await movesWhenCIsBusyFrom(80_000)).at(-1), ['b', 'd'])
-  t.deepEqual((await movesWhenCIsBusyFrom(125_000)).at(-1), ['b'])
+  t.deepEqual((await movesWhenCMayMoveFrom(80_000)).at(-1), ['b', 'd'])
+  t.deepEqual((await movesWhenCMayMoveFrom(125_000)).at(-1), ['b'])
 })
 
 test('several busy types share the nodes (P1)', async (t) => {

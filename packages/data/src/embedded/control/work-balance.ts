@@ -1,8 +1,9 @@
 import type { ActorSystem } from '@troupe/core'
-import { BUSY, type BusyNode, type BusyShard, type Relief, reliefs, shares } from '../../shards/relief.ts'
-import { isMoving, type Replica, type ShardMap } from '../../shards/shard-map.ts'
+import { BUSY, type BusyNode, type BusyShard, type Relief, reliefs } from '../../shards/relief.ts'
+import { isMoving, nodesOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
-import type { LeaderPlacement, LeadMove, LedShard } from './leader-placement.ts'
+import { evenShares, isIdle } from './key-shares.ts'
+import { type LeaderPlacement, type LeadMove, type LedShard, spreadMoves } from './leader-placement.ts'
 import type { Reserve, Usage } from './node-usage.ts'
 import { nodesBeside } from './placement.ts'
 import { handoverStarted, isTransferring } from './split-merge.ts'
@@ -10,6 +11,8 @@ import { handoverStarted, isTransferring } from './split-merge.ts'
 /** A node is measured for at least this time after each move, and over at most the second time. */
 const MIN_WINDOW_MS = 2_500
 const MAX_WINDOW_MS = 40_000
+/** The next move may follow within this many polls of the last one. */
+const SETTLING_POLLS = 5
 /** Other moves wait at most this long for a slow one. */
 const MOVE_MS = 15_000
 /** A round takes no further moves after this time. Otherwise moves that keep failing could postpone the next comparison for ever. */
@@ -32,7 +35,7 @@ interface OpenMove extends Relief {
 
 /**
  * Moves the work of an entity type from busy nodes to others, in rounds: measure, move, measure again. It runs on the controller.
- * Moves to unused nodes need no comparison of loads, so they do not wait for the end of a round.
+ * Moves towards `evenShares` need no comparison of loads, so they do not wait for the end of a round.
  *
  * Work moves to a follower by a transfer of leadership. It moves to any other node by a span transfer into a new shard, whose first
  * leader is on that node. So a split and its move are one step, which the next controller completes like any split.
@@ -68,6 +71,11 @@ export class WorkBalance {
     })
   }
 
+  /** Whether a move is open, or has just ended. */
+  get isMoving(): boolean {
+    return this.#moves.length > 0 || this.#calmPolls < SETTLING_POLLS
+  }
+
   /** The shards that may merge into a neighbour while the type is placed by its load. */
   surplus(map: ShardMap): ReadonlySet<number> {
     if (map.shards.length <= SHARDS_PER_NODE * this.#reports.size) return new Set()
@@ -85,7 +93,8 @@ export class WorkBalance {
 
   async #begin(control: ControlClient, map: ShardMap, loads: readonly LedShard[], reserve: Reserve): Promise<void> {
     const targets = this.#leaders.targets(map)
-    const planned = this.#plan(map, loads, targets)
+    if (loads.some(({ isRestoring }) => isRestoring)) return
+    const planned = this.#reliefs(map, loads, targets)
     const reserveBoth = async ({ from, to }: Relief): Promise<boolean> =>
       (await reserve(from, { kind: 'work' })) && reserve(to, { kind: 'work' })
     const granted = await Promise.all(planned.map(reserveBoth))
@@ -94,7 +103,9 @@ export class WorkBalance {
       const standbys = move.part === null ? standbysOf(map, move.shard) : []
       return { ...move, copy: standbys.find(({ node }) => node === move.to)?.id ?? null, untilMs }
     }
-    const moves = planned.filter((_, i) => granted[i]).map(opened)
+    const urgent = planned.filter((_, i) => granted[i])
+    // Equal shares do not depend on the loads of other types, so they need no reservation.
+    const moves = [...urgent, ...this.#shares(map, loads, targets, urgent)].map(opened)
     this.#moves = [...this.#moves, ...moves]
     const handovers = moves.filter(({ copy }) => copy === null)
     const started = (next: ShardMap, { shard, to, part }: Relief): ShardMap => {
@@ -104,33 +115,44 @@ export class WorkBalance {
     if (handovers.length > 0) await changeMap(control, (latest) => handovers.reduce(started, latest))
   }
 
-  #plan(map: ShardMap, loads: readonly LedShard[], targets: readonly string[]): readonly Relief[] {
-    if (loads.some(({ isRestoring }) => isRestoring)) return []
-    const leaders = new Map(loads.map(({ shard, leader }) => [shard, leader]))
-    const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
-    const maySplit = targets.length >= Math.min(map.terms.copies, map.control.copies.length)
-    const hasRoom = map.shards.length < MAX_SHARDS_PER_NODE * targets.length
-    const prepared = (shard: BusyShard): BusyShard => ({
-      ...shard,
-      cuts: maySplit && hasRoom ? shard.cuts : [],
-      standbys: standbysOf(map, shard.shard).map(({ node }) => node),
+  #reliefs(map: ShardMap, loads: readonly LedShard[], targets: readonly string[]): readonly Relief[] {
+    const maySplit = mayCopy(map, targets) && map.shards.length < MAX_SHARDS_PER_NODE * targets.length
+    const movable = (node: MeasuredNode): MeasuredNode => ({
+      ...node,
+      shards: node.shards
+        .filter(({ shard }) => !isPinned(loads, shard))
+        .map((one) => (maySplit ? one : { ...one, cuts: [] })),
     })
-    // The load of a node with a running transfer is about to change. A lent shard does not follow its leader.
-    const isSettled = ({ node, shards }: BusyNode): boolean =>
-      shards.every(({ shard }) => leaders.get(shard) === node && !isHandingOver(map, shard))
-    const awaiting = new Set(loads.filter(({ shard }) => isHandingOver(map, shard)).map(({ leader }) => leader))
-    const usable = (nodes: readonly MeasuredNode[]): readonly MeasuredNode[] =>
-      nodes
-        .filter((one) => isSettled(one) && !awaiting.has(one.node) && (targets.includes(one.node) || one.busy >= BUSY))
-        .map((one) => ({ ...one, shards: one.shards.filter(({ shard }) => !pinned.has(shard)).map(prepared) }))
-    const compared = usable(this.#measured(this.#calmPolls))
-    const nowMs = this.#system.clock.now()
-    if (compared.length > 0) this.#roundEndMs = nowMs + MAX_ROUND_MS
-    if (nowMs > this.#roundEndMs) return []
-    const urgent = reliefs(compared, Math.min(...compared.map(({ measuredMs }) => measuredMs)))
-    const taken = new Set(urgent.flatMap(({ from, to }) => [from, to]))
-    const others = usable(this.#measured(Number.POSITIVE_INFINITY)).filter(({ node }) => !taken.has(node))
-    return [...urgent, ...shares(others)].filter(({ shard, to }) => targets.includes(to) && !isTransferring(map, shard))
+    const compared = settled(this.#measured(this.#calmPolls), map, loads)
+      .filter(({ node, busy }) => targets.includes(node) || busy >= BUSY)
+      .map(movable)
+    if (compared.length > 0) this.#roundEndMs = this.#system.clock.now() + MAX_ROUND_MS
+    const moves = reliefs(compared, Math.min(...compared.map(({ measuredMs }) => measuredMs)))
+    return moves.filter(({ shard, to }) => targets.includes(to) && !isTransferring(map, shard))
+  }
+
+  /** @param urgent the reliefs that begin now */
+  #shares(
+    map: ShardMap,
+    loads: readonly LedShard[],
+    targets: readonly string[],
+    urgent: readonly Relief[],
+  ): readonly Relief[] {
+    if (this.#system.clock.now() > this.#roundEndMs) return []
+    const taken = new Set([...this.#moves, ...urgent].flatMap(({ from, to }) => [from, to]))
+    const measured = settled(this.#measured(Number.POSITIVE_INFINITY, 1), map, loads)
+    const nodes = measured.filter(({ node }) => targets.includes(node) && !taken.has(node))
+    const returns = taken.size === 0 ? movesToUnused(map, loads, targets, nodes) : []
+    if (returns.length > 0) return returns
+    // A node that restarts gets its shards back without a copy.
+    const isWhole = mayCopy(map, targets) && [...nodesOf(map)].every((node) => targets.includes(node))
+    return evenShares(nodes, {
+      ranges: map.ranges,
+      nodes: targets.length,
+      maySplit: map.shards.length < SHARDS_PER_NODE * targets.length,
+      mayMove: (shard) => !isPinned(loads, shard) && !isTransferring(map, shard),
+      mayCopy: (shard, to) => isWhole && nodesBeside(map, shard, to, targets) !== null,
+    })
   }
 
   #isOpen({ shard, from, to, copy, untilMs }: OpenMove, map: ShardMap, loads: readonly LedShard[]): boolean {
@@ -143,14 +165,57 @@ export class WorkBalance {
   }
 
   /** @param polls the maximum length of each measurement */
-  #measured(polls: number): readonly MeasuredNode[] {
+  #measured(polls: number, minMs: number = MIN_WINDOW_MS): readonly MeasuredNode[] {
     return [...this.#reports].flatMap(([node, reports]) => {
       const first = reports[Math.max(0, reports.length - 1 - polls)]!
       const last = reports.at(-1)!
       const measuredMs = last.atMs - first.atMs
-      return measuredMs < MIN_WINDOW_MS ? [] : { ...loadBetween(node, first, last), measuredMs }
+      return measuredMs < minMs ? [] : { ...loadBetween(node, first, last), measuredMs }
     })
   }
+}
+
+/**
+ * Adds the standbys, and leaves out the nodes whose load is about to change: those with a running transfer, and those that run a
+ * shard without leading it. A lent shard does not follow its leader.
+ */
+function settled(nodes: readonly MeasuredNode[], map: ShardMap, loads: readonly LedShard[]): readonly MeasuredNode[] {
+  const leaders = new Map(loads.map(({ shard, leader }) => [shard, leader]))
+  const isSettled = ({ node, shards }: BusyNode): boolean =>
+    shards.every(({ shard }) => leaders.get(shard) === node && !isHandingOver(map, shard))
+  const awaiting = new Set(loads.filter(({ shard }) => isHandingOver(map, shard)).map(({ leader }) => leader))
+  const withStandbys = (shard: BusyShard): BusyShard => ({
+    ...shard,
+    standbys: standbysOf(map, shard.shard).map(({ node }) => node),
+  })
+  return nodes
+    .filter((one) => isSettled(one) && !awaiting.has(one.node))
+    .map((one) => ({ ...one, shards: one.shards.map(withStandbys) }))
+}
+
+/** Transfers of leadership to idle nodes that lead nothing. Unlike `evenShares`, they find a chain of them, as after several restarts. */
+function movesToUnused(
+  map: ShardMap,
+  loads: readonly LedShard[],
+  targets: readonly string[],
+  nodes: readonly BusyNode[],
+): readonly Relief[] {
+  const unused = nodes.filter((one) => isIdle(one) && loads.every(({ leader }) => leader !== one.node))
+  if (unused.length === 0 || map.shards.length < targets.length) return []
+  return spreadMoves(map, loads, targets).flatMap(({ shard, copy }) => {
+    const to = standbysOf(map, shard).find(({ id }) => id === copy)!.node
+    const from = loads.find((load) => load.shard === shard)!.leader
+    return unused.some(({ node }) => node === to) ? { shard, from, to, part: null } : []
+  })
+}
+
+/** Whether there are enough healthy nodes for a new shard. */
+function mayCopy({ terms, control }: ShardMap, targets: readonly string[]): boolean {
+  return targets.length >= Math.min(terms.copies, control.copies.length)
+}
+
+function isPinned(loads: readonly LedShard[], shard: number): boolean {
+  return loads.some((load) => load.shard === shard && load.isPinned === true)
 }
 
 function loadBetween(node: string, first: Usage, last: Usage): BusyNode {

@@ -20,6 +20,8 @@ export interface EntitySpaceOptions extends SpaceOptions {
 const EXPIRED_ROWS = 1_000
 /** Load splits a type up to this many shards for each node. Whole shards are then small enough to balance it. */
 const MAX_SHARDS_PER_NODE = 16
+/** A type with costly handlers has at least this many for each node, so that none gets 1.5 times its share of a rush. */
+const COSTLY_SHARDS_PER_NODE = 2
 /** The time after which a node that lacks the privilege for a split tries again. */
 const SPLIT_RETRY_MS = 60_000
 
@@ -227,9 +229,10 @@ export class EntitySpace extends EngineSpace {
     this.#orders.set(shard, parts)
   }
 
-  /** Drops the orders that are done or outdated, and adds those for a raised `shards`. */
+  /** Drops the orders that are done or outdated, and adds those for more shards. */
   #reviewOrders(): void {
-    const { minShards = 0, ranges } = this
+    const { ranges } = this
+    const minShards = this.minShards ?? this.#shardsForCost
     if (this.#orders.size === 0 && minShards <= ranges.length) return
     const { system, release } = this.lease
     const staying = new Set(this.mayRebalance ? this.#ownedBy(system.uid) : [])
@@ -241,10 +244,20 @@ export class EntitySpace extends EngineSpace {
       const parts = partsForCount(shard, ranges.length, minShards).map((part) => ({ shard: part, owner: system.uid }))
       if (parts.length > 1) this.order(shard, parts)
     }
-    if (this.#hasWarnedOfCount || release.allows('engine-splits', this.name)) return
+    if (this.#hasWarnedOfCount || !this.hasChosenCount || release.allows('engine-splits', this.name)) return
     this.#hasWarnedOfCount = true
     const what = `${titleOf(this)} gets its ${minShards} shards once the cluster has raised its release`
     system.log.warn(`${what}; update all nodes, and remove "keepRelease"`)
+  }
+
+  /** The shards that the type needs before a rush. They are of equal width. A split by another node shows that it needs them. */
+  get #shardsForCost(): number {
+    let count = this.ranges.length
+    const wanted = COSTLY_SHARDS_PER_NODE * this.candidates.length
+    if (count === 0 || count >= wanted || this.isBusy) return 0
+    if (!this.isSplit && !this.work(false).some(({ isCostly }) => isCostly)) return 0
+    while (count < wanted) count *= 2
+    return count
   }
 
   /** The type works without the split, so a failure does not make this node unready. */

@@ -134,7 +134,7 @@ export class Jobs {
       const { busy } = activation.shard
       const isTimed = busy.start()
       const ended = this.#run(run, handler)
-      if (isTimed) busy.returned(activation.key, 'job', ended)
+      if (isTimed) busy.returned(activation.key, ended)
       return ended
     }
     const beginInTurn = (): void => {

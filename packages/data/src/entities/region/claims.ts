@@ -87,10 +87,11 @@ export class Claims implements ShardListener, ShardOwner {
   }
 
   work(withCuts: boolean): readonly ShardWork[] {
+    const { isCostly } = this.#type.cost
     return Array.from(this.claimed.values(), ({ shard: { number, fence, busy, drain } }) => {
       busy.update()
       const cuts = withCuts ? busy.cuts : []
-      return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts, isPinned: drain.isPinned }
+      return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts, isCostly, isPinned: drain.isPinned }
     })
   }
 

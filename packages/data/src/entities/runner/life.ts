@@ -233,7 +233,7 @@ export class Life {
     } catch (error) {
       return this.#abort(error, origin)
     } finally {
-      if (isTimed) shard.busy.returned(key, 'turn', promise)
+      if (isTimed) shard.busy.returned(key, promise)
     }
     const finish = (result: unknown): void => {
       if (message?.origin?.remainingMs() === 0) this.#countExpired()

@@ -127,7 +127,7 @@ export class ClaimedShard {
     this.spans = spans
     this.claimedAtMs = type.clock.wall()
     this.#revision = fence
-    this.busy = new BusyTime(type.system)
+    this.busy = new BusyTime(type.system, type.cost)
     this.alarms = new AlarmClock(this, (key, atMs) => owner.fire(this, key, atMs))
     this.backlog = new Backlog(type.clock)
     const messages = rows.filter(([row]) => row >= OUTBOX)

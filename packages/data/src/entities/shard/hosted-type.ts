@@ -10,6 +10,7 @@ import {
 } from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'
+import { HandlerCost } from '../../shards/busy-time.ts'
 import type { Shards } from '../../shards/shards.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import type { Entity } from '../api/entity.ts'
@@ -41,6 +42,7 @@ export class HostedType {
   readonly codec: EntityCodec
   readonly clock: ClusterClock
   readonly eventLoop: EventLoopWatch
+  readonly cost: HandlerCost = new HandlerCost()
   /** In a rehearsal, entities handle only requests. */
   readonly isRehearsal: boolean
   /** How long a stop or a planned move waits for the running jobs. */
