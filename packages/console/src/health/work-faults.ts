@@ -85,11 +85,13 @@ function hotKeys({ name: node, parts, overloads = [] }: NodeHealth): readonly Fa
   const byTime = parts.flatMap(({ kind, name, status }) =>
     (kind === 'entities' ? (status.hotKeys ?? []) : []).map((hot) => ({ name, ...hot })),
   )
+  const isStarved = (type: string): boolean =>
+    parts.some(({ kind, name, status }) => kind === 'entities' && name === type && status.isStarved === true)
   return [
     ...byTime.map(({ name, key, busy }) => faultOf(name, key, `takes ${Math.round(100 * busy)} % of the time`)),
     // A key that waits for I/O, or takes turns with many others, gets little of its node's time.
     ...overloads.flatMap(({ kind, hotKey }) =>
-      hotKey === null || byTime.some(({ name, key }) => name === kind && key === hotKey)
+      hotKey === null || isStarved(kind) || byTime.some(({ name, key }) => name === kind && key === hotKey)
         ? []
         : faultOf(kind, hotKey, 'has most of the refused or expired asks'),
     ),

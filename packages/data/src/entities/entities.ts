@@ -193,6 +193,7 @@ function build<P>(
       ...residents.counts(),
       suspects: residents.suspects(),
       hotKeys: residents.hotKeys(),
+      ...(residents.isStarved() && { isStarved: true }),
       requests: { ask: router.asks.view },
       ...(system.extension(localData).defaults?.rehearsal === true && { isRehearsal: true }),
     }),

@@ -112,6 +112,8 @@ export interface EntitiesView {
   readonly suspects?: readonly SuspectView[]
   /** Absent in 0.2.0. */
   readonly hotKeys?: readonly HotKey[]
+  /** Whether the node is saturated, although these entities take little of its time. */
+  readonly isStarved?: boolean
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
 }

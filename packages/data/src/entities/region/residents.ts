@@ -1,5 +1,5 @@
 import { asGrace, internalsOf, type KeyedActor } from '@troupe/core/internal'
-import type { HotKey } from '../../shards/busy-time.ts'
+import { BusyTime, type HotKey } from '../../shards/busy-time.ts'
 import type { SuspectView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
@@ -176,6 +176,10 @@ export class Residents {
 
   hotKeys(): readonly HotKey[] {
     return [...this.#shards.values()].flatMap(({ shard }) => shard.busy.hotKeys)
+  }
+
+  isStarved(): boolean {
+    return BusyTime.isStarved([...this.#shards.values()].map(({ shard }) => shard.busy))
   }
 
   /** The jobs, alarms and messages that were running in the most crashes. */
