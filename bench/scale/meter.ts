@@ -12,6 +12,11 @@ const WINDOW_MS = 10_000
 const MAX_WINDOWS = 14
 /** A cluster that has this share of the ideal in three windows in a row has adapted. */
 const TARGET = 0.8
+/** The quiet time before a rush, and the share of the ideal that the manual plans for a peak. */
+const QUIET_WINDOWS = 3
+const QUIET_PER_SECOND = 2
+const RUSH_WINDOWS = 2
+const RUSH_SHARE = 0.6
 const OVERLOADS = [0.5, 1, 2, 5]
 
 /** Sends requests, and counts their answers in windows. No backlog drains between two windows. */
@@ -26,7 +31,7 @@ export class Meter {
     this.#request = request
   }
 
-  /** @param perSecond the rate of an open loop; null if `keepInFlight` sends the requests @returns the answers per second */
+  /** @param perSecond the rate of an open loop; null for none @returns the answers per second */
   async window(perSecond: number | null): Promise<number> {
     const before = this.#answered
     const startMs = this.#time.now()
@@ -69,6 +74,18 @@ export class Meter {
       rows.push({ ideal: Math.min(offered, capacity), answers: await this.window(offered), times })
     }
     return rows
+  }
+
+  /** Offers the planned peak after a quiet time, and counts the requests of that peak that fail. */
+  async rush(capacity: number): Promise<readonly Figures[]> {
+    for (let i = 0; i < QUIET_WINDOWS; i++) await this.window(QUIET_PER_SECOND)
+    const failedBefore = this.failed
+    const ideal = RUSH_SHARE * capacity
+    let answers = 0
+    for (let i = 0; i < RUSH_WINDOWS; i++) answers += (await this.window(ideal)) / RUSH_WINDOWS
+    // The last requests may still time out.
+    await this.window(null)
+    return [{ ideal, answers, failed: this.failed - failedBefore }]
   }
 
   async #send(): Promise<void> {

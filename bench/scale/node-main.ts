@@ -8,7 +8,8 @@ import { blockThread, realTime } from './real-time.ts'
 import { type Figures, idealOf, openProgram, type Setup } from './work.ts'
 
 export interface Commands {
-  measure(): Promise<readonly Figures[]>
+  real(): Promise<readonly Figures[]>
+  'real-rush'(): Promise<readonly Figures[]>
 }
 
 const [json, connectionString] = process.argv.slice(2)
@@ -20,4 +21,7 @@ const request = openProgram(setup.kind, {
   isFront: system.name === 'front',
   compute: () => blockThread(setup.handlerMs),
 })
-await serveCommands<Commands>({ measure: () => new Meter(realTime, request).overload(idealOf(setup)) })
+await serveCommands<Commands>({
+  real: () => new Meter(realTime, request).overload(idealOf(setup)),
+  'real-rush': () => new Meter(realTime, request).rush(idealOf(setup)),
+})

@@ -10,7 +10,7 @@ import type { Commands } from './node-main.ts'
 import type { Experiment } from './simulated.ts'
 import { type Figures, KINDS, type Kind, type Setup, STORES } from './work.ts'
 
-type Part = Experiment | 'real'
+type Part = Experiment | keyof Commands
 
 interface Plan {
   readonly kinds: readonly Kind[]
@@ -27,10 +27,12 @@ const PLANS: Readonly<Record<Part, Plan>> = {
   nodes: { kinds: ['entities', 'zipf', 'workflow', 'queue', 'balancer'], nodes: [3, 6, 12, 24, 48], handlerMs: 20 },
   load: { kinds: ['entities', 'zipf', 'balancer', 'actor'], nodes: [3], handlerMs: 20 },
   doubling: { kinds: ['entities', 'workflow', 'queue'], nodes: [12], handlerMs: 20 },
+  rush: { kinds: ['entities', 'workflow'], nodes: [3, 6, 12], handlerMs: 20 },
   quiet: { kinds: ['entities', 'workflow', 'queue'], nodes: [3], handlerMs: 10 },
   placement: { kinds: ['entities'], nodes: [24], handlerMs: 20 },
   cheap: { kinds: ['entities'], nodes: [3, 12, 24], handlerMs: 0.1 },
   real: { kinds: ['entities'], nodes: [3, 6, 12], handlerMs: 20 },
+  'real-rush': { kinds: ['entities'], nodes: [3, 6, 12], handlerMs: 20 },
 }
 const PARTS = Object.keys(PLANS) as Part[]
 const QUICK = { only: 'nodes,load', kinds: 'entities', nodes: '2', stores: 'engine', handler: '200' }
@@ -52,10 +54,11 @@ export const scale: Bench = {
     const options = { ...(quick && QUICK), ...extra }
     const points: Point[] = []
     for (const part of chosen(PARTS, options.only)) {
-      const program = await bundle(part === 'real' ? 'scale/node-main.ts' : 'scale/simulated-main.ts')
+      const isReal = part === 'real' || part === 'real-rush'
+      const program = await bundle(isReal ? 'scale/node-main.ts' : 'scale/simulated-main.ts')
       try {
         for (const setup of setupsOf(PLANS[part], options)) {
-          const rows = await (part === 'real' ? runProcesses(program.dir, setup) : simulate(program.dir, part, setup))
+          const rows = await (isReal ? runProcesses(program.dir, part, setup) : simulate(program.dir, part, setup))
           const measured = rows.map((figures) => ({ part, ...setup, figures }))
           if (!quick) for (const point of measured) console.error(`${titleOf(point)}: ${lineOf(point, null)}`)
           points.push(...measured)
@@ -87,14 +90,14 @@ async function simulate(folder: string, experiment: Experiment, setup: Setup): P
   return JSON.parse((await promisify(execFile)(process.execPath, [...flags, ...program])).stdout)
 }
 
-/** Runs `nodes` and then `load` on processes with WebSockets, and with disks or a default PostgreSQL. */
-async function runProcesses(folder: string, setup: Setup): Promise<readonly Figures[]> {
+/** Runs a part on processes with WebSockets, and with disks or a default PostgreSQL. */
+async function runProcesses(folder: string, part: keyof Commands, setup: Setup): Promise<readonly Figures[]> {
   const server = setup.store === 'engine' ? await PostgresServer.start() : null
   try {
     const args = [JSON.stringify(setup), ...(server === null ? [] : [server.url])]
     const cluster = await startProcesses(join(folder, 'node-main.js'), setup.nodes, { args, execArgv: [], log: false })
     try {
-      const rows = await commandRunner<Commands>()(await cluster.add('front'), 'measure')
+      const rows = await commandRunner<Commands>()(await cluster.add('front'), part)
       if (cluster.crashes.length > 0) throw cluster.crashes[0]
       return rows
     } finally {

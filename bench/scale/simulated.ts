@@ -4,7 +4,7 @@ import { type SimulatedNode, World } from '@troupe/testkit'
 import { Meter, type Time } from './meter.ts'
 import { type Figures, idealOf, type Member, openCounters, openProgram, type Request, type Setup } from './work.ts'
 
-export type Experiment = 'nodes' | 'load' | 'doubling' | 'quiet' | 'placement' | 'cheap'
+export type Experiment = 'nodes' | 'load' | 'doubling' | 'rush' | 'quiet' | 'placement' | 'cheap'
 
 const FRONT = 'front'
 /** All requests of a closed loop gather at its slowest node, so their handlers together must fit in the timeout of an ask. */
@@ -34,6 +34,11 @@ export const experiments: Readonly<Record<Experiment, (setup: Setup) => Promise<
     await cluster.growTo(setup.nodes)
     const figures = await meter.settle(idealOf(setup), null)
     return [{ ...figures, failed: meter.failed - failedBefore }]
+  },
+
+  async rush(setup) {
+    const { meter } = await startProgram(setup)
+    return meter.rush(idealOf(setup))
   },
 
   async quiet(setup) {
