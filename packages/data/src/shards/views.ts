@@ -111,6 +111,8 @@ export interface EntitiesView {
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]
   readonly hotKeys?: readonly HotKey[]
+  /** Whether the node is saturated, although these entities take little of its time. */
+  readonly isStarved?: boolean
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
 }

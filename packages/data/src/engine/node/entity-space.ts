@@ -1,7 +1,7 @@
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError, titleOf } from '../../rows/errors.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'
-import type { ShardListener } from '../../shards/shards.ts'
+import type { Clearance, ShardListener } from '../../shards/shards.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type Move, RELAYS, type ShardPart, type ShardState } from '../engine.ts'
 import { adoptionsOf, movesOf } from '../placement/assignment.ts'
@@ -20,6 +20,8 @@ export interface EntitySpaceOptions extends SpaceOptions {
 const EXPIRED_ROWS = 1_000
 /** Load splits a type up to this many shards for each node. Whole shards are then small enough to balance it. */
 const MAX_SHARDS_PER_NODE = 16
+/** A type with costly handlers has at least this many for each node, so that none gets 1.5 times its share of a rush. */
+const COSTLY_SHARDS_PER_NODE = 2
 /** The time after which a node that lacks the privilege for a split tries again. */
 const SPLIT_RETRY_MS = 60_000
 
@@ -104,8 +106,10 @@ export class EntitySpace extends EngineSpace {
     this.#reviewOrders()
     // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
     const due = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
-    const moves = due.filter((move) => this.#isDrained(move))
-    this.isDraining = moves.length < due.length
+    const answers = due.map((move) => this.#drain(move))
+    const moves = due.filter((_, i) => answers[i] === 'granted')
+    this.isDraining = answers.includes('draining')
+    for (const [i, { shard }] of due.entries()) if (answers[i] === 'refused') this.#orders.delete(shard)
     const given = new Set(moves.map(({ shard }) => shard))
     const kept = new Set(this.#ownedBy(system.uid).filter((shard) => !given.has(shard)))
     for (const shard of new Set([...this.#assigned, ...kept])) this.#assign(shard, kept.has(shard))
@@ -121,8 +125,10 @@ export class EntitySpace extends EngineSpace {
   }
 
   /** A node that offers nothing is isolated, or has already waited for its jobs in its stop. */
-  #isDrained({ shard, from }: Move): boolean {
-    return from !== this.lease.system.uid || !this.isOffered || this.listener?.drain?.(shard) !== false
+  #drain({ shard, from }: Move): Clearance {
+    if (from !== this.lease.system.uid || !this.isOffered) return 'granted'
+    const isOptional = this.candidates.includes(from)
+    return this.listener?.drain?.(shard, isOptional) ?? 'granted'
   }
 
   #plan(): void {
@@ -223,9 +229,10 @@ export class EntitySpace extends EngineSpace {
     this.#orders.set(shard, parts)
   }
 
-  /** Drops the orders that are done or outdated, and adds those for a raised `shards`. */
+  /** Drops the orders that are done or outdated, and adds those for more shards. */
   #reviewOrders(): void {
-    const { minShards = 0, ranges } = this
+    const { ranges } = this
+    const minShards = this.minShards ?? this.#shardsForCost
     if (this.#orders.size === 0 && minShards <= ranges.length) return
     const { system, release } = this.lease
     const staying = new Set(this.mayRebalance ? this.#ownedBy(system.uid) : [])
@@ -237,10 +244,20 @@ export class EntitySpace extends EngineSpace {
       const parts = partsForCount(shard, ranges.length, minShards).map((part) => ({ shard: part, owner: system.uid }))
       if (parts.length > 1) this.order(shard, parts)
     }
-    if (this.#hasWarnedOfCount || release.allows('engine-splits', this.name)) return
+    if (this.#hasWarnedOfCount || !this.hasChosenCount || release.allows('engine-splits', this.name)) return
     this.#hasWarnedOfCount = true
     const what = `${titleOf(this)} gets its ${minShards} shards once the cluster has raised its release`
     system.log.warn(`${what}; update all nodes, and remove "keepRelease"`)
+  }
+
+  /** The shards that the type needs before a rush. They are of equal width. A split by another node shows that it needs them. */
+  get #shardsForCost(): number {
+    let count = this.ranges.length
+    const wanted = COSTLY_SHARDS_PER_NODE * this.candidates.length
+    if (count === 0 || count >= wanted || this.isBusy) return 0
+    if (!this.isSplit && !this.work(false).some(({ isCostly }) => isCostly)) return 0
+    while (count < wanted) count *= 2
+    return count
   }
 
   /** The type works without the split, so a failure does not make this node unready. */
