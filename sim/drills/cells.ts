@@ -8,7 +8,7 @@ import { entitiesOnDisks, entitiesOnEngine } from './programs/entities.ts'
 import { files } from './programs/files.ts'
 import { pool } from './programs/pool.ts'
 import { replicas } from './programs/replicas.ts'
-import { work } from './programs/work.ts'
+import { workOnDisks, workOnEngine } from './programs/work.ts'
 
 /** One program in one event. */
 export interface Cell {
@@ -35,7 +35,8 @@ export const CELLS: readonly Cell[] = [
   // These run first: they are the costliest, and `maxInFlight` in the others slows the promises of its process.
   ...cellsOf('entities', entitiesOnDisks, EVENTS),
   ...cellsOf('engine', entitiesOnEngine, WITHOUT_DISK),
-  ...cellsOf('work', work, EVENTS),
+  ...cellsOf('work', workOnDisks, EVENTS),
+  ...cellsOf('engine-work', workOnEngine, WITHOUT_DISK),
 ]
 
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */

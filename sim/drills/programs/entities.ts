@@ -14,22 +14,25 @@ type App = { readonly articles: Entities<Article>; readonly node: SimulatedNode 
 
 /** Entities on the nodes' disks. */
 export function entitiesOnDisks(event: DrillEvent): DrillOptions<App> {
-  return wiki(event, DATA.valueBytes, async (node) => {
-    const system = await joinCluster(node)
-    store(system, { disk: node.disk })
-    return system
-  })
+  return wiki(event, DATA.valueBytes, joinWithDisk)
 }
 
 /** Entities in the simulated PostgreSQL. Their data stay in the database, so they are small. */
 export function entitiesOnEngine(event: DrillEvent): DrillOptions<App> {
-  const program = wiki(event, 1, async (node) => {
-    const engine = node.outside(memoryEngine)
-    const system = await node.createSystem({ ...PRODUCTION, membership: engine.membership })
-    store(system, { engine })
-    return system
-  })
-  return { ...program, slowDatabase: ({ node }) => node.outside(memoryEngine).inject('slow') }
+  return { ...wiki(event, 1, joinWithEngine), slowDatabase: ({ node }) => node.outside(memoryEngine).inject('slow') }
+}
+
+export async function joinWithDisk(node: SimulatedNode): Promise<ActorSystem> {
+  const system = await joinCluster(node)
+  store(system, { disk: node.disk })
+  return system
+}
+
+export async function joinWithEngine(node: SimulatedNode): Promise<ActorSystem> {
+  const engine = node.outside(memoryEngine)
+  const system = await node.createSystem({ ...PRODUCTION, membership: engine.membership })
+  store(system, { engine })
+  return system
 }
 
 /** Half of the requests edit an article, which takes CPU time, and half read the front page. The batch imports articles. */

@@ -1,8 +1,9 @@
-import { protocol } from '@troupe/core'
-import { type Entities, entities, entity, store } from '@troupe/data'
+import { type ActorSystem, protocol } from '@troupe/core'
+import { type Entities, entities, entity } from '@troupe/data'
 import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
-import { countMissing, DATA, joinCluster, range, sleep, untilFailover } from '../program.ts'
+import { countMissing, DATA, range, sleep, untilFailover } from '../program.ts'
+import { joinWithDisk, joinWithEngine } from './entities.ts'
 
 const STEP_MS = 45_000
 const JOB_STOP_TIMEOUT_MS = 25_000
@@ -18,15 +19,27 @@ interface App {
   readonly encodings: Queue<string>
 }
 
+export function workOnDisks(event: DrillEvent): DrillOptions<App> {
+  return work(event, DATA.valueBytes, joinWithDisk)
+}
+
+/** Its data stay in the database, so they are small. */
+export function workOnEngine(event: DrillEvent): DrillOptions<App> {
+  return work(event, 1, joinWithEngine)
+}
+
 /** A workflow and a queue whose work waits 45 s for another service, beside an entity type that takes the CPU time. */
-export function work(event: DrillEvent): DrillOptions<App> {
+function work(
+  event: DrillEvent,
+  clipBytes: number,
+  join: (node: SimulatedNode) => Promise<ActorSystem>,
+): DrillOptions<App> {
   // In each cycle of requests, one starts a run and one adds a job.
   const cycle = event === 'overload' ? 200 : 20
   const done = new Set<string>()
   return {
     async start(node, meter) {
-      const system = await joinCluster(node)
-      store(system, { disk: node.disk })
+      const system = await join(node)
       const project = entity(protocol<Project>('project'), () => ({ preview: () => node.compute(PREVIEW_MS) }))
       const exportFilm = workflow(protocol<Export>('export'), async (ctx, clip) => {
         if (clip !== null) return
@@ -45,7 +58,7 @@ export function work(event: DrillEvent): DrillOptions<App> {
     },
     // Finished runs are kept for a week, with their inputs.
     async prepare({ exports }) {
-      for (const i of range(DATA.values)) await exports.run(`finished-${i}`, new Uint8Array(DATA.valueBytes))
+      for (const i of range(DATA.values)) await exports.run(`finished-${i}`, new Uint8Array(clipBytes))
     },
     request({ projects, exports, encodings }, index) {
       if (index % cycle === 0) return exports.start(`work-${index}`, null)
