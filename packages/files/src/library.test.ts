@@ -64,6 +64,16 @@ test('a Blob is stored, and a read with its hash refuses a later version', async
   await t.throwsAsync(bytesOf(files.read('a', { start: 1, sha256 })), { code: 'PRECONDITION_FAILED' })
 })
 
+test('a write with a hash replaces only that version', async (t) => {
+  const files = await alone(t)
+  const { sha256 } = await files.write('file', 'first')
+  await files.write('file', 'second', { sha256 })
+
+  for (const path of ['file', 'missing'])
+    await t.throwsAsync(files.write(path, 'third', { sha256 }), { code: 'PRECONDITION_FAILED' })
+  t.is(String(await bytesOf(files.read('file'))), 'second')
+})
+
 test('list yields all pages; move and delete take files and folders', async (t) => {
   const files = await alone(t)
   await files.write('d/sub/x', 'x')

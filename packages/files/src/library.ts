@@ -38,6 +38,8 @@ export interface WriteOptions {
   readonly type?: string | undefined
   /** Default true. With false, an existing file fails the write with `PRECONDITION_FAILED`. */
   readonly overwrite?: boolean
+  /** That of a {@link FileInfo}. The write replaces only that version, and otherwise fails with `PRECONDITION_FAILED`. */
+  readonly sha256?: string | undefined
 }
 
 export interface ReadOptions {
@@ -71,13 +73,15 @@ export function filesOf(files: FileSystem): Files {
     async write(path, content, options = {}) {
       // After a refusal, nothing would listen. A read of the stream still gets its error.
       if (content instanceof Readable) content.on('error', () => {})
-      checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean })
+      checkOptions('files.write', options, { type: isMediaType, overwrite: is.boolean, sha256: is.string })
       const name = fileNameOf(path)
-      const { type = mediaTypeOf(name), overwrite = true } = options
+      const { type = mediaTypeOf(name), overwrite = true, sha256 } = options
+      const only = (now: Entry | undefined): boolean =>
+        (overwrite || now === undefined) && (sha256 === undefined || now?.sha256 === sha256)
       const failure = new AbortController()
       try {
         const chunks = chunksOf(content, failure.signal)
-        return infoOf(await files.put(name, chunks, type, { only: (now) => overwrite || now === undefined }))
+        return infoOf(await files.put(name, chunks, type, { only }))
       } catch (error) {
         failure.abort(error)
         throw error

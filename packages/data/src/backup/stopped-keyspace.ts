@@ -347,9 +347,12 @@ function firstSpansOf(
   return ranges.flatMap(({ from, shard }, i) => (shard === number ? [{ from, to: ranges[i + 1]?.from ?? null }] : []))
 }
 
+/** That of the names of the file system. */
+const FILE_NAMES: Partition = { name: 'together', isOrdered: true, positionOf: () => '', starts: () => [''] }
+
 /** @param custom partitions that are not built in @returns undefined for an unknown one */
 export function partitionNamed(name: string, custom: readonly Partition[]): Partition | undefined {
-  const known = [...custom, byHash(), byRange(), byEntity].find((partition) => partition.name === name)
+  const known = [...custom, byHash(), byRange(), byEntity, FILE_NAMES].find((partition) => partition.name === name)
   if (known !== undefined) return known
   if (name.startsWith('column ')) return byColumn(name.slice('column '.length))
   if (name.startsWith('columns ')) return columnGroups(Object.fromEntries(JSON.parse(name.slice('columns '.length))))

@@ -1,6 +1,6 @@
 // [slow]
 import { buffer } from 'node:stream/consumers'
-import { store } from '@troupe/data'
+import { readFolders, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { FileSystem } from '../file-system.ts'
@@ -62,6 +62,22 @@ test('unknown blocks are freed after a week, or by a purge', async (t) => {
     t.is(site.blocks.ids.size, 1)
     t.deepEqual(await site.read('old'), contentOf(1))
   }
+})
+
+test('the names are recovered from the folder of a stopped node', async (t) => {
+  const site = await started()
+  await site.world.during(site.files.write('file', contentOf(1)))
+  await site.world.during(site.world.stop('a'))
+  const folder = site.world.files('a')
+  const open = async (name) => ({
+    sizeBytes: folder.get(name).length,
+    read: async (at, length) => folder.get(name).slice(at, at + length),
+    close: async () => {},
+  })
+  const recovery = await readFolders({ a: { list: async () => [...folder.keys()], open } })
+  await site.restore(await buffer(recovery.backup()))
+
+  t.deepEqual(await site.read('file'), contentOf(1))
 })
 
 /** Monday's backup has the record of a deletion, whose block is stored again on Tuesday. */

@@ -42,6 +42,14 @@ async function ask(method: string, path: string, headers: OutgoingHttpHeaders = 
 const ANCIENT = 'Sun, 06 Nov 1994 08:49:37 GMT'
 const OTHER = '"another"'
 
+test('a file does not hide the folder of its name from a listing', async (t) => {
+  await ask('PUT', '/both/inner', {}, 'in the folder')
+  await ask('PUT', '/both', {}, 'the file')
+
+  t.regex((await ask('PROPFIND', '/both', { Depth: 1 })).body, /both\/inner/)
+  t.is((await ask('GET', '/both')).body, 'the file')
+})
+
 test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (t) => {
   const { headers } = await ask('PUT', '/if/a', {}, 'one')
   const etag = headers.etag!
