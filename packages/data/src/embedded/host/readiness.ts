@@ -84,9 +84,11 @@ export class Readiness {
     return knowsAll ? null : 'this node has not heard from all members yet'
   }
 
-  /** Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete. */
+  /** Whether a group waits for a replica on this node: a restarted or demoted one, or a new one that it needs to be complete. */
   #lacksReplica(map: ShardMap, group: Group, own: HostView, isPresent: (node: string) => boolean): boolean {
     const mine = group.copies.find(({ node }) => node === own.node)
+    // The remaining voters must not stop before the copy is complete, although this node is back.
+    if (mine?.isDemoted === true) return true
     if (mine !== undefined && mine.isJoining !== true)
       return mine.isLeaving !== true && own.behind?.includes(group.number) === true
     if (!own.isAvailable || map.draining.includes(own.node)) return false

@@ -101,6 +101,22 @@ test('a stopping node does not take the rebuild of a lost replica for its own re
   t.true(await leavesAmong(['a', 'b', 'c', 'd']))
 })
 
+test('the last voter of a shard waits for its handover, although the demoted replicas are back', async (t) => {
+  const nodes = [...'abcd']
+  const demoted = ['b', 'c'].map((node) => ({ ...replicaOn(node), isLeaving: true, isDemoted: true }))
+  const shard = { number: 1, copies: [replicaOn('a'), ...demoted, { ...replicaOn('d'), isJoining: true }] }
+  const map = { epoch: 1, control: { number: 0, copies: nodes.map(replicaOn) }, shards: [shard], draining: [] }
+  const hosts = nodes.map((node) => ({ node, name: node, isAvailable: true, isConnected: true, isReachable: true }))
+  const answered = Promise.resolve(new Set(nodes))
+  const replies = []
+  const reply = { resolve: (isDone) => replies.push(isDone) }
+  const options = { disk: {}, replicate: {} }
+  const peers = { refresh: () => answered }
+  new Shutdown(reply, peers, { propose() {} }, { now: () => 0 }, options, () => true).step(() => ({ map, hosts }))
+  await answered
+  t.deepEqual(replies, [])
+})
+
 const ROWS = 30
 const BYTES = new Uint8Array(150_000)
 
@@ -147,4 +163,18 @@ slowTest('a restart during the rebuild after a scale-in keeps the quorum, and th
   await world.advance(80_000)
   world.crash(last)
   t.is(await cluster.count(second), ROWS + 1)
+})
+
+slowTest('nodes that return without their votes are not ready before the last voter may stop [release]', async (t) => {
+  const { cluster, world, holders } = await withSlowCopies('abcde')
+  const [first, second, last] = holders
+  await cluster.stop(first)
+  await stopAsDocker(cluster, second)
+
+  await cluster.start(first + second)
+  for (const name of [first, second])
+    while (!(await cluster.health(name)).isReady && world.nowMs < 300_000) await world.advance(500)
+  await stopAsDocker(cluster, last)
+
+  t.is(await cluster.count(second), ROWS)
 })

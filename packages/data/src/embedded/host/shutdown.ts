@@ -139,11 +139,13 @@ function mayTakeOver({ isAvailable, isArriving, isStopping, isReachable }: HostV
   return isReachable && (isAvailable || (isArriving && !isStopping))
 }
 
-/** Whether a group would lose its quorum without a node. */
+/** Whether a group would lose its quorum without a node. The map does not show whether its demoted replicas still vote. */
 function isMissed({ copies }: Group, node: string, others: readonly string[]): boolean {
-  const voting = copies.filter(({ isJoining }) => !isJoining)
-  const left = voting.filter((replica) => others.includes(replica.node)).length
-  return 2 * left <= voting.length && voting.some((replica) => replica.node === node)
+  const isMissedAmong = (voting: readonly Replica[]): boolean => {
+    const left = voting.filter((replica) => others.includes(replica.node)).length
+    return 2 * left <= voting.length && voting.some((replica) => replica.node === node)
+  }
+  return isMissedAmong(copies.filter(({ isJoining }) => !isJoining)) || isMissedAmong(copies.filter(isVoter))
 }
 
 /** Whether moves could give these nodes a quorum of a group. */
