@@ -71,11 +71,14 @@ export class SplitMerge {
       loads.filter(({ bytes }) => bytes > OVERSIZED * this.#options.bytes).map(({ shard }) => shard),
     )
     for (const transfer of map.transfers) this.#resume(control, map, transfer)
-    // The rows of a rebalancing replica would be copied twice.
-    const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
+    // The rows of a rebalancing replica would be copied twice. But the move of a pinned shard may never end.
+    const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
+    const isCalm = map.shards.every(
+      ({ number, copies }) => pinned.has(number) || copies.every(({ isLeaving }) => isLeaving !== true),
+    )
     const known = loads
       .filter(({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard))
-      .filter(({ shard, isPinned }) => isPinned !== true || this.#oversized.has(shard))
+      .filter(({ shard }) => !pinned.has(shard) || this.#oversized.has(shard))
     if (!isCalm) return
     if (lacksShards(map, this.#options)) {
       // The write rate does not count: more shards on the same node only make smaller batches.

@@ -124,6 +124,19 @@ slowTest('a split that meets a long job is given up, until its shard has twice t
   t.true((await status()).shards > 1)
 })
 
+slowTest('a replica that long jobs keep from moving blocks no needed split (P6)', async (t) => {
+  const site = await start(['a'], { shards: 2, spread: true, copies: 1, maxShardBytes: 40_000 })
+  const status = () => site.during(site.all.status())
+  await site.askAll('start', () => 1e9)
+  site.add('b')
+  await site.during(site.world.boot('b'))
+  await site.world.advance(20_000)
+  t.like(await status(), { shards: 2, moving: 1 })
+  await site.askAll('pad', () => 30_000)
+  await site.world.advance(25_000)
+  t.true((await status()).shards > 2)
+})
+
 slowTest('a shard whose move does not happen starts its jobs again', async (t) => {
   const site = await start(['a', 'b'], { hasEngine: true, shards: 2 })
   await site.askAll('start', (i) => (i % 2 === 0 ? 1e9 : 500))
