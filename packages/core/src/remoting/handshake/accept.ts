@@ -271,6 +271,7 @@ export class Acceptor {
       last.session === welcome.session &&
       last.callerHash === welcome.callerHash &&
       last.peerCount === welcome.peerCount &&
+      last.clientCount === welcome.clientCount &&
       last.address === welcome.address
     if (!isSame) {
       this.#lastWelcome = welcome

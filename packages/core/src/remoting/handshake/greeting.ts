@@ -101,6 +101,8 @@ export interface Welcome {
   readonly callerHash?: string
   /** Sent to nodes by a node that can yield in a `Reconciliation`: the number of its other connected nodes. */
   readonly peerCount?: number
+  /** Sent with `peerCount`: the number of its connected clients. */
+  readonly clientCount?: number
   /** Number of this link between the two nodes, one more than either knew. */
   readonly epoch: number
 }
@@ -152,6 +154,7 @@ export interface Refusal {
   readonly uid: string
   /** As in a welcome, with the code `quarantined`. */
   readonly peerCount?: number
+  readonly clientCount?: number
   readonly min: number
   readonly max: number
 }
@@ -245,11 +248,12 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       session: textOrNone,
       callerHash: textOrNone,
       peerCount: countOrNone,
+      clientCount: countOrNone,
       epoch: count,
     },
   ],
   // Nodes of all versions must understand these fields. The others are for nodes with a common version.
-  ['refusal', { code: text, message: words, peerCount: countOrNone, min: count, max: count }],
+  ['refusal', { code: text, message: words, peerCount: countOrNone, clientCount: countOrNone, min: count, max: count }],
 ])
 
 /** @param versions the versions of the node that refuses */

@@ -78,6 +78,23 @@ test('a node that has not noticed that it is down rejoins when the other one dia
   await world.stop()
 })
 
+for (const dialler of ['a', 'b'])
+  test(`a server keeps its clients, and its only peer rejoins, when ${dialler} dials`, async (t) => {
+    const world = new World()
+    const server = await world.node('a', { expose: [Recorder], seeds: dialler === 'a' ? ['memory://b'] : [] })
+    const worker = await world.node('b', { seeds: dialler === 'b' ? ['memory://a'] : [] })
+    const page = await world.page('page', { seeds: ['memory://a'] })
+    server.system.register(Recorder, recorder(server).ref)
+    const ref = await world.during(page.system.find(Recorder))
+    await world.time.advance(2_000)
+    await partition(world, 'a', 'b')
+
+    t.is(rejoined([server, worker]), 'b')
+    t.deepEqual(await answers(world, [worker]), [1])
+    t.is(await world.during(ref.ask('echo', 1)), 1)
+    await world.stop()
+  })
+
 test('a node that rejoins connects again to a peer that is not its seed', async (t) => {
   const world = new World()
   const server = await world.node('a')

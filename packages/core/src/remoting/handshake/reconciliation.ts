@@ -1,12 +1,15 @@
 import type { Remoting } from '../remoting.ts'
 import type { Hello, Refusal, Welcome } from './greeting.ts'
 
+type Counts = Required<Pick<Welcome, 'peerCount' | 'clientCount'>>
+
 /**
  * Brings two running nodes together again after one has marked the other as down, unless both are members: their cluster decides that.
  *
  * One of the two rejoins, as a member does. Either would do, because its new uid is not quarantined, and it forgets its own quarantine.
- * But its other peers see a restart, so the node with fewer of them rejoins. That is the one that was paused or cut off. The dialler
- * compares the numbers. A member, or a node before 0.4, announces none and never yields.
+ * But its other peers see a restart, so the one with fewer connected nodes rejoins. That is the one that was paused or cut off. In a tie
+ * it is the one with fewer clients. The dialler compares the numbers. A member, or a node before 0.4, announces none and
+ * never yields.
  */
 export class Reconciliation {
   readonly #remoting: Remoting
@@ -30,9 +33,9 @@ export class Reconciliation {
     return this.#mayYield ? { down: '' } : {}
   }
 
-  /** The field of this node's answer to a hello. */
-  answerTo({ role, uid }: Hello): Pick<Welcome, 'peerCount'> {
-    return this.#mayYield && role !== 'client' ? { peerCount: this.#countPeersBeside(uid) } : {}
+  /** The fields of this node's answer to a hello. */
+  answerTo({ role, uid }: Hello): Partial<Counts> {
+    return this.#mayYield && role !== 'client' ? this.#countsBeside(uid) : {}
   }
 
   /** Rejoins if the dialler demands it, or if that is marked as down and cannot yield. @returns whether this node has rejoined */
@@ -55,9 +58,10 @@ export class Reconciliation {
   resolve(answer: Refusal | Welcome, address: string): boolean {
     if (this.#remoting.settings.role === 'client' || this.#isReplaced(answer.uid, address)) return false
     if (!this.#mayYield && answer.peerCount === undefined) return false
-    const own = this.#countPeersBeside(answer.uid)
-    const other = answer.peerCount ?? Number.POSITIVE_INFINITY
-    if (this.#mayYield && (own === other ? answer.troupe === 'refusal' : own < other)) {
+    const own = this.#countsBeside(answer.uid)
+    const { peerCount = Number.POSITIVE_INFINITY, clientCount = 0 } = answer
+    const lead = own.peerCount - peerCount || own.clientCount - clientCount
+    if (this.#mayYield && (lead === 0 ? answer.troupe === 'refusal' : lead < 0)) {
       this.#rejoin(address)
     } else {
       this.#remoting.declareDown(answer.uid)
@@ -72,8 +76,10 @@ export class Reconciliation {
     return this.#remoting.runs.book.othersAt(address, uid).some(({ connected }) => connected)
   }
 
-  #countPeersBeside(uid: string): number {
-    return this.#remoting.peers.filter((peer) => peer.role !== 'client' && peer.uid !== uid).length
+  #countsBeside(uid: string): Counts {
+    const others = this.#remoting.peers.filter((peer) => peer.uid !== uid)
+    const clientCount = others.filter(({ role }) => role === 'client').length
+    return { peerCount: others.length - clientCount, clientCount }
   }
 
   #rejoin(other: string): void {
