@@ -329,7 +329,9 @@ export class Acceptor {
     if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
       const wayOut = hello.down === undefined ? `; restart ${hello.name}, unless it rejoins by itself` : ''
       const why = `${name} has marked ${hello.name} as down${wayOut}`
-      return { ...this.#refusal('quarantined', why), ...reconciliation.answerTo(hello) }
+      const { rules } = this.#settings
+      const membership = rules === null || hello.role === 'client' ? {} : { rules }
+      return { ...this.#refusal('quarantined', why), ...membership, ...reconciliation.answerTo(hello) }
     }
     // If the run still exists, it tries again over a younger connection.
     if (hello.role !== 'client' && this.#remoting.runs.isOver(hello, connection)) {

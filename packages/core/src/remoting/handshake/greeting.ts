@@ -155,6 +155,8 @@ export interface Refusal {
   /** As in a welcome, with the code `quarantined`. */
   readonly peerCount?: number
   readonly clientCount?: number
+  /** Set by a member, with the code `quarantined`. */
+  readonly rules?: string
   readonly min: number
   readonly max: number
 }
@@ -253,7 +255,18 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
     },
   ],
   // Nodes of all versions must understand these fields. The others are for nodes with a common version.
-  ['refusal', { code: text, message: words, peerCount: countOrNone, clientCount: countOrNone, min: count, max: count }],
+  [
+    'refusal',
+    {
+      code: text,
+      message: words,
+      rules: textOrNone,
+      peerCount: countOrNone,
+      clientCount: countOrNone,
+      min: count,
+      max: count,
+    },
+  ],
 ])
 
 /** @param versions the versions of the node that refuses */

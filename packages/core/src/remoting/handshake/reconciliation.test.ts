@@ -135,6 +135,49 @@ test('a node without membership rejoins for a member, which stays up', async (t)
   await world.stop()
 })
 
+test('nodes that serve each other do not rejoin for a node of 0.3 that was cut off', async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'ab')
+  const old = await world.raw('c')
+  await old.join('memory://a')
+  await partition(world, 'a', 'c')
+
+  t.like((await old.join('memory://a')).frames[0], { code: 'quarantined' })
+  t.is(rejoined(nodes), '')
+  await world.stop()
+})
+
+test('a node with other peers rejoins only for a member that keeps its uid', async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'ab')
+  const member = await world.raw('c')
+  const join = async (uid: string) => (await member.join('memory://a', { uid, rules: 'gossip' })).frames[0]
+  await join('first')
+  await partition(world, 'a', 'c')
+  t.like(await join('first'), { code: 'busy' })
+  t.like(await join('second'), { troupe: 'welcome' })
+  await partition(world, 'a', 'c')
+  t.like(await join('second'), { code: 'busy' })
+  t.is(rejoined(nodes), '')
+
+  await world.time.advance(3_000)
+  await join('second')
+  t.is(rejoined(nodes), 'a')
+  await world.stop()
+})
+
+test('connected nodes without membership come back to a member from which they were cut off', async (t) => {
+  const world = new World()
+  const member = await world.node('a', { membership: true })
+  const outsiders = await mesh(world, 'bc', { seeds: ['memory://a', 'memory://b'] })
+  await partition(world, 'a', 'bc')
+  await world.time.advance(10_000)
+
+  for (const { system } of [member, ...outsiders]) t.is(system.peers.length, 2)
+  t.is(rejoined([member, ...outsiders]), 'bc')
+  await world.stop()
+})
+
 test("a member without a store rejoins with defaults '0.4'", async (t) => {
   const world = new World()
   const nodes = await mesh(world, 'abc', { membership: true, defaults: '0.4' })

@@ -3,18 +3,23 @@ import type { Hello, Refusal, Welcome } from './greeting.ts'
 
 type Counts = Required<Pick<Welcome, 'peerCount' | 'clientCount'>>
 
+/** A member that was paused learns within this time that its cluster has marked it as down. It then stops, or gets a new uid. */
+const MEMBER_WAIT_MS = 3_000
+
 /**
  * Brings two running nodes together again after one has marked the other as down, unless both are members: their cluster decides that.
  *
  * One of the two rejoins, as a member does. Either would do, because its new uid is not quarantined, and it forgets its own quarantine.
  * But its other peers see a restart, so the one with fewer connected nodes rejoins. That is the one that was paused or cut off. In a tie
  * it is the one with fewer clients. The dialler compares the numbers. A member, or a node before 0.4, announces none and
- * never yields.
+ * never yields, although it may be the one that was paused. So a node with other peers does not rejoin for it at once.
  */
 export class Reconciliation {
   readonly #remoting: Remoting
   /** By address, the run that has to rejoin. The next hello tells it so. */
   readonly #due = new Map<string, string>()
+  /** By address, the member for which this node rejoins if it still answers at that time, in ms of the clock. */
+  readonly #awaited = new Map<string, { readonly uid: string; readonly untilMs: number }>()
 
   constructor(remoting: Remoting) {
     this.#remoting = remoting
@@ -38,13 +43,14 @@ export class Reconciliation {
     return this.#mayYield && role !== 'client' ? this.#countsBeside(uid) : {}
   }
 
-  /** Rejoins if the dialler demands it, or if that is marked as down and cannot yield. @returns whether this node has rejoined */
+  /** Rejoins if the dialler demands it, or if that is marked as down and cannot yield. @returns whether another dial may succeed */
   yieldsTo(hello: Hello): boolean {
     const { node, runs } = this.#remoting
     if (!this.#mayYield || hello.role === 'client') return false
     const cannotYield = hello.down === undefined || hello.rules !== undefined
     const isStuck = cannotYield && runs.quarantine.has(hello.uid) && !this.#isReplaced(hello.uid, hello.address)
     if (hello.down !== node.uid && !isStuck) return false
+    if (cannotYield) return this.#giveWay(hello, hello.address || hello.name)
     this.#rejoin(hello.name)
     return true
   }
@@ -57,9 +63,9 @@ export class Reconciliation {
    */
   resolve(answer: Refusal | Welcome, address: string): boolean {
     if (this.#remoting.settings.role === 'client' || this.#isReplaced(answer.uid, address)) return false
-    if (!this.#mayYield && answer.peerCount === undefined) return false
+    const { peerCount, clientCount = 0 } = answer
+    if (peerCount === undefined) return this.#mayYield && this.#giveWay(answer, address)
     const own = this.#countsBeside(answer.uid)
-    const { peerCount = Number.POSITIVE_INFINITY, clientCount = 0 } = answer
     const lead = own.peerCount - peerCount || own.clientCount - clientCount
     if (this.#mayYield && (lead === 0 ? answer.troupe === 'refusal' : lead < 0)) {
       this.#rejoin(address)
@@ -68,6 +74,23 @@ export class Reconciliation {
       this.#due.set(address, answer.uid)
     }
     this.#redial(address)
+    return true
+  }
+
+  /**
+   * Rejoins for a node that cannot yield, at once if no other peer sees that. Otherwise it gives a member time to get a new uid, and
+   * stays apart from a node before 0.4.
+   *
+   * @returns whether another dial may succeed
+   */
+  #giveWay({ uid, rules }: Hello | Welcome | Refusal, address: string): boolean {
+    if (this.#remoting.peers.some((peer) => peer.uid !== uid)) {
+      if (!rules) return false
+      const nowMs = this.#remoting.node.runtime.clock.now()
+      if (this.#awaited.get(address)?.uid !== uid) this.#awaited.set(address, { uid, untilMs: nowMs + MEMBER_WAIT_MS })
+      if (nowMs < this.#awaited.get(address)!.untilMs) return true
+    }
+    this.#rejoin(address)
     return true
   }
 
@@ -91,6 +114,7 @@ export class Reconciliation {
         `this node or ${other} has marked the other as down. This node is rejoining under a new uid, so find its actors again; ` +
           'to tolerate longer pauses and partitions, raise disconnectGraceMs',
       )
+    this.#awaited.clear()
     this.#remoting.rejoin()
     for (const address of addresses) this.#redial(address)
   }
