@@ -117,6 +117,24 @@ test('the last voter of a shard waits for its handover, although the demoted rep
   t.deepEqual(replies, [])
 })
 
+test('a stopping node keeps its vote while the other voters are a quorum, although one of them is draining', async (t) => {
+  const nodes = [...'abcde']
+  const copies = [...[...'abc'].map(replicaOn), { ...replicaOn('d'), isJoining: true }]
+  const control = { number: 0, copies: nodes.map(replicaOn) }
+  let map = { epoch: 1, control, shards: [{ number: 1, copies }], draining: ['b'] }
+  const hosts = nodes.map((node) => ({ node, name: node, isAvailable: true, isConnected: true, isReachable: true }))
+  const answered = Promise.resolve(new Set(nodes))
+  const editor = { propose: (_, change) => (map = change(map)) }
+  let nowMs = 0
+  const options = { disk: {}, replicate: { canDemote: true } }
+  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => nowMs }, options, null)
+  nowMs = 4_000
+  shutdown.step(() => ({ map, hosts }))
+  await answered
+
+  t.false(map.shards[0].copies.some(({ isDemoted }) => isDemoted))
+})
+
 const ROWS = 30
 const BYTES = new Uint8Array(150_000)
 

@@ -128,7 +128,10 @@ export class Shutdown {
     if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others)
     const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
     const isLate = this.#canDemote && this.#clock.now() - this.#startMs >= DEMOTE_MS
-    const shrunk = (shard: Shard): Shard => (isLate && isNeeded(shard) ? demoted(shard, node, heirs, others) : shard)
+    // A draining node takes no replica, but still votes.
+    const running = peers.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
+    const shrunk = (shard: Shard): Shard =>
+      isLate && isNeeded(shard) && isMissed(shard, node, running) ? demoted(shard, node, heirs, others) : shard
     const handedOver = (old: ShardMap): ShardMap => withShards(withLeaving(old, node, mayLeave), shrunk)
     if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
     return false
