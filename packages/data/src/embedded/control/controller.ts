@@ -123,6 +123,7 @@ export class Controller {
    */
   balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
+    for (const { needsSpread } of hosts.slice(1)) if (typeof needsSpread === 'boolean') this.#need.follow(needsSpread)
     this.#leaders.takeOver(map, leaderOf).catch((error) => this.#log.debug('retrying a leadership transfer', error))
     if (control === null) {
       this.#isUneven = false

@@ -85,7 +85,7 @@ export interface HostFacts {
   readonly cpu: CpuLoad | null
   /** Nodes of 0.3.0 send `$usage` and `$reserve` only to a host that has it. */
   readonly reportsUsage: true
-  /** `ShardMap.isSpread`, for a next controller of 0.3.0; null unless it is the controller. */
+  /** `ShardMap.isSpread`, which a controller of 0.3.0 neither reads nor writes; null unless it is the controller. */
   readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null
