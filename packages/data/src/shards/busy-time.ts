@@ -18,7 +18,7 @@ export interface ShardWork {
   readonly cuts: readonly Cut[]
   /** See `HandlerCost`. Absent in 0.3.0. */
   readonly isCostly?: boolean
-  /** Whether it refuses optional moves, because it runs long jobs. Absent in 0.3.0. */
+  /** Whether it refuses optional moves, because it runs long jobs or handlers. Absent in 0.3.0. */
   readonly isPinned?: boolean
 }
 
@@ -66,6 +66,8 @@ const MIN_ESTIMATE_MS = 10
 
 /** Tells whether the handlers of a type are costly on this node, at any rate of calls. It is a cumulative sum test (CUSUM). */
 export class HandlerCost {
+  /** The time of the handlers until their first `await`, and before their end. Unlike `busyMs`, it does not grow while they wait. */
+  workedMs = 0
   #isCostly = false
   #excessMs = 0
 
@@ -193,6 +195,7 @@ export class BusyTime {
     time.exactMs += exactMs
     time.longestMs = Math.max(time.longestMs, exactMs)
     this.#cost.add(tookMs, this.#weight)
+    this.#cost.workedMs += exactMs
     if (++this.#timed === SAMPLING) this.#chooseWeight()
     if (rest === null) return
     const waiting: Waiting = { key, sharedMs: node.sharedMs }
@@ -202,7 +205,9 @@ export class BusyTime {
     const end = (): void => {
       if (!this.#waiting.delete(waiting)) return
       node.waiting--
-      const sharedMs = node.take() + node.sharedMs
+      const lastMs = node.take()
+      const sharedMs = lastMs + node.sharedMs
+      this.#cost.workedMs += lastMs
       this.#charge(key, sharedMs - waiting.sharedMs)
       this.#addEstimate(sharedMs - since.sharedMs, since.atMs)
     }

@@ -72,7 +72,7 @@ export interface Shards {
   listBacklogMs?(shard: number): number
   /** The error for a request that would add data; null while the storage has room. `write` itself never fails with it. */
   growthRefusal?(): Error | null
-  /** Called when a job starts on this node. A storage that has this need not call `ShardListener.drain` before that. */
+  /** Called when a job starts on this node, or a handler is slow. A storage that has this need not call `ShardListener.drain` before that. */
   expectJobs?(): void
 }
 
@@ -96,7 +96,8 @@ export interface ShardListener {
   /**
    * Announces a planned move, split or merge, so that the shard starts no more jobs. Repeat it at least every second until the move.
    *
-   * @param isOptional whether the move only balances. It then never aborts a job, and is refused while the shard runs long ones
+   * @param isOptional whether the move only balances. It then aborts no job or slow handler, and is refused while the shard runs long
+   * ones, unless the type is overloaded
    */
   drain?(shard: number, isOptional: boolean): Clearance
   /** The work of the shards that this node has claimed. */

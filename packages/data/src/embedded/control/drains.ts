@@ -2,7 +2,7 @@ import { type ActorSystem, type AskError, type Protocol, protocol, type Ref } fr
 import { nodeOf, warnLimited, withLag } from '@troupe/core/internal'
 import type { Clearance, ShardListener } from '../../shards/shards.ts'
 
-/** A node registers this when it or another node starts the first job of an entity type. */
+/** A node registers this when it or another node has the first job or slow handler of an entity type. */
 export interface Draining {
   /** See `ShardListener.drain`. A node of 0.3.0 knows only the number of a shard, and answers any other request with true. */
   $drain: (request: number | OptionalMove) => boolean | Clearance
@@ -18,7 +18,7 @@ export function drainingProtocol(name: string): Protocol<Draining> {
   return protocol<Draining>(`entities/${name}/drain`)
 }
 
-/** Whether the entities of a keyspace have run a job. */
+/** Whether the entities of a keyspace have run a job or a slow handler. */
 export function runsJobs(system: ActorSystem, name: string): boolean {
   return system.findAll(drainingProtocol(name)).length > 0
 }

@@ -228,8 +228,7 @@ function admissionOf(message: Inbound): Admission {
 
 /** An ask that has expired behind one hanging handler, or while its entity loads, is no sign of an overload. */
 function countExpired({ activation: { type, mailbox, key }, turnsBefore }: Inbound): void {
-  if (mailbox.turns > turnsBefore + 1 || type.overload.waitingOf(type.definition) > 0)
-    type.overload.count(type.name, 'expired', key)
+  if (mailbox.turns > turnsBefore + 1 || type.overload.waitingOf(type.definition) > 0) type.countMiss('expired', key)
 }
 
 /** Answers a message that needs no turn. */

@@ -135,7 +135,7 @@ export class Request extends Inbound implements RequestReceipt {
   /** Fails the request because of an overload. */
   refuse(refusal: Failure, answer?: typeof answerNow): void {
     const { type, key } = this.activation
-    type.overload.count(type.name, 'refused', key)
+    type.countMiss('refused', key)
     reject(this, refusal, answer)
   }
 

@@ -90,6 +90,7 @@ export class Claims implements ShardListener, ShardOwner {
     const { isCostly } = this.#type.cost
     return Array.from(this.claimed.values(), ({ shard: { number, fence, busy, drain } }) => {
       busy.update()
+      drain.handlers.update()
       const cuts = withCuts ? busy.cuts : []
       return { shard: number, fence, busyMs: busy.busyMs, calls: busy.calls, cuts, isCostly, isPinned: drain.isPinned }
     })
@@ -153,7 +154,7 @@ export class Claims implements ShardListener, ShardOwner {
     const drainedMs = this.#drainedMs.get(number)
     this.#drainedMs.delete(number)
     // The move that was allowed before the claim is on its way.
-    if (drainedMs !== undefined && type.clock.now() - drainedMs < HOLD_MS) shard.drain.poll(true)
+    if (drainedMs !== undefined && type.clock.now() - drainedMs < HOLD_MS) shard.drain.holdJobs()
     shard.start()
     if (!type.isRehearsal) void entities.indexes?.fill()
     this.#checkSpans(shard)

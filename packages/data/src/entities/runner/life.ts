@@ -64,6 +64,8 @@ export class Life {
   /** Whether code outside of handlers may have changed the state since the last turn. */
   isUnchecked = false
   #phase: Phase = 'set-up'
+  /** Whether the shard's drain knows of the running handler. */
+  #isInFlight = false
   /** The running message, if it came through the actor's own mailbox. */
   #ownMessage: Call | null = null
   /** The effects since the last turn; null without any. */
@@ -105,6 +107,13 @@ export class Life {
   #enter(phase: Phase): void {
     assert(NEXT_PHASES[this.#phase].includes(phase), 'an incarnation passes its phases in order')
     this.#phase = phase
+    if (this.#isInFlight) this.activation.shard.drain.handlers.ended(this)
+    this.#isInFlight = false
+  }
+
+  /** Whether the running handler waits for an ask to the entity with this path. */
+  awaits(path: string): boolean {
+    return spawnedActor.awaitedBy(this.actor).some(({ target }) => target === path)
   }
 
   // The setup
@@ -235,6 +244,9 @@ export class Life {
     } finally {
       if (isTimed) shard.busy.returned(key, promise)
     }
+    // Workflows and queues run the user's code in jobs.
+    this.#isInFlight = this.#phase === 'running' && shard.type.definition.calls === undefined
+    if (this.#isInFlight) shard.drain.handlers.started(this)
     const finish = (result: unknown): void => {
       if (message?.origin?.remainingMs() === 0) this.#countExpired()
       this.#finish(result, isShared, role)
@@ -245,7 +257,7 @@ export class Life {
   /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */
   #countExpired(): void {
     const { type, key } = this.activation
-    if (type.definition.calls === undefined) type.overload.count(type.name, 'expired-in-handler', key)
+    if (type.definition.calls === undefined) type.countMiss('expired-in-handler', key)
   }
 
   /** Completes the turn of a handler that has returned, and starts its commit. @param isShared whether a task may have run during the handler */

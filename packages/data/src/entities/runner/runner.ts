@@ -119,6 +119,7 @@ export class Runner implements MessageRunner {
     // Effects from outside of handlers are committed separately, because they do not belong to the next message.
     ticket.own = life.isSmallTurnDue(activation.mailbox.hasWork)
     if (!ticket.own) {
+      if (this.#waitsForMove()) return false
       ticket.inbound = activation.mailbox.take()
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
@@ -126,6 +127,12 @@ export class Runner implements MessageRunner {
     this.#begun = ticket
     if (activation.mailbox.hasWork) this.wake()
     return true
+  }
+
+  #waitsForMove(): boolean {
+    const { activation } = this
+    const { handlers } = activation.shard.drain
+    return handlers.isHolding && handlers.hold(this, activation.path, activation.mailbox.first?.remainingMs() ?? null)
   }
 
   /**

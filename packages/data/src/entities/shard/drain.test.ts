@@ -8,7 +8,15 @@ import { entities, entity, job, memoryEngine, store } from '../../index.ts'
 /** Nodes whose entities run one job after another. `starts` has the name of each job that has started. */
 async function start(names, { hasEngine = false, copies, ...options }) {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
-  const site = { world, starts: [], hosts: [], log: [], all: null, during: (work) => world.during(work, 300_000) }
+  const site = {
+    world,
+    starts: [],
+    calls: [],
+    hosts: [],
+    log: [],
+    all: null,
+    during: (work) => world.during(work, 300_000),
+  }
   site.add = (name) =>
     world.add(name, async (node) => {
       const engine = hasEngine ? node.outside(memoryEngine) : null
@@ -23,6 +31,16 @@ async function start(names, { hasEngine = false, copies, ...options }) {
         const state = ctx.state({ padding: '' })
         return {
           start: (ms) => ctx.job('work', { number: 0, ms }),
+          compute(ms) {
+            node.compute(ms)
+            return name
+          },
+          async call({ id, ms, next }) {
+            site.calls.push(id)
+            await new Promise((resolve) => system.after(ms, resolve))
+            if (next !== undefined) await all.get(next).ask('compute', 0)
+            return name
+          },
           pad(bytes) {
             state.padding = 'x'.repeat(bytes)
           },
@@ -77,6 +95,38 @@ for (const hasEngine of [false, true]) {
     t.deepEqual(repeated(site), [])
     t.true(site.starts.length - before >= 8 * (KEYS.length / 2))
   })
+
+  slowTest(`long jobs do not keep an overloaded type on one node (P6), engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b', 'c'], { hasEngine, shards: 1, stopTimeoutMs: 2_000 })
+    await site.during(site.all.get('job').ask('start', 1e9))
+    await site.world.advance(11_000)
+    const ask = (i) => site.all.get(`key-${i % 97}`).ask('compute', 100, { timeoutMs: 2_000 })
+    const failedOf = async (forMs) => {
+      let failed = 0
+      await site.world.offer({ perSecond: 14, forMs, request: (i) => ask(i).catch(() => failed++) })
+      return failed
+    }
+    t.true((await failedOf(20_000)) > 0)
+    t.is(await failedOf(10_000), 0)
+  })
+
+  for (const ms of [400, 3_000])
+    slowTest(`a new node repeats no handler that awaits ${ms} ms (P6), engine: ${hasEngine}`, async (t) => {
+      const site = await start(['a', 'b'], spread)
+      const untilMs = site.world.nowMs + 15_000
+      const hosts = new Set()
+      const callers = KEYS.map(async (key, i) => {
+        for (let n = 0; site.world.nowMs < untilMs; n++)
+          hosts.add(await site.all.get(key).ask('call', { id: `${key} ${n}`, ms: ms + 17 * i, next: `next-${key}` }))
+      })
+      await site.world.advance(1_000)
+      site.add('c')
+      await site.during(Promise.all([site.world.boot('c'), ...callers]))
+      t.deepEqual(repeated({ starts: site.calls }), [])
+      if (ms < 1_000) t.true(hosts.has('c'))
+      await site.world.advance(8_000)
+      t.true((await site.askAll('compute', () => 0)).includes('c'))
+    })
 
   slowTest(`the drain of a node repeats no job, engine: ${hasEngine}`, async (t) => {
     const site = await start(['a', 'b', 'c'], { ...spread, copies: 2 })

@@ -2,6 +2,7 @@ import type { Cancellable } from '@troupe/core'
 import type { Clearance } from '../../shards/shards.ts'
 import type { Work } from '../crashes/restart-scheduler.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
+import { HandlerDrain } from './handler-drain.ts'
 
 /** New jobs wait this long after the latest poll. The move happens meanwhile, or it was abandoned. */
 export const HOLD_MS = 5_000
@@ -26,6 +27,7 @@ interface Hold {
 
 /** Lets the running jobs of a shard finish before a planned move, and holds new ones for the next owner. */
 export class Drain {
+  readonly handlers: HandlerDrain
   readonly #shard: ClaimedShard
   /** The attempts that have started, and whose end is not saved, the oldest first. */
   readonly #working = new Set<Work>()
@@ -36,6 +38,7 @@ export class Drain {
 
   constructor(shard: ClaimedShard) {
     this.#shard = shard
+    this.handlers = new HandlerDrain(shard)
   }
 
   get holdsJobs(): boolean {
@@ -46,8 +49,12 @@ export class Drain {
     return this.#working.size > 0
   }
 
-  /** Whether long jobs keep the shard from optional moves. */
+  /** Whether long jobs or handlers keep the shard from optional moves. */
   get isPinned(): boolean {
+    return !this.#shard.type.load.isOverloaded && (this.#hasLongJobs || this.handlers.isPinned)
+  }
+
+  get #hasLongJobs(): boolean {
     const [oldest] = this.#working
     if (oldest === undefined) return false
     const nowMs = this.#shard.type.clock.now()
@@ -71,15 +78,23 @@ export class Drain {
     return () => void this.#held.delete(retry)
   }
 
-  /** See `ShardListener.drain`. */
-  poll(isOptional: boolean): Clearance {
+  /** Holds new jobs for a move that is already allowed. */
+  holdJobs(): void {
+    const nowMs = this.#shard.type.clock.now()
+    this.#renewHold(true, nowMs).drainedMs = nowMs
+  }
+
+  /** See `ShardListener.drain`. No move is optional while the type overloads this node. */
+  poll(isForBalance: boolean): Clearance {
+    const isOptional = isForBalance && !this.#shard.type.load.isOverloaded
+    this.handlers.update()
     if (isOptional && this.isPinned) {
       if (this.#hold?.isOptional === true) this.#open()
       return 'refused'
     }
     const nowMs = this.#shard.type.clock.now()
     const hold = this.#renewHold(isOptional, nowMs)
-    if (isOptional && this.hasJobs) return 'draining'
+    if (isOptional && (this.hasJobs || !this.handlers.poll())) return 'draining'
     if (hold.drainedMs === null) {
       const timeoutMs = Math.min(this.#shard.type.stopTimeoutMs, MAX_DRAIN_MS)
       if (this.hasJobs && nowMs - hold.sinceMs < timeoutMs) return 'draining'

@@ -18,6 +18,7 @@ import type { EntityTypes } from '../api/types.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { gateOf } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
+import { OwnLoad } from './own-load.ts'
 
 /** The region's timer fires at least once a second, so a longer gap means that the process was blocked or paused. */
 const BLOCKED_MS = 2_000
@@ -43,6 +44,7 @@ export class HostedType {
   readonly clock: ClusterClock
   readonly eventLoop: EventLoopWatch
   readonly cost: HandlerCost = new HandlerCost()
+  readonly load: OwnLoad
   /** In a rehearsal, entities handle only requests. */
   readonly isRehearsal: boolean
   /** How long a stop or a planned move waits for the running jobs. */
@@ -52,6 +54,8 @@ export class HostedType {
   /** False once the node is stopping. */
   startsJobs = true
   hasSeenAutomaticId = false
+  /** See `HandlerDrain`. */
+  hasSlowHandlers = false
   /** The region's actor and its signal; null before it starts. */
   #region: Ref<Flushing> | null = null
   #signal: AbortSignal | null = null
@@ -69,6 +73,7 @@ export class HostedType {
     this.overload = internalsOf(types.system).overload
     this.codec = types.codec
     this.clock = clusterClockOf(types.system)
+    this.load = new OwnLoad(types.system.clock, this.cost)
     this.eventLoop = new EventLoopWatch(this.clock)
     this.isRehearsal = types.system.extension(localData).defaults?.rehearsal === true
   }
@@ -106,6 +111,12 @@ export class HostedType {
     const known = this.#fields
     if (names.length !== known.length || names.some((name, i) => name !== known[i])) this.#fields = names
     return this.#fields
+  }
+
+  /** Counts an ask that has got no answer in time. */
+  countMiss(miss: Parameters<Overload['count']>[1], key: string): void {
+    this.overload.count(this.name, miss, key)
+    this.load.missed()
   }
 
   /** Logs only the 1st, 2nd, 4th consecutive line of a kind, and so on. */
