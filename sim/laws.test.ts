@@ -21,6 +21,7 @@ import {
   type SimulatedNode,
   simulate,
   World,
+  type WorldOptions,
 } from '@troupe/testkit'
 import test from 'ava'
 import { cbor, sealed } from '../packages/core/src/testing/network/raw-peer.ts'
@@ -281,8 +282,8 @@ class Office {
   readonly noted = new Map<string, number[]>()
   readonly events = new Map<string, string[]>()
 
-  constructor(seed: number, ...names: readonly string[]) {
-    this.world = new World({ seed, network: { minLatencyMs: 1, meanLatencyMs: 10 } })
+  constructor(options: WorldOptions, ...names: readonly string[]) {
+    this.world = new World({ ...options, network: { minLatencyMs: 1, meanLatencyMs: 10 } })
     for (const name of names) {
       this.noted.set(name, [])
       this.events.set(name, [])
@@ -290,8 +291,8 @@ class Office {
     }
   }
 
-  static async open(seed: number, ...names: readonly string[]): Promise<Office> {
-    const office = new Office(seed, ...names)
+  static async open(options: WorldOptions, ...names: readonly string[]): Promise<Office> {
+    const office = new Office(options, ...names)
     await office.world.start()
     await office.linked()
     return office
@@ -363,7 +364,7 @@ function upTo(count: number): number[] {
 
 for (const seed of SITUATION_SEEDS) {
   test(`a partition shorter than the grace period has no effect (seed ${seed}) (law 11)`, async (t) => {
-    const office = await Office.open(seed, 'a', 'b', 'c', 'd')
+    const office = await Office.open({ seed }, 'a', 'b', 'c', 'd')
     const { world } = office
     const watched = office.watcher('a', office.desk('a', 'c'))
     const there = office.desk('a', 'c')
@@ -384,8 +385,8 @@ for (const seed of SITUATION_SEEDS) {
     for (const events of office.events.values()) t.false(events.some((event) => event.startsWith('peer-down')))
   })
 
-  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin (seed ${seed}) (law 11)`, async (t) => {
-    const office = await Office.open(seed, 'a', 'b', 'c', 'd')
+  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin with defaults '0.4' (seed ${seed}) (law 11)`, async (t) => {
+    const office = await Office.open({ seed, defaults: '0.4' }, 'a', 'b', 'c', 'd')
     const { world } = office
     const watched = ['a', 'b'].map((here) => office.watcher(here, office.desk(here, 'c')))
     await world.advance(100)
@@ -417,14 +418,14 @@ for (const seed of SITUATION_SEEDS) {
   })
 
   test(`four nodes that dial each other at the same time keep one link for each pair (seed ${seed}) (law 1)`, async (t) => {
-    const office = await Office.open(seed, 'a', 'b', 'c', 'd')
+    const office = await Office.open({ seed }, 'a', 'b', 'c', 'd')
     await office.world.advance(5_000)
 
     for (const events of office.events.values()) t.deepEqual(events, ['peer-up', 'peer-up', 'peer-up'])
   })
 
   test(`an ask to another node is answered, fails at once as unknown if that crashes, and as not sent afterwards (seed ${seed}) (law 13)`, async (t) => {
-    const office = await Office.open(seed, 'a', 'b')
+    const office = await Office.open({ seed }, 'a', 'b')
     const { world } = office
     const there = office.desk('a', 'b')
     t.is(await world.during(there.ask('echo', 1)), 1)
@@ -443,7 +444,7 @@ for (const seed of SITUATION_SEEDS) {
   })
 
   test(`an actor with a full mailbox is notified of the end of an actor on another node (seed ${seed}) (law 19)`, async (t) => {
-    const office = await Office.open(seed, 'a', 'b')
+    const office = await Office.open({ seed }, 'a', 'b')
     const { world } = office
     const { ref, log } = office.watcher('a', office.desk('a', 'b'), 2)
     await world.advance(100)
@@ -461,7 +462,7 @@ for (const seed of SITUATION_SEEDS) {
   })
 
   test(`a repeated frame of an old connection is ignored after a reconnection (seed ${seed}) (law 1)`, async (t) => {
-    const office = new Office(seed, 'a')
+    const office = new Office({ seed }, 'a')
     const { world } = office
     const uid = 'replayer-of-frames'
     const links: { send(frame: Uint8Array): unknown }[] = []
@@ -576,7 +577,7 @@ for (const seed of SITUATION_SEEDS) {
 }
 
 test('a message over the size limit is an error for its sender, and affects no other message (law 1)', async (t) => {
-  const office = await Office.open(1, 'a', 'b')
+  const office = await Office.open({ seed: 1 }, 'a', 'b')
   const there = office.desk('a', 'b')
   const large = 'x'.repeat(17 * 1024 * 1024) as unknown as number
 

@@ -68,6 +68,8 @@ export interface RemotingSettings extends AnnouncedSettings {
   /** The same for clients. */
   readonly clientGraceMs: number
   readonly reconnectMinMs: number
+  /** See `Defaults`. */
+  readonly rejoinsDespitePeers: boolean
   /** A link to a member of the same table closes after this time without a message. Null without a member table. */
   readonly idleLinkMs: number | null
   /** The membership, which decides when a lost peer counts as down. Null: the grace periods alone decide. */

@@ -20,6 +20,8 @@ export interface Defaults {
   readonly sharesDeadline: boolean
   /** Whether a member without a store rejoins when it is marked as down, instead of stopping. */
   readonly plainMembersRejoin: boolean
+  /** Whether a node without membership also rejoins if its other peers lose their refs by that. */
+  readonly rejoinsDespitePeers: boolean
   readonly clientErrors: 'replied' | undefined
   readonly blockOnErrors: boolean
   /** `resume`: a blocked run frees its slot, and repeats its failing step by itself. */
@@ -44,6 +46,7 @@ const ORIGINAL: Defaults = {
   throwFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
+  rejoinsDespitePeers: false,
   clientErrors: undefined,
   blockOnErrors: false,
   blockedRuns: 'wait',
@@ -62,6 +65,7 @@ const OF_0_3: Defaults = {
   throwFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
+  rejoinsDespitePeers: false,
   clientErrors: 'replied',
   blockOnErrors: true,
   blockedRuns: 'resume',
@@ -81,6 +85,7 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
   throwFailsReply: true,
   sharesDeadline: false,
   plainMembersRejoin: true,
+  rejoinsDespitePeers: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }

@@ -31,14 +31,16 @@ function rejoined(nodes: readonly Node[]): string {
   return nodes.flatMap(({ system }) => (system.uid.includes('~') ? system.name : [])).join('')
 }
 
-for (const [small, large] of [
-  ['a', 'bc'],
-  ['c', 'ab'],
-  ['bd', 'ace'],
+for (const [small, large, defaults] of [
+  ['a', 'bc', '0.3'],
+  ['c', 'abde', '0.3'],
+  ['a', 'bc', '0.4'],
+  ['c', 'ab', '0.4'],
+  ['bd', 'ace', '0.4'],
 ] as const)
-  test(`only the smaller side of a partition rejoins, each time: ${small} | ${large}`, async (t) => {
+  test(`only the smaller side of a partition rejoins, each time: ${small} | ${large} with ${defaults}`, async (t) => {
     const world = new World()
-    const nodes = await mesh(world, [...small, ...large].sort().join(''))
+    const nodes = await mesh(world, [...small, ...large].sort().join(''), { defaults })
     for (let round = 0; round < 2; round++) {
       await partition(world, small, large)
       t.deepEqual(new Set(await answers(world, nodes)), new Set([nodes.length]))
@@ -46,6 +48,76 @@ for (const [small, large] of [
     }
     await world.stop()
   })
+
+for (const [names, left, right] of [
+  ['abc', 'a', 'b'],
+  ['abcd', 'ab', 'cd'],
+] as const)
+  test(`before defaults '0.4', nodes stay apart and warn once if others would lose refs: ${left} | ${right} of ${names}`, async (t) => {
+    const world = new World()
+    const lines: string[] = []
+    const nodes = await mesh(world, names, { log: (_level, _path, line) => void lines.push(line) })
+    await partition(world, left, right)
+    await world.time.advance(120_000)
+
+    t.is(rejoined(nodes), '')
+    t.deepEqual(await answers(world, nodes), names === 'abc' ? [2, 2, 3] : [2, 2, 2, 2])
+    const warnings = lines.filter((line) => /restart one of the two, or set defaults: '0.4'/.test(line))
+    t.is(warnings.length, 2 * left.length * right.length)
+    await world.stop()
+  })
+
+test("with defaults '0.4', one end of a link that was cut rejoins, although a third node holds refs", async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'abc', { defaults: '0.4' })
+  await partition(world, 'a', 'b')
+
+  t.deepEqual(await answers(world, nodes), [3, 3, 3])
+  await world.stop()
+})
+
+test('a node that stays apart rejoins once its last other peer is gone', async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'abc')
+  await partition(world, 'a', 'b')
+  await world.time.advance(70_000)
+  await world.during(nodes.pop()!.system.stop())
+  await world.time.advance(3_000)
+
+  t.deepEqual(await answers(world, nodes), [2, 2])
+  await world.stop()
+})
+
+test('nodes that were each cut off alone all come back, although they meet each other first', async (t) => {
+  const world = new World()
+  const nodes = await mesh(world, 'abcde')
+  const links = [...'abc'].flatMap((a) => [...'de'].map((b) => [`memory://${a}`, `memory://${b}`] as const))
+  for (const [a, b] of links) world.network.cut(a, b)
+  world.network.cut('memory://b', 'memory://c')
+  await partition(world, 'a', 'bc')
+  world.network.restore('memory://b', 'memory://c')
+  for (const [a, b] of links) world.network.restore(a, b)
+  await world.time.advance(4_000)
+
+  t.deepEqual(await answers(world, nodes), [5, 5, 5, 5, 5])
+  t.notRegex(rejoined(nodes), /d|e/)
+  await world.stop()
+})
+
+test("before defaults '0.4', a server keeps the refs of its page, and stays apart from a member", async (t) => {
+  const world = new World()
+  const member = await world.node('b', { membership: true })
+  const server = await world.node('a', { expose: [Recorder], seeds: [member.system.address] })
+  const page = await world.page('page', { seeds: ['memory://a'] })
+  server.system.register(Recorder, recorder(server).ref)
+  const ref = await world.during(page.system.find(Recorder))
+  await partition(world, 'a', 'b')
+  await world.time.advance(30_000)
+
+  t.is(rejoined([server, member]), '')
+  t.is(await world.during(ref.ask('echo', 1)), 1)
+  await world.stop()
+})
 
 test('a ref whose watcher was told node-down stays dead on both sides, and find returns a new one', async (t) => {
   const world = new World()
@@ -147,9 +219,9 @@ test('nodes that serve each other do not rejoin for a node of 0.3 that was cut o
   await world.stop()
 })
 
-test('a node with other peers rejoins only for a member that keeps its uid', async (t) => {
+test("with defaults '0.4', a node with other peers rejoins only for a member that keeps its uid", async (t) => {
   const world = new World()
-  const nodes = await mesh(world, 'ab')
+  const nodes = await mesh(world, 'ab', { defaults: '0.4' })
   const member = await world.raw('c')
   const join = async (uid: string) => (await member.join('memory://a', { uid, rules: 'gossip' })).frames[0]
   await join('first')
@@ -166,10 +238,10 @@ test('a node with other peers rejoins only for a member that keeps its uid', asy
   await world.stop()
 })
 
-test('connected nodes without membership come back to a member from which they were cut off', async (t) => {
+test("with defaults '0.4', connected nodes without membership come back to a member from which they were cut off", async (t) => {
   const world = new World()
   const member = await world.node('a', { membership: true })
-  const outsiders = await mesh(world, 'bc', { seeds: ['memory://a', 'memory://b'] })
+  const outsiders = await mesh(world, 'bc', { seeds: ['memory://a', 'memory://b'], defaults: '0.4' })
   await partition(world, 'a', 'bc')
   await world.time.advance(10_000)
 

@@ -31,6 +31,8 @@ const LOST_CLIENT_BYTES = 10 * 1024
  */
 export class Association {
   peer: Peer
+  /** When this run was first heard of, in ms of the clock. */
+  readonly sinceMs: number
   readonly links: LinkHistory
   readonly sender: Sender
   readonly watches: RemoteWatches
@@ -55,6 +57,7 @@ export class Association {
   /** @param lastMet number of the last connection before this run was heard of */
   constructor(remoting: Remoting, peer: Peer, lastMet: number) {
     this.#remoting = remoting
+    this.sinceMs = remoting.node.runtime.clock.now()
     this.links = new LinkHistory(lastMet)
     this.peer = peer
     this.#scope = new PeerScope(remoting, peer)
@@ -241,7 +244,7 @@ export class Association {
     const { role, rules, disconnectGraceMs } = this.#remoting.settings
     if (role === 'client' || this.peer.role === 'client' || rules !== null) return undefined
     const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and is marked as down`
-    return `${what}. If it is still running, one of the two rejoins at their next connection. To wait longer, raise disconnectGraceMs`
+    return `${what}. If it is still running, one of the two rejoins at their next connection, or they log why not. To wait longer, raise disconnectGraceMs`
   }
 
   undelivered(reason: DeadLetterReason, { target, name, payload, pending }: OutgoingMessage): void {
