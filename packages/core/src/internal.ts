@@ -24,7 +24,7 @@ export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from './actor/
 export type { Watcher } from './actor/watcher.ts'
 export { Deferrals } from './cluster/membership/deferrals.ts'
 export type { Deferred, MemberChanges, Renewal } from './cluster/membership/member-table.ts'
-export { BY_MAJORITY_OF_SEEDS, majorityOfSeeds } from './cluster/membership/options.ts'
+export { BY_MAJORITY_OF_SEEDS, HAS_STATED_SEEDS, majorityOfSeeds } from './cluster/membership/options.ts'
 export { pledges } from './cluster/membership/pledges.ts'
 export { SharedPayload } from './codec/encoded.ts'
 export { lostClassIn } from './codec/lost-class.ts'

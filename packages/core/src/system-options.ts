@@ -4,6 +4,7 @@ import type { Discovery } from './cluster/discovery/discovery.ts'
 import {
   BY_MAJORITY_OF_SEEDS,
   checkMembershipOptions,
+  HAS_STATED_SEEDS,
   type MembershipSettings,
   majorityOfSeeds,
   type TableMembershipOptions,
@@ -299,10 +300,11 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   if (token !== undefined && options.role !== 'client')
     throw new InvalidOptionError('createSystem', 'token', "used together with role: 'client'", '...')
   if (clientRate) requireOptions('clientRate', clientRate, { perSecond: is.number(0.001), burst: is.integer(1) })
-  const { supervise, clientErrors, minMembers } = defaultsOf(options.defaults)
+  const { supervise, clientErrors, minMembers, countsOnlySeeds } = defaultsOf(options.defaults)
   const listed = 'lookup' in seeds ? [] : seeds
   const needsMajority = minMembers === 'majority-of-seeds' || BY_MAJORITY_OF_SEEDS in Object(membership)
   const seedMajority = needsMajority && listed.length > 0 ? majorityOfSeeds(listed) : null
+  const foundingSeeds = countsOnlySeeds && HAS_STATED_SEEDS in options ? [...new Set(listed)] : undefined
   return {
     ...(supervise !== undefined && { supervise }),
     ...(clientErrors !== undefined && { clientErrors }),
@@ -334,7 +336,7 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
     ...secretsOf(options),
     name: options.name,
     runtime,
-    membership: membership === false ? null : checkMembershipOptions(membership, seedMajority),
+    membership: membership === false ? null : checkMembershipOptions(membership, seedMajority, foundingSeeds),
     exitWhenDown,
     stopOnSignals: stopOnSignals === true ? STOP_SIGNALS : stopOnSignals === false ? [] : stopOnSignals,
   }

@@ -1,15 +1,19 @@
+import { HAS_STATED_SEEDS } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { MEMBERSHIP_BY_SEEDS } from './settings.ts'
+import { MEMBERSHIP_BY_SEEDS, Settings } from './settings.ts'
+import { planStoredNode } from './stored-node.ts'
 
 /** @param lists the names of each node's seeds, which a test may change between its runs */
-function clusterOf(lists) {
-  const world = new World({ seed: 1 })
+function clusterOf(lists, defaults) {
+  const world = new World({ seed: 1, ...(defaults && { defaults }) })
+  const lines = []
   const addressOf = (node, name) => node.address.replace(`//${node.name}`, `//${name}`)
   for (const name of 'abcde')
     world.add(name, (node) => {
       const seeds = [...lists[name]].map((seed) => addressOf(node, seed))
-      return node.createSystem({ seeds, membership: MEMBERSHIP_BY_SEEDS, log: false })
+      const log = (_level, _path, line) => void lines.push(line)
+      return node.createSystem({ seeds, membership: MEMBERSHIP_BY_SEEDS, [HAS_STATED_SEEDS]: true, log })
     })
   const upOn = (name) =>
     world.nodes
@@ -17,7 +21,7 @@ function clusterOf(lists) {
       .system.members.filter(({ state }) => state === 'up')
       .map((member) => member.name)
   const boot = (names) => world.during(Promise.all([...names].map((name) => world.boot(name))))
-  return { world, upOn, boot }
+  return { world, upOn, boot, lines }
 }
 
 test('nodes with different lists of seeds join one cluster', async (t) => {
@@ -56,4 +60,71 @@ test('a seed that is down does not delay the first start', async (t) => {
   await world.advance(1_500)
 
   t.is(upOn('a').length, 2)
+})
+
+test("with defaults '0.4', a node whose only seed is another one waits for it, and says so", async (t) => {
+  const { world, upOn, boot, lines } = clusterOf({ a: 'a', b: 'a' }, '0.4')
+  await boot('b')
+  await world.advance(60_000)
+  t.deepEqual(upOn('b'), [])
+  t.regex(lines.join('\n'), /needs a majority of its seeds, and does not reach sim:\/\/a;/)
+
+  await boot('a')
+  await world.advance(3_000)
+  t.deepEqual(upOn('b'), ['a', 'b'])
+})
+
+test("before defaults '0.4', a node whose only seed is unreachable starts alone, with a warning", async (t) => {
+  const { world, upOn, boot, lines } = clusterOf({ b: 'a' }, '0.3')
+  await boot('b')
+  await world.advance(20_000)
+
+  t.deepEqual(upOn('b'), ['b'])
+  t.regex(lines.join('\n'), /seed sim:\/\/a is unreachable/)
+})
+
+test("with defaults '0.4', a node outside the list of seeds does not count for its majority", async (t) => {
+  const { world, upOn, boot } = clusterOf({ b: 'abc', c: 'abc', d: 'abc' }, '0.4')
+  await boot('cd')
+  await world.advance(20_000)
+  t.deepEqual(upOn('c'), [])
+
+  await boot('b')
+  await world.advance(3_000)
+  t.is(upOn('c').length, 3)
+})
+
+test("with defaults '0.4', a node that lists only itself starts, also under another name", async (t) => {
+  const { world, upOn, boot } = clusterOf({ a: 'a' }, '0.4')
+  world.add('f', (node) => {
+    const { transport } = node
+    const dial = (_alias, signal) => transport.dial(node.address, signal)
+    const aliased = {
+      name: 'aliased',
+      dial,
+      listen: (...args) => transport.listen(...args),
+      close: () => transport.close(),
+    }
+    const membership = MEMBERSHIP_BY_SEEDS
+    return node.createSystem({
+      seeds: ['sim://alias'],
+      transport: aliased,
+      membership,
+      [HAS_STATED_SEEDS]: true,
+      log: false,
+    })
+  })
+  await boot('af')
+  await world.advance(7_000)
+
+  t.deepEqual([upOn('a'), upOn('f')], [['a'], ['f']])
+})
+
+test('seeds count as stated if they come from SEEDS or the option, and not from a default', (t) => {
+  const seeds = ['ws://127.0.0.1:7001']
+  const isStated = (env, options) =>
+    HAS_STATED_SEEDS in
+    planStoredNode(new Settings('startNode', env), { port: 7002, transport: {}, seeds, options }).system
+
+  t.deepEqual([isStated({ SEEDS: seeds[0] }, {}), isStated({}, { seeds }), isStated({}, {})], [true, true, false])
 })

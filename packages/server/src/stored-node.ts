@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { CreateSystemOptions } from '@troupe/core'
-import { majorityOfSeeds } from '@troupe/core/internal'
+import { HAS_STATED_SEEDS, majorityOfSeeds } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import type { WebSocketTransport } from '@troupe/transport-ws'
@@ -44,6 +44,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       transport,
       ...(engine !== undefined && { membership: engine.membership }),
       ...(seeds.length > 0 && { seeds, membership: MEMBERSHIP_BY_SEEDS }),
+      ...((settings.has('SEEDS') || options.seeds !== undefined) && { [HAS_STATED_SEEDS]: true }),
       ...(secret !== undefined && { secret }),
       ...options,
       ...settings.development(),

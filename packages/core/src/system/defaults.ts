@@ -35,6 +35,8 @@ export interface Defaults {
   /** For an option of `ctx.child` that has no effect. */
   readonly unusedChildOptions: 'logged' | 'refused'
   readonly minMembers: 'one' | 'majority-of-seeds'
+  /** Whether only the nodes in `SEEDS` count for the majority with which `startNode` and `startServer` create a cluster. */
+  readonly countsOnlySeeds: boolean
   /** For a type that has no disk, no engine and no `inMemory`. */
   readonly memoryInProduction: 'allowed' | 'refused'
 }
@@ -55,6 +57,7 @@ const ORIGINAL: Defaults = {
   purgesReplacements: false,
   unusedChildOptions: 'logged',
   minMembers: 'one',
+  countsOnlySeeds: false,
   memoryInProduction: 'allowed',
 }
 
@@ -74,6 +77,7 @@ const OF_0_3: Defaults = {
   purgesReplacements: true,
   unusedChildOptions: 'refused',
   minMembers: 'majority-of-seeds',
+  countsOnlySeeds: false,
   memoryInProduction: 'refused',
 }
 
@@ -86,6 +90,7 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
   sharesDeadline: false,
   plainMembersRejoin: true,
   rejoinsDespitePeers: true,
+  countsOnlySeeds: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }

@@ -419,6 +419,8 @@ class Promotion {
   #isFounder(candidates: readonly MemberRecord[], nowMs: number): boolean {
     if (this.quorum?.(candidates) === false) return false
     if (this.#mayFound !== null) return this.#mayFound
+    // The seeds of a node that rejoins may all be gone.
+    if (this.quorum === null && this.#view.settings.lacksSeeds?.(candidates.map(({ info }) => info.uid))) return false
     const mayHearMore = candidates.length === 1 || this.#view.settings.awaitsSeeds?.() === true
     if (mayHearMore && nowMs < this.#aloneUntilMs) return false
     return candidates.reduce((a, b) => (b.info.uid < a.info.uid ? b : a)).info.uid === this.#view.uid

@@ -54,6 +54,9 @@ export interface TableMembershipOptions extends MembershipOptions {
 /** The key of an internal option of `membership`: a majority of the seeds bootstraps the cluster, also without `defaults`. */
 export const BY_MAJORITY_OF_SEEDS: unique symbol = Symbol.for('troupe.byMajorityOfSeeds')
 
+/** The key of an internal option of a system: its seeds are stated, not guessed, so it may wait for those very nodes. */
+export const HAS_STATED_SEEDS: unique symbol = Symbol.for('troupe.hasStatedSeeds')
+
 /** The options with all defaults. */
 export interface MembershipSettings extends Required<Omit<TableMembershipOptions, 'foundAfterMs' | 'table'>> {
   readonly table?: MemberTable
@@ -62,18 +65,23 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
    * it only makes a node wait for more others. Unlike `minMembers`, it never lowers the quorum to rejoin.
    */
   readonly seedMajority: number | null
+  /** If set, `seedMajority` of these addresses must lead to the nodes that bootstrap the cluster. */
+  readonly foundingSeeds?: readonly string[]
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
   /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */
   readonly overdueMs?: (uid: string, sinceMs: number, waitMs: number) => number
   /** Whether a seed, which may belong to a cluster, has neither answered nor failed yet. */
   readonly awaitsSeeds?: () => boolean
+  /** Whether the nodes with these uids are too few of `foundingSeeds`. */
+  readonly lacksSeeds?: (uids: readonly string[]) => boolean
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */
 export function checkMembershipOptions(
   options: TableMembershipOptions | true,
   seedMajority: number | null = null,
+  foundingSeeds?: readonly string[],
 ): MembershipSettings {
   const chosen = options === true ? {} : options
   checkOptions('membership', chosen, {
@@ -124,6 +132,7 @@ export function checkMembershipOptions(
     ...defined(chosen),
     probePeriodMs,
     seedMajority: chosen.minMembers === undefined ? seedMajority : null,
+    ...(chosen.minMembers === undefined && foundingSeeds !== undefined && { foundingSeeds }),
   }
 }
 

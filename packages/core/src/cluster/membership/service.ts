@@ -96,8 +96,18 @@ export class MembershipService {
           const peer = this.#remoting.peerAt(seed)
           return peer === null || !this.knows(peer.uid)
         }),
+      lacksSeeds: (uids) => this.#lackingSeeds(uids).length > 0,
     }
     return new Membership(self, settings, runtime.random.stream('membership'), this.#nowMs, isAlone, quorum)
+  }
+
+  /** The founding seeds that lead to none of these nodes. Empty if a majority does. An alias of this node counts once it was dialled. */
+  #lackingSeeds(uids: readonly string[]): readonly string[] {
+    const { foundingSeeds = [], seedMajority } = this.#settings
+    const lacking = foundingSeeds.filter(
+      (seed) => !this.#remoting.isSelf(seed) && !uids.includes(this.#remoting.peerAt(seed)?.uid ?? ''),
+    )
+    return foundingSeeds.length - lacking.length < (seedMajority ?? 0) ? lacking : []
   }
 
   #newLease(machine: Membership): LeaseKeeper | null {
@@ -326,6 +336,7 @@ export class MembershipService {
     const { length } = this.members
     const minMembers = bootstrapSize(this.#settings)
     if (this.members.some(({ state }) => state !== 'joining')) return
+    const lacking = this.#lackingSeeds(this.members.map(({ uid }) => uid))
     if (this.#rejoining.isUnderWay)
       this.#log.warn(
         'waiting to rejoin: this node reaches neither its cluster nor enough of the former members to create it again; ' +
@@ -334,6 +345,11 @@ export class MembershipService {
     else if (length < minMembers)
       this.#log.warn(
         `waiting to form a cluster: ${length} of the ${minMembers} nodes required by minMembers are connected`,
+      )
+    else if (lacking.length > 0)
+      this.#log.warn(
+        `waiting to form a cluster: this node needs a majority of its seeds, and does not reach ${lacking.join(', ')}; ` +
+          'start those nodes, or correct SEEDS. A node that starts a cluster alone lists only its own address',
       )
   }
 }
