@@ -20,6 +20,8 @@ export interface Defaults {
   readonly sharesDeadline: boolean
   /** Whether a member without a store rejoins when it is marked as down, instead of stopping. */
   readonly plainMembersRejoin: boolean
+  /** Whether a node without membership also rejoins if its other peers lose their refs by that. */
+  readonly rejoinsDespitePeers: boolean
   readonly clientErrors: 'replied' | undefined
   readonly blockOnErrors: boolean
   /** `resume`: a blocked run frees its slot, and repeats its failing step by itself. */
@@ -33,6 +35,8 @@ export interface Defaults {
   /** For an option of `ctx.child` that has no effect. */
   readonly unusedChildOptions: 'logged' | 'refused'
   readonly minMembers: 'one' | 'majority-of-seeds'
+  /** Whether only the nodes in `SEEDS` count for the majority with which `startNode` and `startServer` create a cluster. */
+  readonly countsOnlySeeds: boolean
   /** For a type that has no disk, no engine and no `inMemory`. */
   readonly memoryInProduction: 'allowed' | 'refused'
 }
@@ -44,6 +48,7 @@ const ORIGINAL: Defaults = {
   throwFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
+  rejoinsDespitePeers: false,
   clientErrors: undefined,
   blockOnErrors: false,
   blockedRuns: 'wait',
@@ -52,6 +57,7 @@ const ORIGINAL: Defaults = {
   purgesReplacements: false,
   unusedChildOptions: 'logged',
   minMembers: 'one',
+  countsOnlySeeds: false,
   memoryInProduction: 'allowed',
 }
 
@@ -62,6 +68,7 @@ const OF_0_3: Defaults = {
   throwFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
+  rejoinsDespitePeers: false,
   clientErrors: 'replied',
   blockOnErrors: true,
   blockedRuns: 'resume',
@@ -70,6 +77,7 @@ const OF_0_3: Defaults = {
   purgesReplacements: true,
   unusedChildOptions: 'refused',
   minMembers: 'majority-of-seeds',
+  countsOnlySeeds: false,
   memoryInProduction: 'refused',
 }
 
@@ -81,6 +89,8 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
   throwFailsReply: true,
   sharesDeadline: false,
   plainMembersRejoin: true,
+  rejoinsDespitePeers: true,
+  countsOnlySeeds: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }
