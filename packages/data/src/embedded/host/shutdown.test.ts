@@ -127,7 +127,14 @@ test('a stopping node keeps its vote while the other voters are a quorum, althou
   const editor = { propose: (_, change) => (map = change(map)) }
   let nowMs = 0
   const options = { disk: {}, replicate: { canDemote: true } }
-  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => nowMs }, options, null)
+  const shutdown = new Shutdown(
+    { resolve() {} },
+    { refresh: () => answered },
+    editor,
+    { now: () => nowMs },
+    options,
+    null,
+  )
   nowMs = 4_000
   shutdown.step(() => ({ map, hosts }))
   await answered

@@ -42,7 +42,7 @@ async function answerPropfind(exchange: Exchange): Promise<void> {
   const wanted = wantedOf(await readXml(request, response))
   // A file must not hide the folder of its name from clients that leave out the slash.
   const folder = depth === 1 && !isFolderName(name) ? await findOrNone({ files, name: `${name}/` }) : undefined
-  const entry = folder ?? (await find({ files, name }))
+  const entry = await find({ files, name: folder?.name ?? name })
   if (depth === 'infinity' && !('sha256' in entry)) {
     const advice = 'Send Depth: 0 or Depth: 1, and list each folder separately.'
     throw new FileSystemError('FORBIDDEN', 'PROPFIND does not support Depth: infinity on a folder', advice, {
