@@ -37,6 +37,8 @@ async function run(define, seed) {
   const options = {
     name: 'idle',
     durationMs: 2_000,
+    // With more peers, the greetings depend on the defaults.
+    nodes: 1,
     clients: 1,
     start: async (node) => note(await node.createSystem({ seeds: node.others })),
     client: async ({ system }) => note(system),
