@@ -39,6 +39,15 @@ export const CELLS: readonly Cell[] = [
   ...cellsOf('engine-work', workOnEngine, WITHOUT_DISK),
 ]
 
+/** These take long, and mostly repeat what another cell shows. */
+export function isForRelease({ program, event }: Cell): boolean {
+  const copiesAll = event === 'surge-update' || event === 'scale'
+  if (program === 'files') return copiesAll
+  if (program === 'work') return event === 'replace-machines' || event === 'overload'
+  if (program === 'engine-work') return event !== 'scale'
+  return program === 'pool' && event !== 'overload' && event !== 'batch'
+}
+
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */
 function cellsOf(program: string, create: Cell['create'], events: readonly DrillEvent[]): readonly Cell[] {
   const applies = (event: DrillEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in create(event)

@@ -3,7 +3,7 @@ import { checkValue, SIMULATION_FORMS, simulationOptions, unknown } from '../../
 import { type Printer, quoted, UsageError } from '../../packages/cli/src/simulation/printer.ts'
 import { CALLED_WRONGLY } from '../../packages/cli/src/terminal.ts'
 import { seedAt } from '../../packages/testkit/src/explorer/seeds.ts'
-import { CELLS, type Cell } from './cells.ts'
+import { CELLS, type Cell, isForRelease } from './cells.ts'
 import { type Miss, readRecord, regressionsOf, worstOf, writeRecord } from './record.ts'
 import { type Row, tableOf } from './table.ts'
 import type { Task } from './worker.ts'
@@ -18,6 +18,7 @@ const USAGE = `usage: npm run drill -- [PROGRAM...] [EVENT...] [options]
   --seeds N   how many seeds of each cell, default 1
   --jobs J    processes, default one for each core
   --verbose   also print the reasons of failed requests, and the problems that need an operator
+  --gate      leave out the costly cells that only a release needs
   --record    add the misses to sim/drills/over-budget.json, which keeps the worse of two figures
 
 programs: ${PROGRAMS.join(', ')}
@@ -74,13 +75,14 @@ export async function main(
 
 function parseArguments(args: readonly string[]): Arguments {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean', default: false }] as const
-  const options = { from: text, seeds: text, jobs: text, verbose: flag, record: flag, help: flag }
+  const options = { from: text, seeds: text, jobs: text, verbose: flag, record: flag, gate: flag, help: flag }
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true })
-  const { verbose, record, help, ...texts } = values
+  const { verbose, record, gate, help, ...texts } = values
   const given = new Map(Object.entries({ seeds: '1', ...texts }))
   for (const [name, value] of given) checkValue(name, value, SIMULATION_FORMS.get(name)!)
   const { from, seeds, jobs } = simulationOptions(given)
-  const tasks = select(positionals).flatMap((cell) =>
+  const cells = select(positionals).filter((cell) => !(gate && isForRelease(cell)))
+  const tasks = cells.flatMap((cell) =>
     Array.from({ length: seeds }, (_, i) => ({ cell: CELLS.indexOf(cell), seed: seedAt(from, i) })),
   )
   return { tasks, jobs, verbose, record, help }

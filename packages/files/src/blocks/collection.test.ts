@@ -46,7 +46,7 @@ test('a restore of older names frees no later block, and can be corrected', asyn
   t.deepEqual([await site.read('new'), await site.read('again')], [contentOf(3), contentOf(2)])
 })
 
-test('unknown blocks are freed after a week, or by a purge', async (t) => {
+test('unknown blocks are freed after a week, or by a purge [release]', async (t) => {
   for (const isPurged of [false, true]) {
     const { site, monday } = await withBackups()
     await site.restore(monday)
