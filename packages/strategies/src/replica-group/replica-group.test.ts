@@ -311,6 +311,22 @@ test('the first replica does not elect itself after the loss of its log', async 
   t.deepEqual(await site.current(backup), [...'abc'])
 })
 
+test('a backup that has lost its log elects no replica that lacks a write', async (t) => {
+  const site = await started('abc', { hasDisk: true, system: { membership: undefined } })
+  const [primary, backup, lagging] = await site.roles()
+  site.world.crash(lagging)
+  await site.write(primary, 'x')
+  site.world.crash(primary)
+  site.world.crash(backup)
+  site.world.setFiles(backup, new Map([...site.world.files(backup)].filter(([name]) => !name.includes('.log.'))))
+  await site.boot(backup, lagging)
+  await site.world.advance(5_000)
+  await site.boot(primary)
+  await site.world.advance(15_000)
+
+  t.deepEqual(await site.read(lagging), ['x'])
+})
+
 test('a restarted seed node does not start a group of its own', async (t) => {
   const site = await started('abc', { system: { seeds: ['sim://a'] } })
   await site.write('b', 'x')

@@ -41,9 +41,11 @@ export class ReplicaStorage {
     }
     const { format, view, replica } = record
     if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
-    // A replica without files must not return under its id.
-    const hasFiles = replica !== null && (await this.#list(`${this.#name}.${replica.id}`)).length > 0
-    return { view, replica: hasFiles ? replica : null }
+    // A replica without its log must not return under its id, because it would vote as if it had acknowledged nothing.
+    // The only replica of a group has no vote to cast, and its snapshot is the best that is left.
+    const files = replica === null ? [] : await this.#list(`${this.#name}.${replica.id}`)
+    const mayReturn = files.some((file) => view.members.length === 1 || file.includes('.log.'))
+    return { view, replica: mayReturn ? replica : null }
   }
 
   async save(record: GroupRecord): Promise<void> {
