@@ -35,12 +35,12 @@ export type PeerEvent =
   | { readonly type: 'peer-lost'; readonly peer: Peer; readonly why: string }
   /** Two members of an engine's table have closed their idle connection, without a loss. The next message opens it again. */
   | { readonly type: 'peer-idle'; readonly peer: Peer }
-  /** This run of the peer is down, and its watchers were told. Between two nodes that lasts until one of them rejoins. */
+  /** This run of the peer is down, and its watchers were notified. Two nodes stay disconnected until one of them rejoins. */
   | {
       readonly type: 'peer-down'
       readonly peer: Peer
       readonly reason: 'node-down' | 'node-restarted' | 'left'
-      /** What happens next, if a node without `membership` has given up another node, which may still be running. */
+      /** Describes the consequence if a node without `membership` has marked another as down, which may still be running. */
       readonly advice?: string
     }
   /**

@@ -20,7 +20,7 @@ import type { HostOptions } from './protocol.ts'
 const STOP_MS = 64_000
 /** A handover always gets this time. No replica moves while the shard map has no quorum, so it waits no longer for one. */
 const MIN_MS = 4_500
-/** A handover that lasts longer gives up its votes. That leaves time before `MIN_MS`, and before Docker kills a process after 10 s. */
+/** The node demotes its replicas after this time of a handover. It is below `MIN_MS`, and below the 10 s after which Docker kills a process. */
 const DEMOTE_MS = 3_000
 /** A handover is stuck if the shard map has not changed for this time. */
 const STUCK_MS = 30_000
