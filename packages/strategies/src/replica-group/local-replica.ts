@@ -7,7 +7,7 @@ import type { MemberRef } from '../consensus/raft/group.ts'
 import { type MemberHost, type RunningMember, raftMember } from '../consensus/raft/raft.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'
 import type { Settings } from './options.ts'
-import { ReplicaStorage } from './replica-storage.ts'
+import { type GroupRecord, ReplicaStorage } from './replica-storage.ts'
 import type { HostMessages } from './roster.ts'
 import { isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
 
@@ -46,8 +46,8 @@ export class LocalReplica {
   #held: Held | null = null
   #started: Started | null = null
   #frozen: { readonly view: View; readonly last: EntryId } | null = null
-  /** The stored view; undefined until the disk has been read. */
-  #saved: View | null | undefined
+  /** Undefined until the disk has been read. */
+  #saved: GroupRecord | null | undefined
   #isBusy = false
   #diskError: Error | null = null
 
@@ -65,8 +65,7 @@ export class LocalReplica {
     if (this.#frozen !== null && isSameView(this.#frozen.view, this.view))
       return { phase: 'frozen', last: this.#frozen.last }
     if (this.#held === null) return { phase: 'spare' }
-    const { failure } = this.#held
-    if (failure !== null) return { phase: 'failed', hasDiverged: failure instanceof HistoryLostError }
+    if (this.#held.failure !== null) return { phase: 'failed', hasDiverged: hasDiverged(this.#held) }
     if (this.leading !== null) return { phase: 'primary' }
     return { phase: this.#member !== null && this.#started?.phase === 'current' ? 'backup' : 'catching-up' }
   }
@@ -103,6 +102,11 @@ export class LocalReplica {
     return member?.signal.aborted === false ? member : null
   }
 
+  get #isSaved(): boolean {
+    const { view = null, replica } = this.#saved ?? {}
+    return isSameView(view, this.view) && (replica?.hasDiverged === true) === hasDiverged(this.#held)
+  }
+
   /** Takes the next step towards the view. @param mayRun false keeps the replica's data, but stops its member */
   tick(mayRun: boolean): void {
     const { view } = this
@@ -112,7 +116,7 @@ export class LocalReplica {
     const isOfHistory = held === null || held.history === view.history
     const isMember = isOfHistory && view.members.some(({ id }) => id === this.id)
     if (!isMember || !mayRun || view.phase === 'recovering') this.#stop()
-    if (!isSameView(this.#saved, view)) return void this.#onDisk(() => this.#save(view, this.id, held))
+    if (!this.#isSaved) return void this.#onDisk(() => this.#save(view, this.id, held))
     if (this.#started !== null || this.#isBusy) return
     if (!isMember) {
       if (held !== null) this.#onDisk(() => this.#drop(view))
@@ -194,16 +198,18 @@ export class LocalReplica {
       const storage = this.#files.open(id)
       // The view may be older than the first write.
       const hasWrites = record.view.hasWrites || (await mayHaveWrites(storage))
+      const failure = record.replica.hasDiverged ? new HistoryLostError(id, {}) : null
       this.id = id
-      this.#held = { history, storage, hasWrites, failure: null }
+      this.#held = { history, storage, hasWrites, failure }
     }
-    this.#saved = record?.view ?? null
-    this.view = this.#saved ?? this.view
+    this.#saved = record
+    this.view = record?.view ?? this.view
   }
 
   async #save(view: View, id: string, held: Held | null): Promise<void> {
-    await this.#files.save({ view, replica: held && { id, history: held.history } })
-    this.#saved = view
+    const record = { view, replica: held && { id, history: held.history, hasDiverged: hasDiverged(held) } }
+    await this.#files.save(record)
+    this.#saved = record
   }
 
   async #create(view: View): Promise<void> {
@@ -275,6 +281,10 @@ export class LocalReplica {
       }
     }
   }
+}
+
+function hasDiverged(held: Held | null): boolean {
+  return held?.failure instanceof HistoryLostError
 }
 
 function isAtLeast(a: EntryId, b: EntryId): boolean {

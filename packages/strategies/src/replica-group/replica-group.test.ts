@@ -327,6 +327,30 @@ test('a backup that has lost its log elects no replica that lacks a write', asyn
   t.deepEqual(await site.read(lagging), ['x'])
 })
 
+test('a backup that has found its folder outdated does not vote after a restart', async (t) => {
+  const site = await started('abc', { hasDisk: true, system: { membership: undefined } })
+  const { world } = site
+  const [primary, backup, lagging] = await site.roles()
+  const olderFolder = world.files(backup)
+  world.crash(lagging)
+  await site.write(primary, 'x')
+  world.crash(backup)
+  world.setFiles(backup, olderFolder)
+  await site.boot(backup)
+  await world.advance(2_000)
+  t.regex(site.logs.join(), /cannot use this node's replica/)
+
+  world.crash(primary)
+  world.crash(backup)
+  await site.boot(backup, lagging)
+  await world.advance(5_000)
+  await site.boot(primary)
+  await world.advance(15_000)
+
+  t.deepEqual(await site.read(lagging), ['x'])
+  t.deepEqual(await site.current(lagging), [...'abc'])
+})
+
 test('a restarted seed node does not start a group of its own', async (t) => {
   const site = await started('abc', { system: { seeds: ['sim://a'] } })
   await site.write('b', 'x')

@@ -9,7 +9,12 @@ import type { View } from './view.ts'
 /** A spare stores the view too. Otherwise spares that restart first would start an empty group. */
 export interface GroupRecord {
   readonly view: View
-  readonly replica: { readonly id: string; readonly history: string } | null
+  readonly replica: {
+    readonly id: string
+    readonly history: string
+    /** It must never vote again. Only another replica can show that, and may be absent at the next start. */
+    readonly hasDiverged: boolean
+  } | null
 }
 
 const FORMAT = 1
