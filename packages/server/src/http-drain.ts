@@ -1,9 +1,17 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Server, Socket } from 'node:net'
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises'
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf, wrapEmit } from '@troupe/core/internal'
 import { SHARED_PATH } from './http-client/shared-connection.ts'
+
+/** A flood of connections keeps the port of a stopping node open for at most this time. */
+const MAX_ACCEPT_MS = 2_000
+/** A connection is unlikely to arrive during an iteration of the event loop that is this short. */
+const SHORT_ITERATION_MS = 0.5
+/** A proxy sends its request within this time after it has connected. */
+const FIRST_REQUEST_MS = 100
 
 /**
  * Makes the stop of a system begin with an HTTP server: it accepts no more connections, and finishes its requests while the
@@ -31,8 +39,13 @@ export function drainOnStop(system: ActorSystem, server: Server, timeoutMs: numb
     sessions.add(session)
     session.once('close', () => sessions.delete(session))
   })
-  const drain = (): Promise<void> =>
-    new Promise((resolve) => {
+  const listener = new Listener(server)
+  const drain = async (): Promise<void> => {
+    onEnd = () => {}
+    for (const response of open) endKeepAlive(response)
+    await listener.close()
+    for (const session of sessions) session.close()
+    await new Promise<void>((resolve) => {
       const limit = system.after(timeoutMs, () => {
         system.log.warn(
           `this node is stopping with ${open.size} unfinished HTTP requests; raise drainTimeoutMs (${timeoutMs})`,
@@ -45,12 +58,10 @@ export function drainOnStop(system: ActorSystem, server: Server, timeoutMs: numb
         limit.cancel()
         resolve()
       }
-      server.close()
-      for (const session of sessions) session.close()
-      for (const response of open) endKeepAlive(response)
       onEnd()
     })
-  internalsOf(system).stopPhases.addOwn('requests', 'HTTP server', drain, timeoutMs + 1_000)
+  }
+  internalsOf(system).stopPhases.addOwn('requests', 'HTTP server', drain, MAX_ACCEPT_MS + timeoutMs + 1_000)
 }
 
 /** The same for the server at a port of this process, which a framework owns. Its next request reveals it. */
@@ -66,6 +77,44 @@ export function drainPortOnStop(system: ActorSystem, port: number, timeoutMs: nu
   const stopLooking = (): void => void unsubscribe(channel, onRequest)
   subscribe(channel, onRequest)
   internalsOf(system).stopPhases.addOwn('requests', 'search for the HTTP server', stopLooking)
+}
+
+/**
+ * Closes the port of a server without a reset. A proxy tries another node after a refused connection, but repeats no POST after a reset.
+ * The kernel resets the connections in its queue, of which Node accepts only one in each iteration of the event loop.
+ */
+class Listener {
+  readonly #server: Server
+  #acceptedMs = Number.NEGATIVE_INFINITY
+
+  constructor(server: Server) {
+    this.#server = server
+    server.on('connection', () => {
+      this.#acceptedMs = performance.now()
+    })
+  }
+
+  /** Resolves when the last connections have had the time to start their requests. */
+  async close(): Promise<void> {
+    await this.#emptyQueue()
+    const isAwaiting = performance.now() - this.#acceptedMs < MAX_ACCEPT_MS
+    this.#server.close()
+    if (!isAwaiting) return
+    await sleep(FIRST_REQUEST_MS)
+    // In a busy process, timers run before the input that has arrived meanwhile is read.
+    await nextIteration()
+    await nextIteration()
+  }
+
+  async #emptyQueue(): Promise<void> {
+    // The rest of the current iteration may not poll the port.
+    await nextIteration()
+    const endMs = performance.now() + MAX_ACCEPT_MS
+    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+      await nextIteration()
+      if (this.#acceptedMs <= startMs && performance.now() - startMs < SHORT_ITERATION_MS) return
+    }
+  }
 }
 
 /** Its response never ends, and the browser reconnects by itself. */
