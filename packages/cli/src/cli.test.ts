@@ -564,6 +564,16 @@ test('create starts a project in a new folder, and rejects one that exists', asy
   t.like(JSON.parse(json.out), { template: 'actors', isInstalled: false })
 })
 
+test('each template keeps .env and keys out of git and of its image', async (t) => {
+  for (const template of ['actors', 'agent', 'browser', 'chat', 'cluster', 'entities', 'next']) {
+    const project = await createdProject(t, template)
+    for (const file of ['.gitignore', '.dockerignore']) {
+      const rules = readFileSync(join(project, file), 'utf8').split('\n')
+      for (const rule of ['**/.env*', '**/*.key', '**/*.pem']) t.true(rules.includes(rule), `${template} ${file}`)
+    }
+  }
+})
+
 async function createdProject(t: ExecutionContext, template: string): Promise<string> {
   const folder = emptyFolder(t)
   t.is((await called(['create', 'My Shop', '--template', template, '--no-install'], { folder })).status, 0)
