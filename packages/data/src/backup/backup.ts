@@ -16,6 +16,7 @@ import { UNNAMED } from '../shards/versions.ts'
 import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
 import { backUpEngine } from './engine-backup.ts'
+import { withoutForgottenRows } from './forgotten-rows.ts'
 import { type BackupHead, type SavedKeyspace, type ScheduleNotes, writeBackup } from './format.ts'
 import { AGENT, type Agent, answersOf, areEmpty, nameAt, survey } from './survey.ts'
 
@@ -72,7 +73,10 @@ export async function* backup(
     }
   }
   try {
-    yield* writeBackup({ ...head, ...notes, release: await releaseAfter(system, cut) }, pages())
+    yield* writeBackup(
+      { ...head, ...notes, release: await releaseAfter(system, cut) },
+      withoutForgottenRows(head, pages()),
+    )
   } finally {
     release(cut)
   }

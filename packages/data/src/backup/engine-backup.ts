@@ -15,6 +15,7 @@ import { retried } from '../keyspace/engine/keyspace-writes.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError, KeyspaceUnavailableError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
+import { withoutForgottenRows } from './forgotten-rows.ts'
 import { type SavedKeyspace, type ScheduleNotes, writeBackup } from './format.ts'
 import {
   awaitRelease,
@@ -81,7 +82,7 @@ export async function* backUpEngine(
     })
     const list: Snapshot['list'] = (...values) => snapshot.list(...values).catch(failed('the backup is incomplete'))
     const head = { ...notes, atMs: Math.floor(lease.clock.wall()), keyspaces, release: snapshot.storedRelease }
-    yield* writeBackup(head, pagesIn({ spaces, list }))
+    yield* writeBackup(head, withoutForgottenRows(head, pagesIn({ spaces, list })))
   } finally {
     snapshot.release()
   }
