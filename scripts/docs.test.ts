@@ -337,6 +337,10 @@ const programPages = [
   'docs/engines.md',
   'docs/files.md',
   'docs/replication.md',
+  'packages/core/README.md',
+  'packages/transport-memory/README.md',
+  'packages/transport-ws/README.md',
+  'packages/strategies/README.md',
 ].map((path) => {
   const text = readFileSync(join(root, path), 'utf8')
   const blocks = [...text.matchAll(/^```(\w*)\n(.*?)^```$/gms)]
