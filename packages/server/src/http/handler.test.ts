@@ -4,6 +4,8 @@ import { actor, createSystem, protocol, relayed } from '@troupe/core'
 import { WORK_OPTIONS } from '@troupe/core/internal'
 import { entities, entitiesOf, entity, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
+import { cache, MemoryStore } from '@troupe/strategies/caching'
+import { replicaGroup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import { queue, queueOf, workflowsOf } from '@troupe/workflows'
@@ -251,11 +253,15 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
 
 slowTest('a key is free again only if its request changed nothing, and only then has Retry-After', async (t) => {
   const Till = protocol('till')
-  const { post, system, world, during } = await setUp({ expose: [entitiesOf(Till, { messages: ['pay'] })] })
+  const { post, system, world, during, logged } = await setUp({ expose: [entitiesOf(Till, { messages: ['pay'] })] })
   const busy = (fields = { retryable: true }) => Object.assign(new Error('busy'), fields)
   const gone = system.spawn(actor('gone', () => ({})))
   await during(system.stop(gone))
   const stock = system.spawn(actor('stock', () => ({ check: () => {} })))
+  const prices = system.spawn(cache(new MemoryStore(), { load: async () => 1 }))
+  const machine = () => ({ apply() {}, query: () => 1, snapshot: () => 0, restore() {} })
+  const rates = replicaGroup(system, 'rates', machine, { copies: 1 })
+  await during(rates.ask('write', 0))
   const later = (ctx, work) => {
     const reply = ctx.reply()
     ctx.task(() => work().then(() => reply.reject(busy())))
@@ -278,6 +284,8 @@ slowTest('a key is free again only if its request changed nothing, and only then
     queryAndAsk: ({ ctx, bank }) =>
       ctx.ask(bank, 'peek', undefined, { idempotent: true }).then(() => bank.ask('charge')),
     askActor: ({ ctx }) => ctx.ask(stock, 'check'),
+    changeCache: ({ ctx }) => ctx.ask(prices, 'delete', 'tea'),
+    writeGroup: ({ ctx }) => ctx.ask(rates, 'write', 0).then(() => Promise.reject(new Error('down'))),
     tell: ({ ctx, bank }) => ctx.tell(bank, 'charge'),
     ask: ({ ctx, bank }) => ctx.ask(bank, 'charge'),
     directAsk: ({ bank }) => bank.ask('charge'),
@@ -299,6 +307,8 @@ slowTest('a key is free again only if its request changed nothing, and only then
     query: ({ ctx, bank }) => ctx.ask(bank, 'peek'),
     directQuery: ({ bank }) => bank.ask('peek'),
     readActor: ({ ctx }) => ctx.ask(stock, 'check', undefined, { idempotent: true, timeoutMs: 100 }),
+    readCache: ({ ctx }) => ctx.ask(prices, 'get', 'tea').then(() => {}),
+    readGroup: ({ ctx }) => ctx.ask(rates, 'query', 0).then(() => {}),
     readEntity: ({ ctx, bank }) => ctx.ask(bank, 'check', undefined, { idempotent: true }),
     directAskNotSent: ({ bank }) => bank.ask('charge', undefined, { signal: AbortSignal.abort() }).catch(() => {}),
     askNotSent: ({ ctx }) => ctx.ask(gone, 'x').catch(() => {}),
@@ -334,6 +344,7 @@ slowTest('a key is free again only if its request changed nothing, and only then
     }
     t.is(runs, way in harmless ? 2 : 1, way)
   }
+  t.regex(logged.join(), /writeGroup keeps its failure.* has asked "write" of \/.*idempotent: true/)
 })
 
 for (const owner of ['a', 'b']) {

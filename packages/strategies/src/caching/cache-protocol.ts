@@ -27,6 +27,8 @@ export interface Cache<V> {
 /** The protocol of all caches. Register a cache under it, or find others by it. */
 export const Cache: Protocol<Cache<unknown>> = protocol<Cache<unknown>>('cache')
 
+export const CACHE_READS: readonly (keyof Cache<unknown>)[] = ['get', 'getMany', 'stats']
+
 /** The timer message of a cache to itself. */
 export interface CacheTimer {
   $lapsed: (task: () => void) => void

@@ -11,7 +11,7 @@ import {
 } from '@troupe/core'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
-import { areKeys, Cache, refuseMalformed } from './cache-protocol.ts'
+import { areKeys, CACHE_READS, Cache, refuseMalformed } from './cache-protocol.ts'
 import type { StoreFor } from './cached.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import type { OwnerMessages } from './distributed/owner/handover.ts'
@@ -39,7 +39,7 @@ export function cache(
   if (wrong !== null) throw new InvalidOptionError('cache', 'store', wrong, store)
   checkCacheOptions(options)
   const token: Protocol<CacheMessages> = { id: Cache.id }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => handlersOf(ctx, new LocalCache(ctx, typeof store === 'function' ? store() : store, options)),
     {
@@ -48,6 +48,7 @@ export function cache(
       stashCapacity: Number.MAX_SAFE_INTEGER,
     },
   )
+  return { ...definition, reads: CACHE_READS }
 }
 
 /** The protocol of a cache, and the messages from readers, from other owners and from itself. */

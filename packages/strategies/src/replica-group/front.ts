@@ -24,7 +24,7 @@ interface Front extends AnyReplicaGroup, ClientMessages {
 
 /** The actor behind the ref of a group: a Raft client of the current history, which holds requests while there is none. */
 export function frontOf(name: string, routeNow: () => Route): Actor<Front> {
-  return actor(
+  const definition = actor(
     protocol<Front>('replica-group'),
     (ctx) => {
       const client = new Client(ctx, `replica group "${name}"`)
@@ -63,6 +63,7 @@ export function frontOf(name: string, routeNow: () => Route): Actor<Front> {
     },
     { stashCapacity: 100_000 },
   )
+  return { ...definition, reads: ['query', 'status'] }
 }
 
 /** Reports the members of one history. It is an actor of its own, because a subscription ends only with its actor. */

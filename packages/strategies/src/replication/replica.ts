@@ -72,7 +72,7 @@ export function replica(
   requireOptions('replica', options, {}, optional)
   const settings = { ...DEFAULTS, ...defined(options) }
   const token: Protocol<ReplicaInner> = { id: Replica.id }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const machine = stateMachine()
@@ -144,4 +144,5 @@ export function replica(
     },
     { supervise: alwaysResume },
   )
+  return { ...definition, reads: ['read', 'query'] }
 }

@@ -1,5 +1,5 @@
 import type { Caller, Cancellable } from '@troupe/core'
-import { dueAskOf, type Origin } from '@troupe/core/internal'
+import { dueAskOf, isReplied, type Origin } from '@troupe/core/internal'
 import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
 import { type EntityRequest, packRead, REMEMBERED_MS, TRACKED_ASK } from '../format/region-protocol.ts'
 import { invitesRetry, type RequestId } from '../format/request-ids.ts'
@@ -18,6 +18,7 @@ import { makeRoom } from './sender-polls.ts'
 
 /** A request stays in transit for less than this after its client has given up. */
 const IN_TRANSIT_MS = 60_000
+const MAX_NAMED_ASKS = 5
 
 /**
  * A message from `ref.ask` or `ref.tell`. Its router retries it until it is answered, so the row records its outcome under the
@@ -38,6 +39,8 @@ export class Request extends Inbound implements RequestReceipt {
   #isAdmitted = false
   /** The part of `Activation.changes` that is not its own. Any change before a deferred reply may be. */
   #otherChanges = 0
+  /** The asks that may have used up its key, for the log. Null without any. */
+  #asks: Set<string> | null = null
   /** Whether it has waited for a request with the same key, which has used the key up. */
   #repeatsSpentKey = false
   /** Whether its answer tells the sender that it has only read. */
@@ -173,6 +176,12 @@ export class Request extends Inbound implements RequestReceipt {
     return refusal !== null && addsData(row, turn) ? refusal : null
   }
 
+  override asked({ path = 'a ref' }: { readonly path?: string }, name: string): void {
+    if (this.id?.isKey !== true) return
+    this.#asks ??= new Set()
+    if (this.#asks.size < MAX_NAMED_ASKS) this.#asks.add(`"${name}" of ${path}`)
+  }
+
   override discountAsk(): void {
     this.#otherChanges++
   }
@@ -211,8 +220,22 @@ export class Request extends Inbound implements RequestReceipt {
       this.#address.settle(packRead(this.sent, codec.decode(outcome)))
     else this.#address.answer(this.#shown(outcome), codec)
     if (this.id === null) return
+    if (this.id.isSpent) this.#warnOfKeptFailure(outcome)
     for (const duplicate of this.duplicates ?? []) duplicate.#repeatsSpentKey = this.id.isSpent
     answerDuplicates(this, this.id.id, outcome)
+  }
+
+  #warnOfKeptFailure(outcome: Outcome | null): void {
+    if (this.#asks === null || outcome === null || outcome instanceof Uint8Array) return
+    // A deliberate refusal is kept with or without an ask.
+    if (isReplied(outcome.cause) && !invitesRetry(outcome)) return
+    const { type, path } = this.activation
+    const what = `the Idempotency-Key of "${this.name}" to ${path} keeps its failure`
+    const wayOut = 'pass { idempotent: true } to each ctx.ask that only reads'
+    type.warn(
+      `${what}, because the handler may have changed something: it has asked ${[...this.#asks].join(', ')}; ${wayOut}`,
+      `key ${this.name}`,
+    )
   }
 
   /** Adds the marks that only the node of an HTTP request reads, and removes. */

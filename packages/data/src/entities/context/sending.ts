@@ -80,9 +80,12 @@ export function ask(
   payload?: unknown,
   options?: ContextAskOptions,
 ): Promise<unknown> {
-  const isRepeatable = options?.idempotent === true || (ref instanceof EntityRef && options?.id !== undefined)
+  const isIdempotent = options?.idempotent ?? spawnedActor.onlyReads(ref, name)
+  const isRepeatable = isIdempotent === true || (ref instanceof EntityRef && options?.id !== undefined)
   const answer = startAsk(life, ref, name, payload, optionsForTarget(options), isRepeatable ? undefined : life.onRead)
-  if (!isRepeatable) life.countSent(answer)
+  if (isRepeatable) return answer
+  life.countSent(answer)
+  life.message?.asked(ref, name)
   return answer
 }
 

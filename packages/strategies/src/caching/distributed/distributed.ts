@@ -13,7 +13,7 @@ import {
 import { warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import type { CacheOptions, LoadedMany } from '../cache-options.ts'
-import { areKeys, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
+import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
 import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
 import { queuedLoader } from '../loading/queued-loader.ts'
@@ -81,7 +81,8 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
   const ofNear = { nearEntries: is.integer(1), nearAfter: is.integer(1, 255) }
   requireOptions('distributedCache', options, { caches: isCaches }, { ...ofSource, ...ofOwners, ...ofNear })
   const token: Protocol<Messages> = { id: Cache.id }
-  return actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
+  const definition = actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
+  return { ...definition, reads: CACHE_READS }
 }
 
 interface Messages extends Cache<unknown>, ReaderMessages, LoadTimer {}

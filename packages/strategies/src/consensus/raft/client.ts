@@ -122,7 +122,7 @@ export function raftClient(
   checkOptions('raftClient', options, { reads: is.oneOf('read', 'followerRead', 'staleRead'), inParts: is.function })
   const { reads = 'read', inParts } = options
   const token: Protocol<Inner> = protocol<Inner>('raft-client')
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const client = new Client(ctx, group.id)
@@ -141,6 +141,7 @@ export function raftClient(
     },
     { supervise: alwaysResume },
   )
+  return { ...definition, reads: ['read', 'followerRead', 'staleRead', 'status'] }
 }
 
 export class Client {
