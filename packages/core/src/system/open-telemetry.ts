@@ -21,6 +21,10 @@ export interface OpenTelemetryApi {
     setSpan(scope: SpanScope, span: OpenSpan): SpanScope
     isSpanContextValid(identity: SpanIdentity): boolean
   }
+  readonly propagation?: {
+    inject(scope: SpanScope, carrier: Record<string, string>): void
+    extract(scope: SpanScope, carrier: Record<string, string>): SpanScope
+  }
   createTraceState(text: string): SpanState
 }
 
@@ -66,7 +70,8 @@ export interface OpenSpan {
 
 /**
  * Takes traces of OpenTelemetry along with messages: what is sent within a sampled span has its handler called in a span below
- * that, also on other nodes that call this function.
+ * that, also on other nodes that call this function. A trace that is not sampled keeps its id, and gets no spans. Baggage travels through
+ * the global propagator.
  *
  * The producer span `send NAME` marks the moment at which a message is sent. Its child, the consumer span `process NAME`, is also
  * linked to it, and lasts until the handler returns or its promise settles. `NAME` is the message name, and the attribute
@@ -86,7 +91,12 @@ export function traceWith(system: ActorSystem, api: OpenTelemetryApi): () => voi
     const wayOut = "the module @opentelemetry/api, as in import * as api from '@opentelemetry/api'"
     throw new InvalidOptionError('traceWith', 'api', wayOut, api)
   }
-  return internalsOf(system).trace(new OpenTelemetryTracer(api))
+  const headers = new HeaderTracer(api)
+  // The last tracer is the first to handle a message.
+  const stops = [new OpenTelemetryTracer(api, headers), headers].map((tracer) => internalsOf(system).trace(tracer))
+  return () => {
+    for (const stop of stops) stop()
+  }
 }
 
 // Numbers of enums of OpenTelemetry.
@@ -106,26 +116,30 @@ const STATE_AT = 25
 class OpenTelemetryTracer implements Tracer {
   readonly key = 1
   readonly #api: OpenTelemetryApi
+  readonly #headers: HeaderTracer
 
-  constructor(api: OpenTelemetryApi) {
+  constructor(api: OpenTelemetryApi, headers: HeaderTracer) {
     this.#api = api
+    this.#headers = headers
   }
 
   sent(message: TracedMessage): Uint8Array | null {
     const { context, trace } = this.#api
     const scope = context.active()
     const parent = trace.getSpanContext(scope)
-    if (parent === undefined || (parent.traceFlags & SAMPLED) === 0 || isInternal(message.to.path)) return null
+    if (parent === undefined || isInternal(message.to.path)) return null
+    if ((parent.traceFlags & SAMPLED) === 0) return trace.isSpanContextValid(parent) ? encode(parent) : null
     const span = this.#start('send', PRODUCER, message, scope)
     span.end()
     return encode(span.spanContext())
   }
 
   handle(message: TracedMessage, bytes: Uint8Array, call: (onEnd: (error: Error | null) => void) => void): void {
-    const { context, trace, ROOT_CONTEXT } = this.#api
+    const { context, trace } = this.#api
     const sender = this.#decode(bytes, message.isRemote)
     if (!trace.isSpanContextValid(sender)) return void call(() => {})
-    const scope = trace.setSpanContext(ROOT_CONTEXT, sender)
+    const scope = trace.setSpanContext(this.#headers.scopeOf(message), sender)
+    if ((sender.traceFlags & SAMPLED) === 0) return void context.with(scope, () => call(() => {}))
     const span = this.#start('process', CONSUMER, message, scope, [{ context: sender }])
     context.with(trace.setSpan(scope, span), () => call((error) => end(span, error)))
   }
@@ -183,6 +197,48 @@ class OpenTelemetryTracer implements Tracer {
     }
     if (bytes.length <= STATE_AT) return identity
     return { ...identity, traceState: this.#api.createTraceState(textOf(bytes.subarray(STATE_AT))) }
+  }
+}
+
+/** Carries the other headers of the global propagator, such as `baggage`. They have a key of their own, which nodes of 0.3.0 skip. */
+class HeaderTracer implements Tracer {
+  readonly key = 4
+  readonly #api: OpenTelemetryApi
+  readonly #scopes = new WeakMap<TracedMessage, SpanScope>()
+
+  constructor(api: OpenTelemetryApi) {
+    this.#api = api
+  }
+
+  scopeOf(message: TracedMessage): SpanScope {
+    return this.#scopes.get(message) ?? this.#api.ROOT_CONTEXT
+  }
+
+  sent(message: TracedMessage): Uint8Array | null {
+    const { context, propagation, ROOT_CONTEXT } = this.#api
+    const scope = context.active()
+    if (scope === ROOT_CONTEXT || isInternal(message.to.path)) return null
+    const carrier: Record<string, string> = {}
+    propagation?.inject(scope, carrier)
+    const { traceparent: _parent, tracestate: _state, ...headers } = carrier
+    return Object.keys(headers).length === 0 ? null : bytesOf(JSON.stringify(headers))
+  }
+
+  handle(message: TracedMessage, bytes: Uint8Array, call: (onEnd: () => void) => void): void {
+    const { context, propagation, ROOT_CONTEXT } = this.#api
+    const scope = propagation?.extract(ROOT_CONTEXT, JSON.parse(textOf(bytes))) ?? ROOT_CONTEXT
+    this.#scopes.set(message, scope)
+    context.with(scope, () => call(() => {}))
+  }
+
+  // `OpenTelemetryTracer` leaves and binds the context for both.
+
+  outside(task: () => void): void {
+    task()
+  }
+
+  bound(task: () => void): () => void {
+    return task
   }
 }
 

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
 import {
   BasicTracerProvider,
   InMemorySpanExporter,
@@ -59,6 +60,9 @@ behaviourContract(test, 'two nodes, traced', async () => {
 const exporter = new InMemorySpanExporter()
 api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
 api.trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }))
+api.propagation.setGlobalPropagator(
+  new CompositePropagator({ propagators: [new W3CTraceContextPropagator(), new W3CBaggagePropagator()] }),
+)
 const tracer = api.trace.getTracer('shop')
 
 interface Shop {
@@ -182,12 +186,53 @@ test('messages that are sent outside of a span belong to no trace, even if the p
   t.is(await late, 'none')
 })
 
-test('spans that are not sampled add nothing to messages', async (t) => {
+test('a trace that is not sampled keeps its id in a handler, and exports no span', async (t) => {
   const system = await node(t, 'a')
   const ref = system.spawn(shop())
   const parent = { traceId: 'c'.repeat(32), spanId: 'd'.repeat(16), traceFlags: 0 }
   const seen = api.context.with(api.trace.setSpanContext(api.ROOT_CONTEXT, parent), () => ref.ask('span'))
-  t.is(await seen, 'none')
+  t.is(await seen, parent.traceId)
+  t.deepEqual(await spansOf(parent.traceId, 0), [])
+})
+
+test('baggage reaches a handler on another node, with and without a span', async (t) => {
+  const network = memoryNetwork()
+  const a = await node(t, 'a', network)
+  const b = await node(t, 'b', network)
+  await a.connect(b.address)
+  const Desk = protocol('desk')
+  const seen = () => [
+    api.propagation.getActiveBaggage()?.getEntry('tenant')?.value,
+    api.trace.getActiveSpan()?.spanContext().traceId,
+  ]
+  const inner = b.spawn(actor(Desk, () => ({ seen })))
+  b.register(Desk, b.spawn(actor(Desk, () => ({ seen: () => sleep(1).then(() => inner.ask('seen')) }))))
+  const desk = await a.find(Desk)
+  const value = `Zoë, ${'x'.repeat(3_000)}`
+  const scope = api.propagation.setBaggage(api.ROOT_CONTEXT, api.propagation.createBaggage({ tenant: { value } }))
+
+  t.deepEqual(await api.context.with(scope, () => desk.ask('seen')), [value, undefined])
+  const { traceId, result } = await api.context.with(scope, () => within(() => desk.ask('seen')))
+  t.deepEqual(result, [value, traceId])
+  t.deepEqual(await desk.ask('seen'), [undefined, undefined])
+})
+
+test('a burst of small messages with large contexts fits into frames', async (t) => {
+  const network = memoryNetwork()
+  const a = await node(t, 'a', network)
+  const b = await node(t, 'b', network)
+  await a.connect(b.address)
+  const Tally = protocol('tally')
+  let count = 0
+  const add = () => ++count
+  for (let i = 0; i < 10; i++) b.register(Tally, b.spawn(actor(Tally, () => ({ add }))))
+  while (a.findAll(Tally).length < 10) await sleep(1)
+  internalsOf(a).trace({ ...everything, sent: () => new Uint8Array(9_000) })
+
+  for (const ref of a.findAll(Tally)) for (let i = 0; i < 250; i++) ref.tell('add')
+  await Promise.all(a.findAll(Tally).map((ref) => ref.ask('add', undefined, { timeoutMs: 60_000 })))
+
+  t.is(count, 2_510)
 })
 
 test('a failed handler is an error in its span', async (t) => {

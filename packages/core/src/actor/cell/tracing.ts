@@ -46,8 +46,8 @@ export interface Tracer {
   bound(task: () => void): () => void
 }
 
-/** Maximum of a context, in bytes. `tracestate` of W3C Trace Context has up to 512 characters. */
-const MAX_BYTES = 1024
+/** Maximum of a context, in bytes. OpenTelemetry sends up to 8,192 of baggage. */
+const MAX_BYTES = 9 * 1024
 
 interface Context {
   readonly tracer: Tracer
@@ -92,9 +92,14 @@ export class Tracing {
   leaving(name: string, kind: 'tell' | 'ask', to: { readonly path: string }): Uint8Array | null {
     const contexts = this.#contextsOf({ name, kind, to, isRemote: true })
     if (contexts === null) return null
-    return Uint8Array.from(
-      contexts.flatMap(({ tracer, bytes }) => [tracer.key, bytes.length >> 8, bytes.length & 0xff, ...bytes]),
-    )
+    const all = new Uint8Array(contexts.reduce((sum, { bytes }) => sum + 3 + bytes.length, 0))
+    let at = 0
+    for (const { tracer, bytes } of contexts) {
+      all.set([tracer.key, bytes.length >> 8, bytes.length & 0xff], at)
+      all.set(bytes, at + 3)
+      at += 3 + bytes.length
+    }
+    return all
   }
 
   /** How a message of another node is queued. Contexts without a tracer here, and cut ones, are left out. */

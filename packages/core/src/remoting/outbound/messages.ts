@@ -55,6 +55,14 @@ export class OutgoingMessage implements Parked {
     this.pending = pending
   }
 
+  /** The size of its contexts. With baggage, they can be much larger than the payload. */
+  get contextBytes(): number {
+    const envelope = this.#envelope
+    if (envelope[0] === Kind.offer) return 0
+    const contexts = envelope[0] === Kind.tell ? envelope[4] : envelope[6]
+    return contexts === undefined ? 0 : contexts.end - contexts.start
+  }
+
   get isNotice(): boolean {
     return false
   }

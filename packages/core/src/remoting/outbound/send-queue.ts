@@ -259,7 +259,7 @@ export class SendQueue {
     this.#begin(message, lane)
     batch.push(message.leaving())
     this.#finish(message)
-    return payloadBytes + ENVELOPE_BYTES
+    return payloadBytes + message.contextBytes + ENVELOPE_BYTES
   }
 
   #sendInPieces(item: Large): void {

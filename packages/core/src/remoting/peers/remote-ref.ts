@@ -150,9 +150,10 @@ export class RemoteRef<P> extends ActorRef<P> {
       this.#remoting.node.undelivered('node-down', this.toString(), name, payload, null)
       return false
     }
-    const contexts = this.#contexts(name, 'tell')
-    // A client never learns the caller of a message.
-    return caller === null || association.peer.role === 'client'
+    // A client never learns the caller of a message, or its baggage.
+    const isClient = association.peer.role === 'client'
+    const contexts = isClient ? undefined : this.#contexts(name, 'tell')
+    return caller === null || isClient
       ? association.sender.tell(this.#to, this, name, payload, contexts)
       : association.sender.sendWithCaller(this.#to, this, [caller, name, payload], null, contexts)
   }
@@ -179,7 +180,7 @@ export class RemoteRef<P> extends ActorRef<P> {
     try {
       const { caller, message, heldLimits } = pending
       const isClient = association.peer.role === 'client'
-      const traces = this.#contexts(message, 'ask')
+      const traces = isClient ? undefined : this.#contexts(message, 'ask')
       const contexts = heldLimits?.length && !isClient ? withHeldLimits(traces, heldLimits) : traces
       if (caller === null || isClient) association.sender.ask(this.#to, this, message, payload, pending, contexts)
       else association.sender.sendWithCaller(this.#to, this, [caller, message, payload], pending, contexts)
