@@ -1,3 +1,5 @@
+import { codeOf, describe, read } from '../errors.ts'
+
 /** Writes the log lines of one actor: a message for people, and data that belongs to it. It never throws. */
 export interface Logger {
   debug(message: string, data?: unknown): void
@@ -24,7 +26,7 @@ export function fieldSink(system: string, logger: FieldLogger): LogSink {
 }
 
 /**
- * Writes warnings and errors to standard error, one line each with the error's stack below. Ignores the rest.
+ * Writes warnings and errors to standard error, one line each with the error's stack and causes below. Ignores the rest.
  *
  * @param wall the time of the wall clock in ms, for the beginning of each line. Default: no time
  */
@@ -33,9 +35,23 @@ export function consoleSink(system: string, wall?: () => number): LogSink {
     if (level !== 'warn' && level !== 'error') return
     const time = wall === undefined ? '' : `${new Date(wall()).toISOString()} `
     const head = oneLine(`${time}[${system}] ${level} ${path} ${message}`)
-    if (isError(data)) console.error(`${head}\n${stackOf(data.stack ?? data.message)}`)
+    if (isError(data)) console.error(`${head}\n${stackOf(withCauses(data))}`)
     else console.error(data === undefined ? head : `${head} ${oneLine(`${JSON.stringify(data, withBigInts)}`)}`)
   }
+}
+
+const MAX_CAUSES = 8
+
+/** The stacks of an error and of its causes. Node gives some errors of sockets only a code, and no message. */
+function withCauses(error: Error): string {
+  const chain = new Set<unknown>([error])
+  for (const one of chain) if (chain.size <= MAX_CAUSES) chain.add(read(one, 'cause') ?? error)
+  const texts = [...chain].map((one) => {
+    const code = one === error ? null : codeOf(one)
+    const text = read(one, 'stack') ?? read(one, 'message') ?? (typeof one === 'string' ? one : describe(one))
+    return code === null ? text : `[${code}] ${text}`
+  })
+  return texts.join('\ncaused by ')
 }
 
 /** Includes the errors of another realm. In Jest, those of threads and of Node's own modules are such. */

@@ -194,7 +194,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     },
     report(event) {
       const { type } = event
-      if (type === 'actor-failed') actors.failed(event.path, event.directive, event.error)
+      if (type === 'actor-failed') actors.failed(event)
       if (type === 'restart-limit')
         actors.write(type, 'error', event.path, 'exceeded its restart limit and will stop', '')
       if (type === 'actor-killed') actors.write(type, 'warn', event.path, `was killed: ${event.why}`, event.why)

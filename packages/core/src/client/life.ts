@@ -38,6 +38,7 @@ export function failed(cell: Cell, error: Error, how: Causes = {}): void {
   page.report({
     type: 'actor-failed',
     path: ref.path,
+    protocol: cell.actor.id,
     supervision: supervise?.name ?? 'stop',
     restarts: restarts!,
     error,

@@ -24,6 +24,7 @@ export interface Governed<C extends Member> {
     readonly restart?: RestartPolicy
     readonly significant?: boolean
   }
+  readonly actor: { readonly id: string }
   readonly ref: { readonly path: string }
   /** The messages that wait for it: in its mailbox, in a queue of two halves, and stashed. */
   readonly mailbox: { readonly size: number } | null
@@ -105,6 +106,7 @@ export const enforcement: Enforcement = {
     const failed: Failed<typeof child> = {
       member: child,
       standing: { path: ref.path, supervision: supervision.name, restarts: child.restarts! },
+      protocol: child.actor.id,
       supervision,
       cohort,
       queued: waiting(child) + stash.length,

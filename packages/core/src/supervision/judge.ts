@@ -49,6 +49,7 @@ function isInSetup({ minDelayMs, ended, escalations }: Circumstances): boolean {
 export interface Failed<C extends Member> {
   readonly member: C
   readonly standing: Standing
+  readonly protocol: string
   readonly supervision: { supervise(): Supervisor }
   /** The siblings that restart or stop with it; null if there are none. */
   readonly cohort: Cohort<C> | null
@@ -156,13 +157,13 @@ function concerned<C extends Member>({ cohort, member }: Failed<C>): readonly C[
 }
 
 export function reportFailure(
-  { host, standing }: Pick<Failed<Member>, 'host' | 'standing'>,
+  { host, standing, protocol }: Pick<Failed<Member>, 'host' | 'standing' | 'protocol'>,
   error: Error,
   directive: Directive,
   delayMs: number,
   { escalations, message }: Circumstances,
 ): void {
-  host.report({ type: 'actor-failed', error, directive, delayMs, escalations, message, ...standing })
+  host.report({ type: 'actor-failed', error, directive, delayMs, escalations, protocol, message, ...standing })
 }
 
 /**

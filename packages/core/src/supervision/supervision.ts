@@ -131,6 +131,8 @@ export type SupervisionEvent =
   | {
       readonly type: 'actor-failed'
       readonly path: string
+      /** The id of the actor's protocol. */
+      readonly protocol?: string
       readonly error: Error
       /** The name of the message whose handler failed. Undefined for other failures. */
       readonly message?: string | undefined

@@ -1,8 +1,8 @@
 import type { Context } from '../actor/context.ts'
 import type { LogLevel, LogSink } from '../actor/logger.ts'
-import { textsOf } from '../errors.ts'
+import { describe, read, textsOf } from '../errors.ts'
 import type { Clock } from '../runtime/runtime.ts'
-import type { Directive } from '../supervision/supervision.ts'
+import type { SupervisionEvent } from '../supervision/supervision.ts'
 
 /** At most so many different mistakes of one kind are logged: another node may send any number of wrong names. */
 const MAX_MISTAKES = 100
@@ -29,6 +29,7 @@ const MAX_ACTORS = 100
 const MAX_TEXTS = 10
 /** Longer texts all count as equal, because they are kept: they may have in them what a stranger has sent. */
 const LONGEST_TEXT = 256
+const MAX_SITES = 1_000
 
 interface Row {
   readonly text: string
@@ -39,13 +40,14 @@ interface Row {
 
 /**
  * Writes what happens to actors to the log: the 1st, 2nd, 4th, 8th line of a kind in a row, and so on. Bad requests, a full disk
- * or a lost database can cause thousands a second, of one actor or of many.
+ * or a lost database can cause thousands a second, of one actor or of many. The first error from each place in the code is always logged.
  */
 export class ActorLog {
   readonly #clock: Clock
   readonly #sink: LogSink
   /** By kind and path, the latest one last. */
   readonly #rows = new Map<string, Map<string, Row>>()
+  readonly #sites = new Set<string>()
 
   constructor(clock: Clock, sink: LogSink) {
     this.#clock = clock
@@ -53,10 +55,11 @@ export class ActorLog {
   }
 
   /** Failures that end actors are a kind of their own, so that they are not lost among those that restart them. */
-  failed(path: string, directive: Directive, error: Error): void {
+  failed({ path, protocol, message, directive, error }: Extract<SupervisionEvent, { type: 'actor-failed' }>): void {
     const kind = directive === 'stop' || directive === 'escalate' ? 'actor-ended' : 'actor-failed'
+    const subject = message === undefined ? protocol : `${protocol}, message ${describe(message)}`
     // A thrown value may throw itself when it is read.
-    this.write(kind, 'error', path, `failed, directive ${directive}`, textsOf(error).message, error)
+    this.write(kind, 'error', path, `(${subject}) failed, directive ${directive}`, textsOf(error).message, error)
   }
 
   /** Logs that a function of the user threw: one that the system calls, perhaps for each message. */
@@ -74,9 +77,18 @@ export class ActorLog {
     rows.delete(place)
     rows.set(place, row)
     const { count } = row
+    if (this.#isFromNewSite(error)) return void this.#sink(level, path, line, error)
     if ((count & (count - 1)) !== 0) return
     const who = place === path ? '' : ' across several actors'
     this.#sink(level, path, count === 1 ? line : `${line}, ${count} times in a row${who}`, error)
+  }
+
+  #isFromNewSite(error: unknown): boolean {
+    const site = siteOf(error)
+    if (site === undefined || this.#sites.has(site)) return false
+    if (this.#sites.size >= MAX_SITES) this.#sites.clear()
+    this.#sites.add(site)
+    return true
   }
 }
 
@@ -109,6 +121,14 @@ export const systemLogs: WeakMap<Clock, Context<never>['log']> = new WeakMap()
 export function logOf(owner: { readonly clock: Clock }): Context<never>['log'] | undefined {
   const { log } = owner as Partial<Context<never>>
   return typeof log?.warn === 'function' ? log : systemLogs.get(owner.clock)
+}
+
+/** The first stack frame of the program's own code, or else the first one. The message is skipped, because a stranger may have chosen it. */
+function siteOf(error: unknown): string | undefined {
+  const stack = read(error, 'stack')
+  if (typeof stack !== 'string') return undefined
+  const frames = stack.replace(`: ${textsOf(error).message}\n`, '\n').match(/^ +at .*:\d+:\d+/gm)
+  return frames?.find((frame) => !/node:|node_modules/.test(frame)) ?? frames?.[0]
 }
 
 function nextRow(last: Row | undefined, text: string, atMs: number): Row {

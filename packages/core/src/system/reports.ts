@@ -111,7 +111,7 @@ export class Reports {
       return
     }
     const { path, type } = event
-    if (type === 'actor-failed') this.#actors.failed(path, event.directive, event.error)
+    if (type === 'actor-failed') this.#actors.failed(event)
     else if (type === 'restart-limit')
       this.#actors.write(type, 'error', path, 'exceeded its restart limit and will stop', '')
     else if (type === 'actor-killed') this.#actors.write(type, 'warn', path, `was killed: ${event.why}`, event.why)

@@ -799,16 +799,16 @@ nodeTest('a failure that comes back after each restart is logged less and less o
 
   await runtime.advance(100_000)
   t.deepEqual(lines.slice(0, 3), [
-    'failed, directive restart: no room',
-    'failed, directive restart, 2 times in a row: no room',
-    'failed, directive restart, 4 times in a row: no room',
+    '(broken) failed, directive restart: no room',
+    '(broken) failed, directive restart, 2 times in a row: no room',
+    '(broken) failed, directive restart, 4 times in a row: no room',
   ])
   t.true(lines.length < 10, `${lines.length} lines`)
 
   lines.length = 0
   why = 'no permission'
   await runtime.advance(1_500)
-  t.is(lines[0], 'failed, directive restart: no permission')
+  t.is(lines[0], '(broken) failed, directive restart: no permission')
   await system.stop()
 })
 
@@ -832,7 +832,7 @@ slowTest('thousands of failures make a short log, though each has a text of its 
     for (let i = 0; i < 5_000; i++) refs[i % actors]!.tell('work', i)
     // An actor restarts at most 1,000 times a second.
     await runtime.advance(5_000)
-    t.is(lines[0], `error failed, directive ${first}: no row 0`)
+    t.is(lines[0], `error (broken, message "work") failed, directive ${first}: no row 0`)
     t.true(lines.length < most, `${lines.length} lines of ${actors} actors, directive ${first}`)
     t.regex(lines.at(-1)!, actors === 1 ? /, 4096 times in a row: / : /, 4096 times in a row across several actors: /)
   }
@@ -851,10 +851,10 @@ test('the failure that ends an actor is logged, however often the same one has r
   for (let i = 0; i < 7; i++) ref.tell('work')
   await runtime.advance(1_000)
   t.deepEqual(lines, [
-    'error failed, directive restart: no disk',
-    'error failed, directive restart, 2 times in a row: no disk',
-    'error failed, directive restart, 4 times in a row: no disk',
-    'error failed, directive stop: no disk',
+    'error (broken, message "work") failed, directive restart: no disk',
+    'error (broken, message "work") failed, directive restart, 2 times in a row: no disk',
+    'error (broken, message "work") failed, directive restart, 4 times in a row: no disk',
+    'error (broken, message "work") failed, directive stop: no disk',
   ])
 })
 

@@ -422,6 +422,7 @@ function failureOf(cell: Cell): Failed<Cell> {
   return {
     member: cell,
     standing: { path, supervision: supervision.name, restarts },
+    protocol: cell.actor.id,
     supervision,
     cohort,
     queued: cell.queued + cell.stashed,

@@ -22,6 +22,7 @@ import type { RemotingContext } from '../context.ts'
 import type { Question } from '../outbound/messages.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
+import { packCauses, unpackCauses } from '../wire/causes.ts'
 import { Feature } from '../wire/dialect.ts'
 import { type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
 
@@ -93,8 +94,15 @@ export class AnswerRoute {
 
   fail(correlation: number, reason: WireReason, error: Error | null, question: Question): void {
     const shown = error && this.#shown(error, question)
-    const cause: Cause = shown === null ? ['', '', null] : causeOf(shown, reason, this.#marksReplies)
-    this.#association.answer(this.#link, [Kind.failure, correlation, reason, ...cause], cause[0].length, question)
+    const isMember = this.#association.peer.role !== 'client'
+    const cause: Cause = shown === null ? ['', '', null] : causeOf(shown, reason, this.#marksReplies, isMember)
+    const [message, , , , causes = ''] = cause
+    this.#association.answer(
+      this.#link,
+      [Kind.failure, correlation, reason, ...cause],
+      message.length + causes.length,
+      question,
+    )
   }
 
   #shown(error: Error, { message, target }: Question): Error {
@@ -209,9 +217,9 @@ export class RemoteReply implements Origin, Question {
   }
 }
 
-type Cause = [message: string, name: string, code: string | null, flags?: number]
+type Cause = [message: string, name: string, code: string | null, flags?: number, causes?: string]
 
-function causeOf(error: Error, reason: WireReason, marksReplies: boolean): Cause {
+function causeOf(error: Error, reason: WireReason, marksReplies: boolean, sendsCauses: boolean): Cause {
   const { message, name, code } = textsOf(error)
   // An actor in between has wrapped the error already. As within a node, the original one counts.
   const isWrapped = isInstance<ActorFailedError | ReplyError>(
@@ -219,12 +227,16 @@ function causeOf(error: Error, reason: WireReason, marksReplies: boolean): Cause
     reason === 'handler' ? ActorFailedError : ReplyError,
   )
   const [causeName, causeCode] = isWrapped ? [error.causeName, error.causeCode] : [name, code]
-  const cause: Cause = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)]
-  if (reason !== 'refused') return cause
+  const texts = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)] as const
+  const flags = reason === 'refused' ? flagsOf(error, marksReplies) : 0
+  const causes = sendsCauses ? packCauses(isWrapped ? error.cause : error) : null
+  if (causes !== null) return [...texts, flags, causes]
+  return flags === 0 ? [...texts] : [...texts, flags]
+}
+
+function flagsOf(error: Error, marksReplies: boolean): number {
   const marks = (isReplied(error) ? REPLIED : 0) | (isDeclined(error) ? DECLINED : 0)
-  const flags = (isRetryable(error) ? RETRYABLE : 0) | (marksReplies ? marks : 0)
-  if (flags !== 0) cause.push(flags)
-  return cause
+  return (isRetryable(error) ? RETRYABLE : 0) | (marksReplies ? marks : 0)
 }
 
 function cut(text: string): string {
@@ -236,10 +248,12 @@ export type WireReason = 'handler' | 'refused' | `abandoned:${AbandonReason}` | 
 
 /** Fails an ask with a received failure. Unknown reasons of later versions count as `stopped`. */
 export function failFromWire(origin: Origin, target: string, failure: Failure): void {
-  const [, , reason, message, causeName, causeCode, flags = 0] = failure
+  const [, , reason, message, causeName, causeCode, flags = 0, causes] = failure
+  const options = unpackCauses(causes)
   const detail = reason.slice(reason.indexOf(':') + 1)
-  if (reason === 'handler') return void origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
-  const cause = new ReplyError(message, causeName, causeCode, undefined, (flags & RETRYABLE) !== 0)
+  if (reason === 'handler')
+    return void origin.fail(new ActorFailedError(target, message, causeName, causeCode, options), reason)
+  const cause = new ReplyError(message, causeName, causeCode, options, (flags & RETRYABLE) !== 0)
   if ((flags & REPLIED) !== 0) markReplied(cause)
   if ((flags & DECLINED) !== 0) markDeclined(cause)
   if (reason === 'refused') return void origin.fail(cause, reason)

@@ -75,6 +75,8 @@ export type Envelope =
       causeCode: string | null,
       /** 1 if the same ask may succeed later, plus 2 if the error was replied on purpose. Older nodes do not send it. */
       flags?: number,
+      /** See causes.ts. Nodes of 0.3.0 skip it. */
+      causes?: string,
     ]
   | SystemEnvelope
   | readonly [kind: typeof Kind.ping]

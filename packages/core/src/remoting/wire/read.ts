@@ -61,10 +61,17 @@ function readEnvelope(): Envelope {
   const envelope = readFields(kind, isNumbered)
   let read = fields + (isNumbered ? 2 : 1)
   if (read === length) return envelope
-  const traced = withContexts(envelope)
-  if (traced !== envelope) read++
+  const extended = withCauses(withContexts(envelope))
+  if (extended !== envelope) read++
   for (; read < length; read++) skip()
-  return traced
+  return extended
+}
+
+/** Reads the causes of a failure, if the next field has some. */
+function withCauses(envelope: Envelope): Envelope {
+  if (envelope[0] !== Kind.failure || majorHere() !== 3) return envelope
+  const [kind, correlation, reason, message, name, code, flags = 0] = envelope
+  return [kind, correlation, reason, message, name, code, flags, readText()]
 }
 
 /** Reads the contexts of traces, if the next field has some. */
