@@ -1,6 +1,6 @@
 // For the other packages of Troupe: these may change with any version.
 
-export { hosted, neverRefused, urgent } from './actor/actor.ts'
+export { hosted, neverRefused, urgent, withReads } from './actor/actor.ts'
 export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
 export { causeOfInterruption, failFor, handOn, interruptionOf, refuse } from './actor/ask/ask-failure.ts'

@@ -153,3 +153,8 @@ export function urgent<A extends AnyActor>(definition: A): A {
 export function neverRefused<A extends AnyActor>(definition: A): A {
   return { ...definition, isNeverRefused: true }
 }
+
+/** Names the messages that change nothing, so that an asker may repeat them. */
+export function withReads<A extends AnyActor>(definition: A, reads: readonly string[]): A {
+  return { ...definition, reads }
+}

@@ -48,7 +48,7 @@ export interface AnyActor {
   readonly isUrgent?: boolean
   /** Set by `neverRefused`. For the packages of Troupe. */
   readonly isNeverRefused?: boolean
-  /** The messages that change nothing, so that an asker may repeat them. For the packages of Troupe. */
+  /** Set by `withReads`. For the packages of Troupe. */
   readonly reads?: readonly string[]
   /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */
   readonly isUnchecked?: boolean

@@ -9,6 +9,7 @@ import {
   is,
   type Protocol,
 } from '@troupe/core'
+import { withReads } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
 import { areKeys, CACHE_READS, Cache, refuseMalformed } from './cache-protocol.ts'
@@ -48,7 +49,7 @@ export function cache(
       stashCapacity: Number.MAX_SAFE_INTEGER,
     },
   )
-  return { ...definition, reads: CACHE_READS }
+  return withReads(definition, CACHE_READS)
 }
 
 /** The protocol of a cache, and the messages from readers, from other owners and from itself. */

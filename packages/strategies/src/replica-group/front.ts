@@ -1,4 +1,5 @@
 import { type Actor, type AnyRef, actor, type Deferred, type Forwarded, protocol, type Ref } from '@troupe/core'
+import { withReads } from '@troupe/core/internal'
 import { Client, type ClientMessages } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'
@@ -63,7 +64,7 @@ export function frontOf(name: string, routeNow: () => Route): Actor<Front> {
     },
     { stashCapacity: 100_000 },
   )
-  return { ...definition, reads: ['query', 'status'] }
+  return withReads(definition, ['query', 'status'])
 }
 
 /** Reports the members of one history. It is an actor of its own, because a subscription ends only with its actor. */

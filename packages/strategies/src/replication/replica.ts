@@ -8,7 +8,7 @@ import {
   type Protocol,
   requireOptions,
 } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { defined, withReads } from '@troupe/core/internal'
 import { orRefuse } from '../relay.ts'
 import { Copy } from './copy.ts'
 import { NotPrimaryError } from './errors.ts'
@@ -144,5 +144,5 @@ export function replica(
     },
     { supervise: alwaysResume },
   )
-  return { ...definition, reads: ['read', 'query'] }
+  return withReads(definition, ['read', 'query'])
 }

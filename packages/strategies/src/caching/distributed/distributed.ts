@@ -10,7 +10,7 @@ import {
   requireOptions,
   type Terminated,
 } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { warnLimited, withReads } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import type { CacheOptions, LoadedMany } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
@@ -82,7 +82,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
   requireOptions('distributedCache', options, { caches: isCaches }, { ...ofSource, ...ofOwners, ...ofNear })
   const token: Protocol<Messages> = { id: Cache.id }
   const definition = actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
-  return { ...definition, reads: CACHE_READS }
+  return withReads(definition, CACHE_READS)
 }
 
 interface Messages extends Cache<unknown>, ReaderMessages, LoadTimer {}

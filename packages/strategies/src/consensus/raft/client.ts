@@ -11,7 +11,7 @@ import {
   protocol,
   ReplyError,
 } from '@troupe/core'
-import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal'
+import { overdueMs, patiently, tellAhead, withLag, withReads } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
 import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
@@ -141,7 +141,7 @@ export function raftClient(
     },
     { supervise: alwaysResume },
   )
-  return { ...definition, reads: ['read', 'followerRead', 'staleRead', 'status'] }
+  return withReads(definition, ['read', 'followerRead', 'staleRead', 'status'])
 }
 
 export class Client {
