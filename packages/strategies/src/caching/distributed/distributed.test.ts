@@ -299,6 +299,28 @@ test('an owner releases the refs of users whose leases have ended', async (t) =>
   t.true(left <= 1, `${left} of 20 are left`)
 })
 
+test('a load that outlasts a write shows no value that is newer than the entry of that write', async (t) => {
+  let row = 1
+  const after = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
+  const { runtime, user } = await stage({
+    load: () => after(150).then(() => row),
+    save: async (_key, value) => {
+      row = value
+      await after(100)
+    },
+  })
+  const [reader, writer] = [user(), user()]
+  const first = reader.ask('get', 'k')
+  await runtime.advance(1)
+  const writes = writer.ask('set', { key: 'k', value: 2 }).then(() => writer.ask('set', { key: 'k', value: 3 }))
+
+  await runtime.advance(160)
+  const second = reader.ask('get', 'k')
+  await within(runtime, writes)
+
+  t.deepEqual([await first, await second, await within(runtime, reader.ask('get', 'k'))], [2, 2, 3])
+})
+
 test('a user that has loaded a value itself never gets an older one from the owner', async (t) => {
   let version = 1
   const load = async (): Promise<string> => `v${version}`

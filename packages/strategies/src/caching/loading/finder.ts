@@ -250,7 +250,26 @@ export class Finder {
     if (results.length === 0) return
     const { shared } = this.#entries
     if (shared !== null) return void this.#finishShared(shared, results, loader)
-    for (const result of results) void this.#finish(result, result.cached, loader)
+    const isOwner = this.#overlaps !== null && loader.request === undefined
+    for (const result of results) {
+      const { flight, cached } = result
+      const isDiscarded = this.#loads.pending(flight.key) !== flight
+      if (isOwner && isDiscarded && flight.waiting > 0) void this.#finishDiscarded(result, loader)
+      else void this.#finish(result, cached, loader)
+    }
+    this.launch(loader)
+  }
+
+  /** Answers with the entry that a write has stored during the load. The source may have a later write, which the next get would miss. */
+  async #finishDiscarded(result: LoadResult, loader: Loader): Promise<void> {
+    const { flight, cached } = result
+    const checkedAtMs = this.#entries.stamp()
+    const found = this.#entries.get(flight.key)
+    const stored = found instanceof Promise ? await found : found
+    if (this.#ctx.signal.aborted) return
+    const isWritten = !this.#overlaps!.hasSecondEntry(flight.key)
+    if (isWritten && this.#adopt(flight, stored, checkedAtMs)) return void this.#count('discarded', flight.key, 1)
+    void this.#finish(result, cached, loader)
     this.launch(loader)
   }
 
@@ -286,7 +305,7 @@ export class Finder {
     if (!this.#ctx.signal.aborted) await this.#finishShared(shared, blocked, loader, polls + 1)
   }
 
-  /** Answers with the value of a cache that was faster, because readers may have seen it. @returns false if there is none */
+  /** Answers with a value that was stored during the load, because readers may have seen it. @returns false if there is none */
   #adopt(flight: Flight, other: Cached | undefined, checkedAtMs: number): boolean {
     if (other === undefined || other.storedAtMs === flight.previous?.storedAtMs) return false
     if (other.freshUntilMs <= checkedAtMs || this.#entries.isInvalidated(other, checkedAtMs)) return false
