@@ -40,7 +40,7 @@ const FORMER_PROGRAMS = new Map([
   ],
 ])
 /** The gateway reads its page from a copy of this. */
-const FOLDER_PAGE = join('packages', 'files', 'src', 'page')
+const FOLDER_PAGE = join('packages', 'files', 'src', 'gateway', 'page')
 const CONSOLE_PAGE = join('packages', 'console', 'page')
 /** Projects begin as copies of these. */
 const TEMPLATES = join('packages', 'cli', 'templates')
@@ -74,7 +74,7 @@ async function build() {
     await bundlePackage(exports, modules, dist)
     cpSync(join(root, TEMPLATES), join(dist, 'templates'), { recursive: true })
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
-    cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'page'), withoutTypes)
+    cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'gateway', 'page'), withoutTypes)
     mkdirSync(join(dist, 'demo'))
     for (const [name, code] of FORMER_PROGRAMS) writeFileSync(join(dist, 'demo', name), code, { mode: 0o755 })
     for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)

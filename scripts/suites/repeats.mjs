@@ -16,7 +16,7 @@ export const REPEATS = [
     reason: 'allows 500 ms for 5,000 writes',
   },
   {
-    file: 'packages/files/src/http/parsers.test.ts',
+    file: 'packages/files/src/gateway/parsers.test.ts',
     title: 'XML at all its limits is parsed in linear time',
     reason: 'allows 2 s for each document',
   },

@@ -1,6 +1,6 @@
 import type { SimulatedNode } from '@troupe/testkit'
-import type { BlockId } from '../../packages/files/src/blocks/block.ts'
 import { type Age, MemoryBlocks } from '../../packages/files/src/blocks/blocks.ts'
+import type { BlockId } from '../../packages/files/src/model/block.ts'
 
 export type Harm = 'corrupt' | 'missing'
 

@@ -1,8 +1,8 @@
 /** The final checks of the scenario `files`. They read the drives directly, and compare the status with them. */
 import type { SimulatedCluster } from '@troupe/testkit'
-import { type BlockId, COPIES } from '../../packages/files/src/blocks/block.ts'
-import { unpackIds } from '../../packages/files/src/blocks/packed-ids.ts'
-import { FileSystemError } from '../../packages/files/src/file-system-error.ts'
+import { type BlockId, COPIES } from '../../packages/files/src/model/block.ts'
+import { FileSystemError } from '../../packages/files/src/model/file-system-error.ts'
+import { unpackIds } from '../../packages/files/src/model/packed-ids.ts'
 import { uploadKey } from '../../packages/files/src/names/rows.ts'
 import { verdictOn } from '../checks/true-status.ts'
 import { pathOf, perform, pick, type Request, type Site, siteOf, TIMEOUT_MS } from './application.ts'

@@ -1,7 +1,7 @@
 /** The contents of the files, and the sequential specification of two paths between which a file moves. */
 import type { Model } from '@troupe/testkit'
-import { BLOCK_BYTES, type BlockId, blockIdOf } from '../../packages/files/src/blocks/block.ts'
-import { MAX_INLINE_BYTES } from '../../packages/files/src/names/manifest.ts'
+import { BLOCK_BYTES, type BlockId, blockIdOf } from '../../packages/files/src/model/block.ts'
+import { MAX_INLINE_BYTES } from '../../packages/files/src/model/manifest.ts'
 
 /** The last two have two blocks. The first block of a `shared` file is that of others too, which may have been deleted. */
 export type Size = 'inline' | 'block' | 'shared' | 'large'

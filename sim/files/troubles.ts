@@ -1,7 +1,7 @@
 /** Faults of drives. A block loses at most two replicas in a run, one by `harmBlocks` and one with its node, so each file must survive. */
 import type { Random } from '@troupe/core'
 import type { SimulatedCluster } from '@troupe/testkit'
-import { unpackIds } from '../../packages/files/src/blocks/packed-ids.ts'
+import { unpackIds } from '../../packages/files/src/model/packed-ids.ts'
 import { DURATION_MS, pick, type Site } from './application.ts'
 
 const MAX_GAP_MS = 20_000

@@ -1,13 +1,13 @@
 import type { ActorSystem } from '@troupe/core'
+import { type FileSystemOptions, joinFileSystem } from './join.ts'
 import { type Files, filesOf } from './library.ts'
-import { type FileSystemOptions, joinFileSystem } from './nodes/join.ts'
-import type { FileSystemStatus, ScrubResult } from './nodes/status.ts'
+import type { FileSystemStatus, ScrubResult } from './maintenance/status.ts'
 
-export type { AffectedFiles, Audit } from './blocks/auditor.ts'
 export type { ScrubReport } from './blocks/scrubber.ts'
-export { FileSystemError, type FileSystemErrorCode } from './file-system-error.ts'
 export type { FileContent, FileInfo, Files, FolderInfo, ReadOptions, WriteOptions } from './library.ts'
-export type { StorageStatus } from './nodes/status.ts'
+export type { AffectedFiles, Audit } from './maintenance/auditor.ts'
+export type { StorageStatus } from './maintenance/status.ts'
+export { FileSystemError, type FileSystemErrorCode } from './model/file-system-error.ts'
 export type { FileSystemOptions, FileSystemStatus, ScrubResult }
 
 /**

@@ -6,12 +6,12 @@ import { createSystem, SeededRandom } from '@troupe/core'
 import { memoryEngine, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { BLOCK_BYTES, blockIdOf } from './blocks/block.ts'
 import { actorName, blockStore } from './blocks/block-store.ts'
 import { MemoryBlocks } from './blocks/blocks.ts'
 import { LivingStores } from './blocks/living-stores.ts'
 import { fileSystem } from './index.ts'
-import { MAX_INLINE_BYTES } from './names/manifest.ts'
+import { BLOCK_BYTES, blockIdOf } from './model/block.ts'
+import { MAX_INLINE_BYTES } from './model/manifest.ts'
 
 async function alone(t) {
   const system = await createSystem({ name: 'alone', log: false })

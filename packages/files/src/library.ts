@@ -1,11 +1,11 @@
 import { addAbortSignal, Readable } from 'node:stream'
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { FileSystem } from './file-system.ts'
-import { FileSystemError } from './file-system-error.ts'
-import { mediaTypeOf } from './http/media-type.ts'
+import type { FileSystemStatus, ScrubResult } from './maintenance/status.ts'
+import { FileSystemError } from './model/file-system-error.ts'
+import { mediaTypeOf } from './model/media-type.ts'
 import { isFolderName, nameFromPath, pathOfName } from './names/file-name.ts'
 import type { Entry } from './names/names.ts'
-import type { FileSystemStatus, ScrubResult } from './nodes/status.ts'
 
 /** A path such as `docs/a.txt` names a file, and `docs/` a folder. Methods fail with a {@link FileSystemError}, or an `InvalidOptionError`. */
 export interface Files {

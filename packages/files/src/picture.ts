@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { serveConsole } from '@troupe/console'
 import { chromium } from 'playwright-core'
-import { GatewayClient } from './http/gateway-client.ts'
+import { GatewayClient } from './gateway/gateway-client.ts'
 import { startProcessCluster } from './nodes/process-cluster.ts'
 
 const { CHROMIUM = '/usr/bin/chromium' } = process.env

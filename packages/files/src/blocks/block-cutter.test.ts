@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { fileSystem } from '../index.ts'
-import { BLOCK_BYTES } from './block.ts'
+import { BLOCK_BYTES } from '../model/block.ts'
 import { BlockCutter, SLOTS } from './block-cutter.ts'
 import { MemoryBlocks } from './blocks.ts'
 

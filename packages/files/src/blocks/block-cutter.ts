@@ -1,7 +1,7 @@
 import { type ActorSystem, type Cancellable, extension } from '@troupe/core'
-import { FileSystemError } from '../file-system-error.ts'
-import { Limit } from '../limit.ts'
-import { BLOCK_BYTES } from './block.ts'
+import { BLOCK_BYTES } from '../model/block.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
+import { Limit } from '../model/limit.ts'
 
 /** The blocks that all uploads of a node may fill concurrently. Each takes one slot. */
 export const SLOTS = 32

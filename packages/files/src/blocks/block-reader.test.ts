@@ -1,7 +1,7 @@
 // [slow]
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { blockIdOf } from './block.ts'
+import { blockIdOf } from '../model/block.ts'
 import { BlockReader } from './block-reader.ts'
 import { actorName, blockStore } from './block-store.ts'
 import { MemoryBlocks } from './blocks.ts'

@@ -1,6 +1,6 @@
 import type { Clock } from '@troupe/core'
-import type { BlockId } from './block.ts'
-import { PackedSet } from './packed-ids.ts'
+import type { BlockId } from '../model/block.ts'
+import { PackedSet } from '../model/packed-ids.ts'
 
 /** The facts that a node stores beside its blocks. */
 export interface Label {

@@ -1,4 +1,4 @@
-import type { BlockId } from './block.ts'
+import type { BlockId } from '../model/block.ts'
 
 /** How long a promise holds without a release, in ms: longer than dropping the other copy takes. */
 export const KEEP_MS = 15_000

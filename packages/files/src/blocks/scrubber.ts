@@ -1,5 +1,5 @@
+import { SHELVES, unpackIds } from '../model/packed-ids.ts'
 import type { Blocks } from './blocks.ts'
-import { SHELVES, unpackIds } from './packed-ids.ts'
 
 export interface ScrubReport {
   /** The number of replicas that were read. */

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AffectedFiles } from '../blocks/auditor.ts'
-import type { FileSystemStatus, ScrubResult } from '../nodes/status.ts'
+import type { AffectedFiles } from '../maintenance/auditor.ts'
+import type { FileSystemStatus, ScrubResult } from '../maintenance/status.ts'
+import { visible } from '../model/format.ts'
 import type { CommandContext } from './command-context.ts'
-import { visible } from './format.ts'
 import { UsageError } from './usage-error.ts'
 
 const LOOK_MS = 1_000

@@ -5,11 +5,11 @@ import { type FileHandle, lstat, mkdir, open, readdir, rename, rm, stat, utimes,
 import type { IncomingHttpHeaders } from 'node:http'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { makeFolder } from '../blocks/durable-file.ts'
-import type { GatewayClient, GatewayError } from '../http/gateway-client.ts'
+import type { GatewayClient, GatewayError } from '../gateway/gateway-client.ts'
+import { visible } from '../model/format.ts'
 import { isFolderName } from '../names/file-name.ts'
 import type { CommandContext } from './command-context.ts'
 import { explain } from './explain.ts'
-import { visible } from './format.ts'
 import { type Output, Progress } from './progress.ts'
 import { UsageError } from './usage-error.ts'
 

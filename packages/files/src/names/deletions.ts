@@ -4,7 +4,7 @@
  */
 import type { ActorSystem } from '@troupe/core'
 import type { DeleteRequest, Keyspace, PutRequest } from '@troupe/data'
-import type { Manifest } from './manifest.ts'
+import type { Manifest } from '../model/manifest.ts'
 import { type DeletionRow, type NameRow, newId } from './rows.ts'
 
 /**

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import { FileSystemError } from '../file-system-error.ts'
-import { told } from '../storage-failure.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
+import { told } from '../model/storage-failure.ts'
 import { whileMajority } from './majority.ts'
 import { LOCKS, type Lock, type NameRow } from './rows.ts'
 

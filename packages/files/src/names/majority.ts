@@ -1,6 +1,6 @@
 import { type ActorSystem, extension } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import { FileSystemError } from '../file-system-error.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
 import type { NameRow } from './rows.ts'
 
 /** Pending requests check the status of the nodes at this interval, in ms. */

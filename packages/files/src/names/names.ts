@@ -1,10 +1,10 @@
 import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
-import { FileSystemError } from '../file-system-error.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
+import type { Manifest } from '../model/manifest.ts'
 import { deletionOf } from './deletions.ts'
 import { isFolderName } from './file-name.ts'
 import { whileMajority } from './majority.ts'
-import type { Manifest } from './manifest.ts'
 import { lastOf, type Path, Paths, split } from './paths.ts'
 import {
   closedKey,

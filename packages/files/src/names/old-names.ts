@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import type { Logger } from '@troupe/core'
 import type { RegisterEntry } from '@troupe/strategies/replication'
 import type { FileSystem } from '../file-system.ts'
-import { Limit } from '../limit.ts'
+import { Limit } from '../model/limit.ts'
+import type { Manifest } from '../model/manifest.ts'
 import type { ClusterNode } from '../nodes/cluster-node.ts'
-import type { Manifest } from './manifest.ts'
 import { COMPLETE } from './rows.ts'
 
 /** An entry as it stands in its file: JSON, with the block ids in hex, and the SHA-256 of that in the next line. */

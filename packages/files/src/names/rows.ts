@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { type ActorSystem, type Disk, extension, InvalidOptionError } from '@troupe/core'
 import { consensus, type Keyspace, keyspace, type Partition, RevisionConflictError, type RowStore } from '@troupe/data'
-import type { Manifest } from './manifest.ts'
+import type { Manifest } from '../model/manifest.ts'
 
 /** Short texts that users attach to a file or a folder, by name: pairs, because any text may be a name. */
 export type Properties = readonly (readonly [name: string, text: string])[]

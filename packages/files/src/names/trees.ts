@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
-import { FileSystemError } from '../file-system-error.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
 import { deletionOf, writeEvenIfFull } from './deletions.ts'
 import {
   closedKey,

@@ -1,10 +1,10 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, RevisionConflictError } from '@troupe/data'
-import type { BlockId } from '../blocks/block.ts'
-import { packIds, unpackIds } from '../blocks/packed-ids.ts'
-import { FileSystemError } from '../file-system-error.ts'
+import type { BlockId } from '../model/block.ts'
+import { FileSystemError } from '../model/file-system-error.ts'
+import type { Manifest } from '../model/manifest.ts'
+import { packIds, unpackIds } from '../model/packed-ids.ts'
 import { recordDeletion } from './deletions.ts'
-import type { Manifest } from './manifest.ts'
 import { type NameRow, newId, uploadKey } from './rows.ts'
 
 /** Nobody deletes a block that was stored less than so long ago, in ms. */

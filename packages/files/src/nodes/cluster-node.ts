@@ -8,8 +8,8 @@ import {
   type Transport,
 } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import { COPIES } from '../blocks/block.ts'
 import { BlockStore } from '../blocks/block-store.ts'
+import { COPIES } from '../model/block.ts'
 import { joinNames, type NameRow, type NamesDisk } from '../names/rows.ts'
 
 export interface ClusterNodeOptions {

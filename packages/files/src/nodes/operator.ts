@@ -1,6 +1,6 @@
 import { type Actor, actor, type Protocol, protocol } from '@troupe/core'
-import { COPIES } from '../blocks/block.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
+import { COPIES } from '../model/block.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Adds storage nodes and takes them away, for the process that has started them. */

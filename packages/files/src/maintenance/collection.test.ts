@@ -1,0 +1,125 @@
+// [slow]
+import { buffer } from 'node:stream/consumers'
+import { readFolders, store } from '@troupe/data'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { MemoryBlocks } from '../blocks/blocks.ts'
+import { FileSystem } from '../file-system.ts'
+import { filesOf } from '../library.ts'
+import { BLOCK_BYTES } from '../model/block.ts'
+import { joinStoredNames } from '../names/rows.ts'
+import { startStorage } from './storage.ts'
+
+const MINUTE = 60_000
+const DAY = 86_400_000
+
+test('deleted, replaced and unfinished files free their blocks within minutes, and shared blocks stay', async (t) => {
+  const site = await started()
+  const { world, files } = site
+  for (const [path, number] of Object.entries({ a: 1, b: 2, c: 3, d: 4, 'e/f/g': 5, same: 1 }))
+    await world.during(files.write(path, contentOf(number)))
+  async function* broken() {
+    yield Buffer.alloc(BLOCK_BYTES, 7)
+    throw new Error('broken')
+  }
+  await t.throwsAsync(world.during(files.write('h', broken())))
+  await world.during(files.delete('a'))
+  await world.during(files.write('b', contentOf(6)))
+  await world.during(files.move('d', 'c', { overwrite: true }))
+  await world.during(files.delete('e/'))
+  await world.advance(4 * MINUTE)
+
+  t.is(site.blocks.ids.size, 3)
+  for (const [path, number] of Object.entries({ same: 1, b: 6, c: 4 }))
+    t.deepEqual(await site.read(path), contentOf(number))
+  t.is((await world.during(files.status())).unknownBlocks, 0)
+})
+
+test('a restore of older names frees no later block, and can be corrected', async (t) => {
+  const { site, monday, tuesday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(10 * MINUTE)
+  t.is((await site.world.during(site.files.status())).unknownBlocks, 2)
+  t.regex(site.logs.join(), /2 blocks belong to no file/)
+
+  await site.restore(tuesday)
+  t.deepEqual([await site.read('new'), await site.read('again')], [contentOf(3), contentOf(2)])
+})
+
+test('unknown blocks are freed after a week, or by a purge [release]', async (t) => {
+  for (const isPurged of [false, true]) {
+    const { site, monday } = await withBackups()
+    await site.restore(monday)
+    await site.world.advance(4 * MINUTE)
+    site.world.setClock('a', { stepMs: 6.9 * DAY })
+    await site.world.advance(MINUTE)
+    t.is(site.blocks.ids.size, 3)
+
+    if (isPurged) await site.world.during(site.files.purge())
+    else site.world.setClock('a', { stepMs: 0.1 * DAY })
+    await site.world.advance(4 * MINUTE)
+    t.is((await site.world.during(site.files.status())).unknownBlocks, 0)
+    t.is(site.blocks.ids.size, 1)
+    t.deepEqual(await site.read('old'), contentOf(1))
+  }
+})
+
+test('the names are recovered from the folder of a stopped node', async (t) => {
+  const site = await started()
+  await site.world.during(site.files.write('file', contentOf(1)))
+  await site.world.during(site.world.stop('a'))
+  const folder = site.world.files('a')
+  const open = async (name) => ({
+    sizeBytes: folder.get(name).length,
+    read: async (at, length) => folder.get(name).slice(at, at + length),
+    close: async () => {},
+  })
+  const recovery = await readFolders({ a: { list: async () => [...folder.keys()], open } })
+  await site.restore(await buffer(recovery.backup()))
+
+  t.deepEqual(await site.read('file'), contentOf(1))
+})
+
+/** Monday's backup has the record of a deletion, whose block is stored again on Tuesday. */
+async function withBackups() {
+  const site = await started()
+  const { world, files } = site
+  await world.during(files.write('old', contentOf(1)))
+  await world.during(files.write('deleted', contentOf(2)))
+  await world.during(files.delete('deleted'))
+  const monday = await site.backUp()
+  await world.advance(4 * MINUTE)
+  await world.during(files.write('again', contentOf(2)))
+  await world.during(files.write('new', contentOf(3)))
+  return { site, monday, tuesday: await site.backUp() }
+}
+
+function contentOf(number) {
+  return Buffer.alloc(10_000, `${number} `)
+}
+
+async function started() {
+  const world = new World({ seed: 1 })
+  const site = {
+    world,
+    logs: [],
+    read: (path) => world.during(buffer(site.files.read(path))),
+    backUp: () => world.during(buffer(site.store.backup())),
+    async restore(backup) {
+      await world.during(world.stop('a'))
+      world.wipe('a')
+      await world.during(world.boot('a'))
+      await world.during(site.store.restore(() => [backup]))
+    },
+  }
+  world.add('a', async (node) => {
+    const system = await node.createSystem({ transport: undefined, log: (_level, _path, line) => site.logs.push(line) })
+    site.store = store(system, { disk: node.disk })
+    const names = joinStoredNames(system, true)
+    site.blocks ??= new MemoryBlocks({ wall: () => world.nodes.get('a').system.clock.wall() })
+    startStorage(system, { names, blocks: site.blocks, minCopies: 1 })
+    site.files = filesOf(new FileSystem({ system, names }, 1))
+  })
+  await world.start()
+  return site
+}

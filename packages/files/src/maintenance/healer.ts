@@ -1,0 +1,85 @@
+import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
+import { BlockStore, Draining, nodeOf } from '../blocks/block-store.ts'
+import type { LivingStores } from '../blocks/living-stores.ts'
+import { type HealingOptions, type HealingOutcome, HealingRounds } from './healing-rounds.ts'
+
+/** Makes lost copies anew. One per node; all of them together do the work of each block once. */
+export interface Healer {
+  /** A node has lost replicas, or has begun or ended a drain. */
+  changed: () => void
+  $stores: (all: readonly Ref<BlockStore>[]) => void
+  /** Time to look whether something is missing. */
+  look: () => void
+  looked: (outcome: HealingOutcome) => void
+  failed: (error: Error) => void
+  report: () => HealerReport
+}
+
+export interface HealerReport {
+  readonly node: string
+  /** Copies made on other nodes since the start. */
+  readonly healed: number
+  /** Whether the last look has found nothing to do, and nothing has changed since. */
+  readonly isSettled: boolean
+  /** Copies removed here because three others had theirs. */
+  readonly dropped: number
+}
+
+export const Healer: Protocol<Healer> = protocol<Healer>('file-system.healer')
+
+export interface HealerOptions extends HealingOptions {
+  readonly stores: () => LivingStores
+  /** How often to look without a cause, in ms: finds what a write left with a stand-in. */
+  readonly periodMs: number
+  /** How long a block with two replicas waits for the return of a node, in ms. */
+  readonly absentMs: number
+}
+
+export function healer(options: HealerOptions): Actor<Healer> {
+  return actor(Healer, (ctx) => {
+    ctx.register(Healer)
+    ctx.subscribe(BlockStore, '$stores')
+    ctx.subscribe(Draining, 'changed')
+    ctx.every(options.periodMs, 'look')
+    const rounds = new HealingRounds(ctx, options)
+    let looking = false
+    let isSettled = false
+    let next: { cancel(): void } | null = null
+    let known: ReadonlySet<string> = new Set()
+    /** A restart must not cost a copy of the whole node. The start of any node ends this wait. */
+    let waitsUntilMs = Number.NEGATIVE_INFINITY
+
+    const lookIn = (ms: number): void => {
+      isSettled = false
+      next?.cancel()
+      next = ctx.after(ms, 'look')
+    }
+    return {
+      changed: () => lookIn(options.settleMs),
+      $stores: (all) => {
+        if (all.some(({ id }) => !known.has(id))) waitsUntilMs = Number.NEGATIVE_INFINITY
+        else if (all.length < known.size) waitsUntilMs = ctx.clock.now() + options.absentMs
+        known = new Set(all.map(({ id }) => id))
+        lookIn(options.settleMs)
+      },
+      look: () => {
+        if (looking) return lookIn(options.settleMs)
+        looking = true
+        next = null
+        ctx.pipe(rounds.run(options.stores(), Math.max(0, waitsUntilMs - ctx.clock.now())), 'looked', 'failed')
+      },
+      looked: ({ againMs }) => {
+        looking = false
+        if (againMs !== null) lookIn(againMs)
+        else isSettled = next === null
+      },
+      failed: (error) => {
+        // A node went away meanwhile, most often: the next round sees who is left.
+        ctx.log.debug('healing was cut short', error)
+        looking = false
+        lookIn(options.settleMs)
+      },
+      report: () => ({ node: nodeOf(options.store), isSettled, ...rounds.counts }),
+    }
+  })
+}
