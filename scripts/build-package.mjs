@@ -30,14 +30,14 @@ const FOLDERS = new Map(
     .filter(([folder]) => existsSync(join(root, folder))),
 )
 /** These have no bundles, because they find their programs and pages by relative paths. They import the bundles of the others. */
-const PROGRAMS = ['cli', 'files']
-/** Scripts of users may start the programs at their paths of 0.2.0, in dist/demo. */
+const PROGRAMS = ['files', 'cli']
+/** Scripts of users may start the programs at their paths of 0.2.0 and 0.3.0. */
 const FORMER_PROGRAMS = new Map([
-  ['command.js', "#!/usr/bin/env node\nimport '../files/command.js'\n"],
-  [
-    'main.js',
-    "import { main } from '../files/main.js'\nprocess.exit(await main(process.argv.slice(2), process.stdout, process.stderr))\n",
-  ],
+  ['demo/command.js', "import '../cli/command.js'"],
+  ['demo/main.js', "import '../cli/demo/main.js'"],
+  ['files/command.js', "import '../cli/command.js'"],
+  ['files/main.js', "import '../cli/demo/main.js'"],
+  ['files/cli.js', "process.argv.splice(2, 0, 'files')\nawait import('../cli/command.js')"],
 ])
 /** The gateway reads its page from a copy of this. */
 const FOLDER_PAGE = join('packages', 'files', 'src', 'gateway', 'page')
@@ -76,7 +76,7 @@ async function build() {
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
     cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'gateway', 'page'), withoutTypes)
     mkdirSync(join(dist, 'demo'))
-    for (const [name, code] of FORMER_PROGRAMS) writeFileSync(join(dist, 'demo', name), code, { mode: 0o755 })
+    for (const [name, code] of FORMER_PROGRAMS) writeFileSync(join(dist, name), `#!/usr/bin/env node\n${code}\n`, { mode: 0o755 })
     for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)
     chmodSync(program, 0o755)
   } finally {
@@ -106,7 +106,7 @@ function lastChangeMs() {
 function entries() {
   const modules = Object.values(exports).flatMap((entry) => entry['@troupe/source'] ?? [])
   const programs = [
-    ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `packages/files/src/${name}.ts`),
+    ...['command', 'demo/main', 'demo/node-process'].map((name) => `packages/cli/src/${name}.ts`),
     'packages/cli/src/simulation/run-scenario.ts',
     'packages/cli/src/dev/standby.ts',
   ]

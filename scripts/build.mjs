@@ -1,7 +1,7 @@
 // `npm run build` of the root and of each package: `tsc -b`, with the same arguments. It also removes the output of deleted sources,
-// and embeds the files of the console.
+// and embeds the files of the console and the gateway's page.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { embedConsole } from './embed-console.mjs'
@@ -23,10 +23,14 @@ for (const name of readdirSync(join(root, 'packages'))) {
 }
 const built = join(root, 'packages', 'console', 'dist')
 if (existsSync(join(built, 'files.js'))) embedConsole(built)
+const files = join(root, 'packages', 'files')
+if (existsSync(join(files, 'dist', 'gateway')))
+  for (const name of ['folder.css', 'folder.js'])
+    cpSync(join(files, 'src', 'gateway', 'page', name), join(files, 'dist', 'gateway', 'page', name))
 process.exit(status ?? 1)
 
 function orphan(dist, src) {
   if (!existsSync(dist)) return undefined
   const outputs = readdirSync(dist, { recursive: true }).filter((file) => file.endsWith('.js'))
-  return outputs.find((file) => !existsSync(join(src, `${file.slice(0, -3)}.ts`)))
+  return outputs.find((file) => !existsSync(join(src, `${file.slice(0, -3)}.ts`)) && !existsSync(join(src, file)))
 }

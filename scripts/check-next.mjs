@@ -13,7 +13,7 @@ const project = join(folder, 'tasks')
 const inherited = Object.entries(process.env).filter(([name]) => name !== 'NODE_OPTIONS' && !/^npm_/i.test(name))
 const env = { ...Object.fromEntries(inherited), NEXT_TELEMETRY_DISABLED: '1' }
 
-const troupe = fileURLToPath(new URL('../dist/files/command.js', import.meta.url))
+const troupe = fileURLToPath(new URL('../dist/cli/command.js', import.meta.url))
 run(`node "${troupe}" create tasks --template next`, folder)
 run('npm run check', project)
 run('npm test', project)

@@ -27,8 +27,6 @@ if (failure !== null) fail('pnpm pack', failure)
 
 const packages = readdirSync(join(root, 'packages'))
   .filter((name) => existsSync(join(root, 'packages', name, 'src')))
-  // Only the package `troupe` contains the demonstration.
-  .filter((name) => name !== 'files')
   .map((name) => install(join(root, 'packages', name)))
 for (const { name, tarball, manifest, files } of packages) {
   const faults = await faultsOf(tarball, join(folder, 'node_modules', name))

@@ -7,7 +7,7 @@ import { build, stop } from 'esbuild'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const PROGRAMS = ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts']
+const PROGRAMS = ['command.ts', 'demo/node-process.ts']
 /** These modules read pages and other files beside their sources. */
 const READERS = /(console[\\/]src[\\/]files|folder-page|demo-files)\.ts$/
 
@@ -21,11 +21,12 @@ mkdirSync(cache, { recursive: true })
 const outdir = mkdtempSync(join(cache, 'demo-'))
 process.on('exit', () => rmSync(outdir, { recursive: true, force: true }))
 await build({
-  entryPoints: PROGRAMS.map((program) => join(root, 'packages/files/src', program)),
+  entryPoints: PROGRAMS.map((program) => join(root, 'packages/cli/src', program)),
   outdir,
   entryNames: '[name]',
   outExtension: { '.js': '.mjs' },
   bundle: true,
+  splitting: true,
   format: 'esm',
   platform: 'node',
   target: 'node20',
@@ -35,5 +36,5 @@ await build({
 })
 await stop()
 
-const { main } = await import(pathToFileURL(join(outdir, 'main.mjs')).href)
-process.exit(await main(['demo', ...process.argv.slice(2)], process.stdout, process.stderr))
+process.argv.splice(2, 0, 'demo')
+await import(pathToFileURL(join(outdir, 'command.mjs')).href)

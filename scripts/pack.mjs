@@ -11,7 +11,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 /** @returns the output of pnpm if it fails; otherwise null */
 export function pack(folder) {
   const { packageManager } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const packing = `pnpm -r --filter "./packages/*" --filter "!@troupe/files" --filter "!@troupe/test-tools" pack --pack-destination "${folder}"`
+  const packing = `pnpm -r --filter "./packages/*" --filter "!@troupe/test-tools" pack --pack-destination "${folder}"`
   const result = spawnSync(`npx -y -p ${packageManager} -- ${packing}`, { cwd: root, encoding: 'utf8', shell: true })
   // A failed pack skips `postpack`, which would have removed the pages.
   for (const name of readdirSync(join(root, 'packages'))) removePages(join(root, 'packages', name))

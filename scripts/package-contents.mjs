@@ -69,8 +69,7 @@ function checkClassesOnce(forms) {
 
 function sources() {
   const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.build.json'), 'utf8'))
-  // The file system has no build of its own.
-  return [...references, { path: 'packages/files' }].flatMap(({ path }) =>
+  return references.flatMap(({ path }) =>
     readdirSync(join(root, path, 'src'), { recursive: true })
       .filter((file) => /(?<!\.test)\.ts$/.test(file))
       .map((file) => readFileSync(join(root, path, 'src', file), 'utf8')),

@@ -84,16 +84,16 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'server imports @troupe/core, console, data and transport-ws, aws4fetch, saxes and node: only',
   },
   files: {
-    allowed: (specifier) => !specifier.endsWith('/internal'),
-    wayOut: 'the file system uses only the public API, like any application',
+    allowed: (specifier) => !/\/internal$|^@troupe\/(cli|server)/.test(specifier),
+    wayOut: 'the file system uses only the public API, like any application, and neither cli nor server',
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres)?|server(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|pg|node:.*)$/.test(
         specifier,
       ),
     wayOut:
-      'cli imports @troupe/core, console, data, server, testkit and transport-ws, commander, edn-data, lossless-json and node: only; commands of others are extras of `run`',
+      'cli imports @troupe/core, console, data, files, server, testkit and transport-ws, commander, edn-data, lossless-json, pg and node: only',
   },
   testkit: {
     allowed: (specifier) => !specifier.startsWith('ws') && !specifier.startsWith('rxjs') && isTestkitSibling(specifier),
@@ -131,6 +131,7 @@ export function directions(sources: readonly Source[]): string[] {
 }
 
 const CORE = 'packages/core/src'
+const FILES = 'packages/files/src'
 const DATA = 'packages/data/src'
 
 type Floors = readonly (readonly string[])[]
@@ -169,6 +170,15 @@ const FLOORS: Readonly<Record<string, Floors>> = {
     ['store'],
     ['.'],
     ['langgraph'],
+  ],
+  [FILES]: [
+    ['model'],
+    ['names', 'blocks'],
+    ['maintenance'],
+    ['file-system.ts'],
+    ['gateway', 'join.ts', 'library.ts'],
+    ['nodes'],
+    ['.'],
   ],
 }
 

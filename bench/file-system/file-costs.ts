@@ -7,8 +7,9 @@ import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
+import { releasedProgram } from '@troupe/test-tools/released-program'
 import { type Bench, chosen, listOf, type Report, ratiosOf, rotated, samplesReport } from '../bench.ts'
-import { PROGRAMS, releasedServe, type Server, startSeaweed, startTroupe } from './servers.ts'
+import { type Server, startSeaweed, startTroupe } from './servers.ts'
 import { cpuMsOf, syncsDuring } from './usage.ts'
 
 const SIDES = ['troupe', 'seaweed', 'released'] as const
@@ -30,18 +31,17 @@ const agent = new Agent({ keepAlive: true })
 
 export const fileCosts: Bench = {
   name: 'file-costs',
-  about: 'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside 0.2.0',
+  about: 'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside the last release',
   rounds: 5,
   extra: { only: listOf(SIDES) },
   async run({ rounds, quick, extra }): Promise<Report> {
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-costs-'))
-    const sources = fileURLToPath(new URL('../../packages/files/src/', import.meta.url))
-    const programs = await bundlePrograms(PROGRAMS.map((program) => join(sources, program)))
-    const main = programs.path('main.ts')
+    const programs = await bundlePrograms([fileURLToPath(new URL('../../packages/cli/src/command.ts', import.meta.url))])
+    const main = programs.path('command.ts')
     const starts: Record<Side, (data: string) => Promise<Server>> = {
       troupe: (data) => startTroupe(main, data),
       seaweed: startSeaweed,
-      released: async (data) => startTroupe(await releasedServe(join(dirname(main), 'released')), data),
+      released: async (data) => startTroupe(await releasedProgram(join(dirname(main), 'packages/files/src/command.ts'), dirname(main)), data),
     }
     const servers: [Side, Server][] = []
     try {

@@ -51,19 +51,19 @@ export const fileSystem: Bench = {
     const names = Number(extra.names ?? (quick ? 1_000 : 100_000))
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-system-'))
     const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
-    const nodes = here('../../packages/files/src/nodes/')
+    const nodes = here('../../packages/cli/src/demo/')
     const programs = await bundlePrograms([
-      ...['process-cluster.ts', 'storage-process.ts', 'gateway-process.ts'].map((file) => join(nodes, file)),
+      ...['process-cluster.ts', 'node-process.ts'].map((file) => join(nodes, file)),
       here('file-server.ts'),
     ])
     const server = fork(programs.path('file-server.ts'), [folder], { execArgv: [] })
-    const { startProcessCluster }: typeof import('../../packages/files/src/nodes/process-cluster.ts') = await import(
+    const { startProcessCluster }: typeof import('../../packages/cli/src/demo/process-cluster.ts') = await import(
       programs.path('process-cluster.ts')
     )
     let cluster: Cluster | null = null
     try {
       const port = await answerOf<number>(server)
-      cluster = await startProcessCluster({ folder: join(folder, 'cluster'), size: NODES, port: 0 })
+      cluster = await startProcessCluster({ folder: join(folder, 'cluster'), size: NODES, port: 0, log: false })
       const times: Times = {
         copiesMs: [],
         upMs: [],
@@ -82,7 +82,8 @@ export const fileSystem: Bench = {
         for (let round = 0; round < LISTED; round++) times.listingMs.push(await listing(cluster, names))
         times.listingCpuMs.push((cpuMsIn(cluster) - cpuMs) / LISTED)
         for (let round = 0; round < rounds; round++) {
-          const node = `s${round + 1}`
+          const holders = (await cluster.files.keyspace.status()).nodes.filter(({ copies }) => copies > 0)
+ const node = holders[round % holders.length]!.name
           times.restartMs.push(await restart(cluster, node))
           times.restartCpuMs.push(cpuMsIn(cluster, [node]))
         }
@@ -140,7 +141,8 @@ async function drain(url: string, mib: number): Promise<void> {
 }
 
 /** Puts many names into one folder, in large steps. They all stand for one file. */
-async function store({ files, names, observer }: Cluster, count: number): Promise<void> {
+async function store({ files, observer }: Cluster, count: number): Promise<void> {
+ const names = files.keyspace
   async function* content(): AsyncGenerator<Uint8Array> {
     yield Buffer.from('content')
   }
@@ -173,12 +175,12 @@ function listing({ url }: Cluster, count: number): Promise<number> {
 /** Kills a storage node, and starts it again. @returns the time until it is a member, and has applied all changes of the names */
 async function restart(cluster: Cluster, node: string): Promise<number> {
   const { observer } = cluster
-  const { map } = await observer.findAll(hostProtocol('names'))[0]!.ask('$introduce', null)
-  const group = raftGroup(groupName('names', map!, map!.shards[0]!.number))
+  const { map } = await observer.findAll(hostProtocol('files'))[0]!.ask('$introduce', null)
+  const group = raftGroup(groupName('files', map!, map!.shards[0]!.number))
   const isComplete = async (): Promise<boolean> => {
     const copies = await Promise.all(observer.findAll(group).map((copy) => copy.ask('status').catch(() => null)))
     const commit = Math.max(...copies.map((copy) => copy?.commit ?? 0))
-    return copies.filter((copy) => copy?.applied === commit).length === NODES
+    return copies.filter((copy) => copy?.applied === commit).length === COPIES
   }
   await cluster.kill(node)
   return took(async () => {

@@ -1,11 +1,10 @@
-/** The clusters of the bench `file-costs`. Each has three storage processes, a gateway and a coordinator, all on loopback. */
+/** The clusters of the bench `file-costs`. Each has three storage processes and a gateway on loopback, and SeaweedFS also a master. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdir, rename } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '@troupe/test-tools/free-port'
-import { releasedProgram } from '@troupe/test-tools/released-program'
+import type { FileSystemStatus } from '../../packages/files/src/index.ts'
 import { killAll } from '../replication/processes.ts'
 
 export interface Server {
@@ -15,38 +14,24 @@ export interface Server {
   stop(): Promise<void>
 }
 
-/** The programs of `npm run serve`, from the sources of their package. */
-export const PROGRAMS: readonly string[] = ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts']
-
 const COPIES = 3
 const START_MS = 120_000
 
-/** Bundles the programs of version 0.2.0. @returns the path of the main one */
-export async function releasedServe(folder: string): Promise<string> {
-  await mkdir(folder)
-  for (const program of PROGRAMS) {
-    const bundle = await releasedProgram(join(folder, 'packages/demo/src', program), folder, '438be059')
-    await rename(bundle, join(folder, program.replace('nodes/', '').replace('.ts', '.mjs')))
-  }
-  return join(folder, 'main.mjs')
-}
-
-export async function startTroupe(main: string, folder: string): Promise<Server> {
-  const port = await freePort()
-  const args = [main, 'serve', `--data=${folder}`, `--port=${port}`, `--nodes=${COPIES}`]
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  const exited = once(child, 'exit')
-  let printed = ''
-  child.stdout.on('data', (bytes: Buffer) => (printed += bytes.toString()))
-  await untilReady([child], async () => printed.includes('with curl'))
-  return {
-    pids: [child.pid!, ...Array.from(printed.matchAll(/process (\d+)/g), ([, pid]) => Number(pid))],
-    urlOf: (name) => `http://127.0.0.1:${port}/${name}`,
-    async stop() {
-      child.kill()
-      await exited
-    },
-  }
+/** Starts three storage nodes and a gateway with `troupe files serve`. @param command the path of the executable */
+export async function startTroupe(command: string, folder: string): Promise<Server> {
+  const url = new URL(`http://127.0.0.1:${await freePort()}`)
+  const ports = await Promise.all(Array.from({ length: COPIES + 1 }, freePort))
+  const SEEDS = ports.map((port) => `ws://127.0.0.1:${port}`).join()
+  const children = ports.map((port, i) => {
+    const env = { NAME: `n${i}`, PORT: String(port), SEEDS, DATA_FOLDER: join(folder, `n${i}`), FILES_PORT: url.port }
+    const role = i < COPIES ? '--no-gateway' : '--no-storage'
+    return spawn(process.execPath, [command, 'files', 'serve', role], { env, stdio: ['ignore', 'ignore', 'inherit'] })
+  })
+  await untilReady(children, async () => {
+    const { isWhole, nodes } = (await (await fetch(`${url}?cluster`)).json()) as FileSystemStatus
+    return isWhole && nodes.length === COPIES
+  })
+  return { pids: children.map(({ pid }) => pid!), urlOf: (name) => `${url}${name}`, stop: () => killAll(children) }
 }
 
 export async function startSeaweed(folder: string): Promise<Server> {

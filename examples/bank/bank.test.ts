@@ -68,7 +68,7 @@ const PATIENT = { timeoutMs: 60_000 }
 /** The programs of a test: `troupe(...args)` runs the command, and `start(names)` a cluster with a client. */
 async function bank(t) {
   t.timeout(300_000)
-  const [main, command] = ['main.ts', '../../packages/cli/src/testing/command.ts'].map((path) =>
+  const [main, command] = ['main.ts', '../../packages/cli/src/command.ts'].map((path) =>
     fileURLToPath(new URL(path, import.meta.url)),
   )
   const programs = await bundlePrograms([main, command])

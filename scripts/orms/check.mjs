@@ -34,7 +34,7 @@ const tools = TOOLS.filter(({ name }) => chosen.length === 0 || chosen.includes(
 install()
 rmSync(work, { recursive: true, force: true })
 process.on('exit', () => rmSync(work, { recursive: true, force: true }))
-const troupe = [...nodeOptions, join(root, 'packages', 'files', 'src', 'command.ts')]
+const troupe = [...nodeOptions, join(root, 'packages', 'cli', 'src', 'command.ts')]
 const script = execFileSync(process.execPath, [...troupe, 'schema', '--outbox', '--overloads', '--views'], {
   encoding: 'utf8',
 })

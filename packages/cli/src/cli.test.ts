@@ -470,7 +470,7 @@ slowTest('node --defaults selects the defaults of its system, and rejects an unk
       process.exit(0)
     }`,
   )
-  const command = fileURLToPath(new URL('./testing/command.ts', import.meta.url))
+  const command = fileURLToPath(new URL('./command.ts', import.meta.url))
   const start = async (...flags) => {
     const env = { ...process.env, NODE_ENV: 'production' }
     const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs', ...flags], { cwd: folder, env })
@@ -495,7 +495,7 @@ slowTest('node runs the actors of a file until it is drained, and delivers their
     }`,
   )
   // As plain JavaScript: the command has to load what runs TypeScript itself.
-  const programs = await bundlePrograms([fileURLToPath(new URL('./testing/command.ts', import.meta.url))])
+  const programs = await bundlePrograms([fileURLToPath(new URL('./command.ts', import.meta.url))])
   t.teardown(() => programs.remove())
   const command = ['--conditions=@troupe/source', programs.path('command.ts')]
   const args = ['node', 'shop.ts', '--name', 'ada', '--allow-actions', '--json']

@@ -241,7 +241,7 @@ test('a node that does not respond fails status, and keeps its name from meaning
 
 slowTest('all output reaches a slow pipe, and watch ends quietly when its pipe is closed', async (t) => {
   const { url, ref } = await served(t)
-  const programs = await bundlePrograms([fileURLToPath(new URL('./testing/command.ts', import.meta.url))])
+  const programs = await bundlePrograms([fileURLToPath(new URL('./command.ts', import.meta.url))])
   t.teardown(() => programs.remove())
   const troupe = (...args: string[]) => {
     const child = spawn(process.execPath, [programs.path('command.ts'), ...args, '--url', url])

@@ -61,7 +61,7 @@ slowTest(
     edit(join(project, 'src/dev.ts'), 'bundle: true', "bundle: true, conditions: ['@troupe/source']")
     const port = await freePort()
     const [_troupe, ...args] = devScriptOf(project).split(' ')
-    const command = fileURLToPath(new URL('testing/command.ts', import.meta.url))
+    const command = fileURLToPath(new URL('command.ts', import.meta.url))
     const env = { PATH: process.env.PATH, PORT: String(port) }
     const child = spawn(process.execPath, ['--conditions=@troupe/source', '--import=tsx', command, ...args], {
       cwd: project,
@@ -117,7 +117,7 @@ function startDev(t: ExecutionContext, files: Record<string, string>, links: Rec
   }
   for (const [file, text] of Object.entries(files)) save(file, text)
   for (const [link, target] of Object.entries(links)) symlinkSync(join(root, target), place(link))
-  const command = fileURLToPath(new URL('testing/command.ts', import.meta.url))
+  const command = fileURLToPath(new URL('command.ts', import.meta.url))
   const args = ['--conditions=@troupe/source', '--import=tsx', command, 'dev', join(root, Object.keys(files)[0]!)]
   const child = spawn(process.execPath, args, { cwd: join(root, 'api'), env: {}, detached: true })
   const closed = once(child, 'close')

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { lostVariables } from '@troupe/core/internal'
 import { Command, CommanderError } from 'commander'
 import { addCommands, type Invocation } from './arguments.ts'
+import { addDemoCommand, addFilesCommand } from './file-arguments.ts'
 import { ProcessTerminal } from './process-terminal.ts'
 import { CALLED_WRONGLY, CommandError, DONE, escaping, FAILED, type Terminal } from './terminal.ts'
 import { TextFileError } from './text-file.ts'
@@ -45,6 +46,9 @@ export async function run(
   const program = rootCommand(terminal)
   for (const { name, about } of extras) program.command(name).description(about)
   const cli: Invocation = { program, terminal, raw, status: DONE }
+  // A program may add its own command with one of these names.
+  if (extras.every(({ name }) => name !== 'demo')) addDemoCommand(cli)
+  if (extras.every(({ name }) => name !== 'files')) addFilesCommand(cli)
   addCommands(cli)
   try {
     await program.parseAsync([...args], { from: 'user' })

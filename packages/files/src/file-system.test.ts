@@ -12,9 +12,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { LivingStores } from './blocks/living-stores.ts'
 import { KEEP_MS, Promises } from './blocks/promises.ts'
-import { cli } from './cli.ts'
-import { walk } from './commands/file-tree.ts'
-import { Progress } from './commands/progress.ts'
+import { cli } from './testing/cli.ts'
 import { parseRange } from './gateway/file-requests.ts'
 import { GatewayError } from './gateway/gateway-client.ts'
 import { planHealing } from './maintenance/healing-plan.ts'
@@ -28,9 +26,9 @@ import {
   type TestCluster,
   testCluster,
   until,
-} from './nodes/test-cluster.ts'
+} from './testing/test-cluster.ts'
 
-// A cluster is seven nodes in this process. Tests that start one run one after the other.
+// A cluster is six nodes in this process. Tests that start one run one after the other.
 
 /** For tests that stop no node and damage no disk. Each writes names that no other test uses. */
 let shared: TestCluster
@@ -182,7 +180,8 @@ slowTest(
   async (t) => {
     const { cluster, client, view } = await testCluster(t)
     await client.put('before', [Buffer.from('kept')], null)
-    for (const node of ['s1', 's2', 's3']) await cluster.kill(node)
+    const holders = await holdersOfNames(cluster)
+ for (const node of holders) await cluster.kill(node)
     await until('the dead are known', () => view.nodes.length === 2)
 
     const refused = await fetch(`${cluster.url}/new`, { method: 'PUT', body: 'x' })
@@ -192,12 +191,18 @@ slowTest(
     t.is(refused.headers.get('retry-after'), '2')
     t.like(await refused.json(), { error: { code: 'UNAVAILABLE' } })
     t.is(unread.status, 503)
-    for (const node of ['s1', 's2', 's3']) await cluster.restart(node)
+    for (const node of holders) await cluster.restart(node)
     await until('all are back', () => view.nodes.length === 5)
     t.is((await read(client, 'before')).toString(), 'kept')
     await client.put('new', [Buffer.from('x')], null)
   },
 )
+
+async function holdersOfNames({ files }) {
+  const holders = async () => (await files.keyspace.status()).nodes.filter(({ copies }) => copies > 0).map(({ name }) => name)
+  await until('the names have their replicas', async () => (await files.status()).isWhole && (await holders()).length === 3)
+  return holders()
+}
 
 const CONTENT = randomBytes(6 * BLOCK_BYTES)
 
@@ -289,11 +294,11 @@ slowTest('a cluster starts although the names of a node are damaged, and status 
   const folder = await scratch(t)
   const first = await startTestCluster(folder)
   await first.client.put('kept', [Buffer.from('kept')], null)
+  const [holder] = await holdersOfNames(first.cluster)
   await first.stop()
-  const names = join(folder, 's1', 'keyspace')
+  const names = join(folder, holder)
   for (const file of await readdir(names)) {
-    // The locks of the last run.
-    if (file.startsWith('.')) continue
+    if (!/^(keyspace|store)-/.test(file)) continue
     const bytes = await readFile(join(names, file))
     bytes[bytes.length >> 1]! ^= 1
     await writeFile(join(names, file), bytes)
@@ -305,9 +310,9 @@ slowTest('a cluster starts although the names of a node are damaged, and status 
   await client.put('new', [Buffer.from('new')], null)
   t.like(await client.status(), { isWhole: false, nodes: { length: 5 } })
   t.true((await client.status()).missingNames > 0)
-  await client.command({ replace: 's1' })
-  await until('it is gone', async () => !(await client.status()).nodes.some(({ node }) => node === 's1'))
-  t.deepEqual(cluster.nodes, ['s2', 's3', 's4', 's5', 's6'])
+  await client.command({ replace: holder })
+  await until('it is gone', async () => !(await client.status()).nodes.some(({ node }) => node === holder))
+  t.deepEqual(cluster.nodes, ['s1', 's2', 's3', 's4', 's5', 's6'].filter((node) => node !== holder))
 })
 
 slowTest('a node is replaced while files are read: status, scrub, replace and drain of the command', async (t) => {
@@ -456,9 +461,8 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
 
   t.is((await fs('put', join(folder, 'tree'))).status, 0)
   t.is((await fs('get', 'tree/', join(folder, 'copy'))).status, 0)
-  for (const { path, name } of await walk(join(folder, 'tree')))
-    t.deepEqual(await readFile(path), await readFile(join(folder, 'copy', name)), name)
-  t.is((await walk(join(folder, 'copy'))).length, 4)
+  for (const [name, text] of Object.entries(contents)) t.is(await readFile(join(folder, 'copy', name), 'utf8'), text)
+  t.is((await readdir(join(folder, 'copy'), { recursive: true })).length, 5)
 
   const listed = JSON.parse((await fs('ls', '--json', 'tree/sub')).out.text)
   t.deepEqual(
@@ -478,33 +482,6 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
   const gone = await fs('stat', 'tree/a.txt')
   t.is(gone.status, 1)
   t.regex(gone.err.text, /NOT_FOUND/)
-})
-
-test('the command ends with status 2 and the usage if it is called wrongly, and with 1 if it fails', async (t) => {
-  for (const args of [[], ['lss'], ['ls', '--jsn'], ['put'], ['stat'], ['rm'], ['ls', '--gateway', 'ftp://x']]) {
-    const err = new Captured()
-    t.is(await cli(args, new Captured(), err), 2, args.join(' '))
-    t.regex(err.text, /usage: npm run fs/)
-  }
-  const err = new Captured()
-  t.is(await cli(['ls', '--gateway', 'http://127.0.0.1:1'], new Captured(), err), 1)
-  t.regex(err.text, /npm run serve/)
-})
-
-test('progress is a bar on a terminal, and a line every two seconds elsewhere', (t) => {
-  const terminal = Object.assign(new Captured(), { isTTY: true, columns: 80 })
-  const file = new Captured()
-
-  for (const out of [terminal, file]) {
-    const progress = new Progress('storing', [{ sizeBytes: 1024 }, { sizeBytes: 1024 }], out)
-    progress.add(1024)
-    progress.fileDone()
-    progress.end()
-  }
-
-  t.regex(terminal.text, /^\rstoring \[############------------\] 50 % of 2\.0 KiB, 0 of 2 files/)
-  t.true(terminal.text.endsWith('\r\x1b[K'))
-  t.is(file.text, '')
 })
 
 test('parseRange reads first and last byte, first byte alone, and the length of a suffix', (t) => {

@@ -3,7 +3,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { type Blocks, MemoryBlocks } from './blocks/blocks.ts'
 import { FileSystem } from './file-system.ts'
-import { reportMissingStorage, startStorage } from './maintenance/storage.ts'
+import { type HealingTiming, reportMissingStorage, startStorage } from './maintenance/storage.ts'
 import { COPIES } from './model/block.ts'
 import { joinStoredNames } from './names/rows.ts'
 
@@ -19,8 +19,8 @@ export interface FileSystemOptions {
   readonly minCopies?: number | undefined
 }
 
-/** Joins the file system on a system of the user's. @throws {InvalidOptionError | UnknownOptionError | FileInUseError} */
-export async function joinFileSystem(system: ActorSystem, options: FileSystemOptions): Promise<FileSystem> {
+/** Joins the file system. @param timing for tests @throws {InvalidOptionError | UnknownOptionError | FileInUseError} */
+export async function joinFileSystem(system: ActorSystem, options: FileSystemOptions, timing?: Partial<HealingTiming>): Promise<FileSystem> {
   checkOptions('fileSystem', options, {
     folder: is.string,
     inMemory: is.boolean,
@@ -42,7 +42,7 @@ export async function joinFileSystem(system: ActorSystem, options: FileSystemOpt
     system.log.warn('fileSystem has "inMemory", so this node loses its blocks when it stops; set "folder" instead')
   if (isStorage) {
     const blocks = folder === undefined ? new MemoryBlocks(system.clock) : await openFolder(system, folder)
-    startStorage(system, { names, blocks, zone, minCopies })
+    startStorage(system, { names, blocks, zone, minCopies, timing })
   } else reportMissingStorage(system)
   return new FileSystem({ system, names }, minCopies)
 }

@@ -1,126 +1,32 @@
 // [slow] [release] [real time]
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
-import { request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-programs'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
 import fc from 'fast-check'
 import { BlockDisk } from './blocks/block-disk.ts'
-import { main } from './main.ts'
 import { BLOCK_BYTES, blockIdOf } from './model/block.ts'
 import { PackedSet, unpackIds } from './model/packed-ids.ts'
 import { openDataFolder } from './nodes/data-folder.ts'
 import { startMemoryCluster } from './nodes/memory-cluster.ts'
-import { Captured, scratch, until } from './nodes/test-cluster.ts'
+import { scratch, until } from './testing/test-cluster.ts'
 
 const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
 let programs: Programs
 test.before(async () => {
   programs = await bundlePrograms(
-    ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts', 'nodes/full-disk-program.ts'].map(here),
+    [here('testing/full-disk-program.ts')],
   )
 })
 test.after.always(() => programs.remove())
-
-test('a command called wrongly ends with status 2 and the usage', async (t) => {
-  for (const args of [[], ['demo', '--in-proces'], ['demo', '--generate-mib', 'x'], ['serve', '--port', '70000']]) {
-    const out = new Captured()
-    const err = new Captured()
-    t.is(await main(args, out, err), 2)
-    t.regex(`${out.text}${err.text}`, /usage: npm start/)
-  }
-})
-
-test('both commands print their usage for --help, with status 0', async (t) => {
-  for (const args of [['--help'], ['demo', '--help'], ['serve', '--port', '0', '--help']]) {
-    const out = new Captured()
-    const err = new Captured()
-    t.is(await main(args, out, err), 0)
-    t.regex(out.text, /^usage: npm start/)
-    t.is(err.text, '')
-  }
-})
-
-slowTest('the command names a folder in use, a port in use or a read-only folder, with the way out', async (t) => {
-  const folder = await scratch(t)
-  await writeFile(join(folder, 'file'), '')
-  const first = await served(t, join(folder, 'data'))
-  const { port } = new URL(first.url)
-
-  const inUse = await called(['serve', '--data', join(folder, 'data'), '--port', '0', '--nodes', '3'])
-  const noPort = await run(['serve', '--data', join(folder, 'other'), '--port', port, '--nodes', '3'])
-  const noFolder = await called(['serve', '--data', join(folder, 'file', 'data'), '--port', '0'])
-  first.process.kill('SIGTERM')
-  const [status] = await once(first.process, 'close')
-  const resized = await called(['serve', '--data', join(folder, 'data'), '--port', '0', '--nodes', '4'])
-
-  t.deepEqual([inUse.status, noPort.status, noFolder.status, resized.status], [1, 1, 1, 1])
-  t.regex(inUse.stderr, /in use by process \d+.*--data FOLDER/)
-  t.regex(noPort.stderr, new RegExp(`address already in use 127.0.0.1:${port}.*--port N`))
-  t.regex(noFolder.stderr, /cannot use .*file.data: .* EEXIST.*--data FOLDER/)
-  t.regex(resized.stderr, /of another cluster than one of 4 nodes: .*"size":3.*--nodes/)
-  t.is(status, 0)
-  t.regex(first.output(), /\nended in order; the data are in .*\n$/)
-  t.false(first.children.some(isAlive))
-})
-
-const onUnix: typeof slowTest = process.platform === 'win32' ? test.skip : slowTest
-onUnix(
-  'on a full disk what was stored is still there, more is 507 with a code; a kill leaves no process',
-  async (t) => {
-    const folder = await scratch(t)
-    const content = randomBytes(BLOCK_BYTES + 1)
-    const before = await startMemoryCluster({ folder, size: 3, port: 0 })
-    await fetch(`${before.url}/large`, { method: 'PUT', body: content })
-    await before.stop()
-
-    // The system's own limit on the size of a file stands for the disk: what does not fit fails as on a full one.
-    const { url, children, process: server } = await served(t, folder, 'ulimit -f 200 && exec "$@"')
-    const refused = await fetch(`${url}/large`, { method: 'PUT', body: randomBytes(BLOCK_BYTES) })
-    const small = await fetch(`${url}/small`, { method: 'PUT', body: 'fits' })
-    const large = await fetch(`${url}/large`)
-
-    t.is(refused.status, 507)
-    const { error } = (await refused.json()) as { error: { code: string; advice: string } }
-    t.is(error.code, 'DISK_FULL')
-    t.regex(error.advice, /delete/i)
-    t.is(small.status, 201)
-    t.true(Buffer.from(await large.arrayBuffer()).equals(content))
-    // Nobody can end in order then.
-    server.kill('SIGKILL')
-    await until('all children are gone', () => children.length === 4 && !children.some(isAlive))
-  },
-)
-
-onUnix('a killed gateway is started again on its port, and ends nothing else', async (t) => {
-  const { url, children, output, process: server } = await served(t, await scratch(t))
-  const [gateway, ...nodes] = children
-  await fetch(`${url}/kept`, { method: 'PUT', body: 'kept' })
-  // Its end must reach this one, and nobody else.
-  const upload = request(`${url}/cut`, { method: 'PUT' })
-  const cut = once(upload, 'error')
-  // The callback follows the connection. A gateway that is killed earlier refuses it.
-  await new Promise((resolve) => upload.write('the beginning', resolve))
-
-  process.kill(gateway!, 'SIGKILL')
-
-  t.like(await cut, [{ code: 'ECONNRESET' }])
-  await until('it is back', () => output().includes('\nthe gateway is back: process '))
-  t.is(await (await fetch(`${url}/kept`)).text(), 'kept')
-  t.is((await fetch(`${url}/cut`)).status, 404)
-  t.is((await fetch(`${url}/new`, { method: 'PUT', body: 'new' })).status, 201)
-  t.is(nodes.length, 3)
-  t.true(nodes.every(isAlive))
-  t.is(server.exitCode, null)
-})
 
 const hasDisks = isSlow && hasSmallDisks()
 const reason = isSlow ? 'needs Linux with user namespaces' : 'npm run test:slow'
@@ -158,63 +64,6 @@ onSmallDisk(`a full disk is emptied by DELETE${hasDisks ? '' : ` [${reason}]`}`,
   })
 })
 
-interface Served {
-  readonly process: ChildProcess
-  readonly url: string
-  readonly children: readonly number[]
-  /** Its output so far. */
-  output(): string
-}
-
-/** Starts `serve` with three nodes on a folder and a free port; gone after the test. @param shell wraps the command: `... "$@"` */
-async function served(t: ExecutionContext, folder: string, shell = 'exec "$@"'): Promise<Served> {
-  const command = [process.execPath, programs.path('main.ts'), 'serve', '--data', folder, '--port', '0', '--nodes', '3']
-  const child = spawn('sh', ['-c', shell, 'sh', ...command], { stdio: ['ignore', 'pipe', 'inherit'] })
-  let text = ''
-  child.stdout.on('data', (chunk) => {
-    text += chunk
-  })
-  t.teardown(async () => {
-    if (child.exitCode !== null || child.signalCode !== null) return
-    child.kill('SIGTERM')
-    await once(child, 'exit')
-  })
-  await until('it serves', () => text.includes('Ctrl-C') || child.exitCode !== null)
-  const url = /http:\/\/[\d.:]+/.exec(text)?.[0] ?? ''
-  return {
-    process: child,
-    url,
-    children: [...text.matchAll(/process (\d+)/g)].map(([, pid]) => Number(pid)),
-    output: () => text,
-  }
-}
-
-/** In this process: enough for what fails before any other is started. */
-async function called(args: readonly string[]): Promise<{ status: number; stderr: string }> {
-  const err = new Captured()
-  const status = await main(args, new Captured(), err)
-  return { status, stderr: err.text }
-}
-
-async function run(args: readonly string[]): Promise<{ status: number; stderr: string }> {
-  const child = spawn(process.execPath, [programs.path('main.ts'), ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
-  let stderr = ''
-  child.stderr.on('data', (chunk) => {
-    stderr += chunk
-  })
-  const [status] = await once(child, 'close')
-  return { status, stderr }
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch {
-    return false
-  }
-}
-
 test('a data folder in use is rejected with the process id until that process releases it', async (t) => {
   const folder = await scratch(t)
   const { release } = await openDataFolder(folder, 5)
@@ -239,18 +88,18 @@ test('a PUT that replaces a file is answered with 200, but with 201 on a folder 
     t.deepEqual([await put(), await put()], [201, status])
     await stop()
     await release()
-    t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), '{"format":4,"size":3}\n')
+    t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), '{"format":5,"size":3}\n')
   }
 })
 
 test('a data folder of another cluster or version, or with a damaged file, is rejected with the way out', async (t) => {
-  for (const text of ['{"format":1,"size":3}', '{"format":5,"size":5}', '{', '']) {
+  for (const text of ['{"format":1,"size":3}', '{"format":6,"size":5}', '{', '']) {
     const folder = await scratch(t)
     await writeFile(join(folder, 'cluster.json'), text)
 
     const error = await t.throwsAsync(openDataFolder(folder, 5), { name: 'DataFolderError' })
     t.regex(error!.message, /another folder with --data/)
-    t.is(error!.message.includes('written by a newer version'), text.includes('"format":5'))
+    t.is(error!.message.includes('written by a newer version'), text.includes('"format":6'))
     t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), text)
   }
 })

@@ -60,6 +60,16 @@ export function settingWarnings(env: Readonly<Record<string, string | undefined>
   return [...lostSettings(env), ...mistakes]
 }
 
+/** @param settings all that begin with the prefix */
+export function prefixWarnings(env: Readonly<Record<string, string | undefined>>, prefix: string, settings: readonly string[]): string[] {
+  const given = Object.keys(env).filter((name) => name.startsWith(prefix) && env[name]?.trim())
+  const mistakes = given.flatMap((name) => {
+    if (settings.includes(name)) return quoted(env[name]!.trim(), name) ?? []
+    return `${JSON.stringify(name)} is not a setting, and has no effect; the settings are ${settings.join(', ')}`
+  })
+  return [...lostSettings(env, settings), ...mistakes]
+}
+
 /** A start that fails has no log, so its error names the lost settings, which are a likely cause. */
 export function withLostSettings(error: unknown, env: Readonly<Record<string, string | undefined>>): unknown {
   const lost = lostSettings(env)
@@ -69,8 +79,7 @@ export function withLostSettings(error: unknown, env: Readonly<Record<string, st
 }
 
 /** The lines of a `.env` file that Node has misread. */
-function lostSettings(env: Readonly<Record<string, string | undefined>>): string[] {
-  const settings = Object.keys(CHECKS)
+function lostSettings(env: Readonly<Record<string, string | undefined>>, settings: readonly string[] = Object.keys(CHECKS)): string[] {
   const lost = lostVariables(env, settings)
   const isUnexplained = (setting: string): boolean =>
     env[setting] === undefined && !lost.some((line) => line.startsWith(`${setting} `))

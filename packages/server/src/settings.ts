@@ -5,7 +5,7 @@ import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import type { S3BucketOptions } from './s3/s3-bucket.ts'
-import { settingWarnings } from './setting-warnings.ts'
+import { prefixWarnings, settingWarnings } from './setting-warnings.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -58,71 +58,85 @@ export class Settings {
     return settingWarnings(this.#env)
   }
 
+  /** The same for the settings of a program, which are all that begin with its prefix. */
+  warningsOf(prefix: string, settings: readonly string[]): string[] {
+    return prefixWarnings(this.#env, prefix, settings)
+  }
+
   has(setting: string): boolean {
-    return this.#read(setting) !== undefined
+    return this.read(setting) !== undefined
   }
 
   name(fallback: string): string {
-    return this.#read('NAME') ?? fallback
+    return this.read('NAME') ?? fallback
   }
 
-  host(): string {
-    const host = withoutBrackets(this.#read('HOST') ?? '127.0.0.1')
+  host(setting = 'HOST'): string {
+    const host = withoutBrackets(this.read(setting) ?? '127.0.0.1')
     if (isIP(host) !== 0 || !/[:/]/.test(host)) return host
-    throw this.invalid('HOST', 'an IP address or a host name, such as 0.0.0.0', host)
+    throw this.invalid(setting, 'an IP address or a host name, such as 0.0.0.0', host)
   }
 
   port(setting: string, fallback: number, min = 1): number {
-    const text = this.#read(setting) ?? String(fallback)
-    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= 65_535) return Number(text)
-    throw this.invalid(setting, `a port from ${min} to 65535`, text)
+    return this.integer(setting, min, 65_535, 'a port') ?? fallback
+  }
+
+  integer(setting: string, min: number, max: number, what = 'a whole number'): number | undefined {
+    const text = this.read(setting)
+    if (text === undefined) return undefined
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text)
+    throw this.invalid(setting, `${what} from ${min} to ${max}`, text)
+  }
+
+  isYes(setting: string): boolean {
+    const text = this.read(setting) ?? 'no'
+    if (text !== 'yes' && text !== 'no') throw this.invalid(setting, 'yes or no', text)
+    return text === 'yes'
   }
 
   folder(port: number): string {
-    return this.#read('DATA_FOLDER') ?? `data/${port}`
+    return this.read('DATA_FOLDER') ?? `data/${port}`
   }
 
   zone(): string | undefined {
-    return this.#read('ZONE')
+    return this.read('ZONE')
   }
 
   keptRelease(): string | undefined {
-    const text = this.#read('KEEP_RELEASE')
+    const text = this.read('KEEP_RELEASE')
     const expected = text === undefined ? null : isRelease(text)
     if (expected !== null) throw this.invalid('KEEP_RELEASE', expected, text)
     return text
   }
 
   isRehearsal(): boolean {
-    const text = this.#read('REHEARSAL') ?? 'no'
     // A misspelt value must not let a copy of the real data run its jobs.
-    if (text !== 'yes' && text !== 'no') throw this.invalid('REHEARSAL', 'yes or no', text)
-    return text === 'yes'
+    return this.isYes('REHEARSAL')
   }
 
   /** @param provider replaces the settings of the credentials @returns null without `BACKUP_TO` */
   backups(provider?: S3CredentialProvider): BackupSettings | null {
     if (provider !== undefined && typeof provider !== 'function')
       throw this.invalid('backupCredentials', 'a function that returns credentials', typeof provider)
-    const place = this.#read('BACKUP_TO')
+    const place = this.read('BACKUP_TO')
     if (place === undefined) return null
-    const keep = this.#read('BACKUP_KEEP') ?? '48'
+    const keep = this.read('BACKUP_KEEP') ?? '48'
     if (!/^[1-9]\d*$/.test(keep)) throw this.invalid('BACKUP_KEEP', 'the number of backups to keep, at least 1', keep)
     const to = place.includes('://') ? this.#bucket(place, provider) : place
-    return { to, cron: this.#read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
+    return { to, cron: this.read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
   }
 
   /** A setting of the backups that has no effect, as after a typing error in the name `BACKUP_TO`. */
   unusedBackupSetting(): string | undefined {
-    if (this.#read('BACKUP_TO') !== undefined) return undefined
-    return ['BACKUP_CRON', 'BACKUP_KEEP'].find((setting) => this.#read(setting) !== undefined)
+    if (this.read('BACKUP_TO') !== undefined) return undefined
+    return ['BACKUP_CRON', 'BACKUP_KEEP'].find((setting) => this.read(setting) !== undefined)
   }
 
   #bucket(url: string, provider: S3CredentialProvider | undefined): S3BucketOptions {
     if (!/^https?:\/\//.test(url) || !URL.canParse(url))
       throw this.invalid('BACKUP_TO', 'a folder, or the address of a bucket, such as https://HOST/BUCKET', url)
     const required = (setting: string): string => {
-      const value = this.#read(setting)
+      const value = this.read(setting)
       if (value !== undefined) return value
       throw this.invalid(
         setting,
@@ -133,14 +147,14 @@ export class Settings {
     const credentials = provider ?? {
       accessKeyId: required('AWS_ACCESS_KEY_ID'),
       secretAccessKey: required('AWS_SECRET_ACCESS_KEY'),
-      sessionToken: this.#read('AWS_SESSION_TOKEN'),
+      sessionToken: this.read('AWS_SESSION_TOKEN'),
     }
-    return { url, region: this.#read('AWS_REGION'), credentials }
+    return { url, region: this.read('AWS_REGION'), credentials }
   }
 
   /** The options of the store for the memory of its rows. */
   rowMemory(): { readonly memoryBytes?: number; readonly rows?: 'memory' } {
-    const text = this.#read('ROW_MEMORY_MIB')
+    const text = this.read('ROW_MEMORY_MIB')
     if (text === undefined) return {}
     if (text === 'all') return { rows: 'memory' }
     if (/^[1-9]\d{0,6}$/.test(text)) return { memoryBytes: Number(text) * 1024 * 1024 }
@@ -149,12 +163,12 @@ export class Settings {
 
   /** The options of `createSystem` that development mode replaces. */
   development(): { readonly clientErrors?: 'all' } {
-    return this.#read('NODE_ENV') === 'development' ? { clientErrors: 'all' } : {}
+    return this.read('NODE_ENV') === 'development' ? { clientErrors: 'all' } : {}
   }
 
   /** The origins of the pages that may connect. */
   origins(port: number): string[] {
-    const listed = listOf(this.#read('ORIGIN'))
+    const listed = listOf(this.read('ORIGIN'))
     const hosts = ['localhost', '127.0.0.1', ...(this.#usesIpv6 ? ['[::1]'] : [])]
     const addresses = listed.length > 0 ? listed : hosts.map((host) => `http://${host}:${port}`)
     return addresses.map((address) => {
@@ -166,14 +180,14 @@ export class Settings {
 
   /** @param portSetting the setting of the port for other nodes */
   seeds(portSetting: string): string[] {
-    const seeds = [...new Set(listOf(this.#read('SEEDS')))]
+    const seeds = [...new Set(listOf(this.read('SEEDS')))]
     for (const seed of seeds) this.#checkAddress('SEEDS', seed, portSetting)
     return seeds
   }
 
   nodeEndpoint(portSetting: string): NodeEndpoint {
     const endpoint = { host: this.host(), port: this.port(portSetting, 7001) }
-    const advertise = this.#read('ADVERTISE')
+    const advertise = this.read('ADVERTISE')
     if (advertise === undefined) return endpoint
     this.#checkAddress('ADVERTISE', advertise, portSetting)
     return { ...endpoint, advertise }
@@ -188,7 +202,7 @@ export class Settings {
   }
 
   secret(): string[] | undefined {
-    const secret = secretOf(this.#read('TROUPE_SECRET'))
+    const secret = secretOf(this.read('TROUPE_SECRET'))
     if (secret === undefined) return undefined
     if (secret.some(isShort))
       throw this.invalid('TROUPE_SECRET', `at least ${MIN_SECRET_BYTES} bytes; ${GENERATE}`, 'a shorter secret')
@@ -203,24 +217,24 @@ export class Settings {
 
   console(): ConsoleSettings {
     const port = this.port('CONSOLE_PORT', 0, 0)
-    const token = this.#read('CONSOLE_TOKEN')
-    const allowActions = this.#read('ALLOW_ACTIONS') === 'yes'
+    const token = this.read('CONSOLE_TOKEN')
+    const allowActions = this.read('ALLOW_ACTIONS') === 'yes'
     if (token === undefined) return { host: '127.0.0.1', port, allowActions }
     // A socket on :: accepts IPv4 too, but cannot be opened on a machine without IPv6.
-    const host = this.#read('CONSOLE_HOST') ?? (this.#usesIpv6 ? '::' : '0.0.0.0')
+    const host = this.read('CONSOLE_HOST') ?? (this.#usesIpv6 ? '::' : '0.0.0.0')
     return { host: withoutBrackets(host), port, token, allowActions }
   }
 
   get #usesIpv6(): boolean {
-    return isIPv6(withoutBrackets(this.#read('HOST') ?? '')) || /^wss?:\/\/\[/.test(this.#read('ADVERTISE') ?? '')
+    return isIPv6(withoutBrackets(this.read('HOST') ?? '')) || /^wss?:\/\/\[/.test(this.read('ADVERTISE') ?? '')
   }
 
   /** @returns null without any setting of TLS */
   tlsFiles(): TlsFiles | null {
-    const cert = this.#read('TROUPE_TLS_CERT')
-    const key = this.#read('TROUPE_TLS_KEY')
-    const ca = this.#read('TROUPE_TLS_CA')
-    const serverName = this.#read('TROUPE_TLS_NAME')
+    const cert = this.read('TROUPE_TLS_CERT')
+    const key = this.read('TROUPE_TLS_KEY')
+    const ca = this.read('TROUPE_TLS_CA')
+    const serverName = this.read('TROUPE_TLS_NAME')
     if (cert !== undefined && key !== undefined) return { cert, key, ca, serverName }
     if ((cert ?? key ?? ca ?? serverName) === undefined) return null
     const missing = cert === undefined ? 'TROUPE_TLS_CERT' : 'TROUPE_TLS_KEY'
@@ -232,7 +246,7 @@ export class Settings {
   }
 
   /** A setting that is empty counts as absent, because Compose passes unset variables that way. */
-  #read(setting: string): string | undefined {
+  read(setting: string): string | undefined {
     return this.#env[setting]?.trim() || undefined
   }
 

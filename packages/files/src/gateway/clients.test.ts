@@ -14,7 +14,7 @@ import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { makeCertificates } from '@troupe/test-tools/certificates'
 import { freePort } from '@troupe/test-tools/free-port'
 import test from 'ava'
-import { cli } from '../cli.ts'
+import { cli } from '../testing/cli.ts'
 import { blockIdOf } from '../model/block.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
 import {
@@ -25,7 +25,7 @@ import {
   type TestCluster,
   testCluster,
   until,
-} from '../nodes/test-cluster.ts'
+} from '../testing/test-cluster.ts'
 import { type Gateway, startGateway } from './gateway.ts'
 import { CHECKSUMS, withChecksum } from './webdav/owncloud.ts'
 
@@ -305,7 +305,7 @@ testWith(
     const nginx = spawn('nginx', ['-e', 'stderr', '-p', folder, '-c', 'nginx.conf'], { stdio: 'inherit' })
     t.teardown(() => nginx.kill())
     await until('nginx listens', () => existsSync(join(folder, 'pid')) || nginx.exitCode !== null)
-    const programs = await bundlePrograms([fileURLToPath(new URL('../cli.ts', import.meta.url))])
+    const programs = await bundlePrograms([fileURLToPath(new URL('../../../cli/src/command.ts', import.meta.url))])
     t.teardown(() => programs.remove())
     const source = await tree(t, ['a b%', 'empty/'])
     await writeFile(join(source, 'large'), 'x'.repeat(1_500_000))
@@ -315,7 +315,7 @@ testWith(
       t.regex((await command(['ls', '--gateway', url])).err, /NODE_EXTRA_CA_CERTS/)
       const env = { FILES_GATEWAY: url, FILES_PASSWORD: password, NODE_EXTRA_CA_CERTS: join(folder, 'ca.pem') }
       const files = async (...args: string[]) =>
-        (await run(process.execPath, [programs.path('cli.ts'), ...args], env)).output
+        (await run(process.execPath, [programs.path('command.ts'), 'files', ...args], env)).output
       const rclone = await rcloneFor(t, url, certificates.ca)
 
       t.regex(await files('put', source, `${name}/from`), /stored 2 files.*\n$/)

@@ -4,7 +4,7 @@
  */
 import type { ActorSystem } from '@troupe/core'
 import type { DeleteRequest, Keyspace, PutRequest } from '@troupe/data'
-import type { Manifest } from '../model/manifest.ts'
+import type { BlockList } from '../model/manifest.ts'
 import { type DeletionRow, type NameRow, newId } from './rows.ts'
 
 /**
@@ -13,7 +13,7 @@ import { type DeletionRow, type NameRow, newId } from './rows.ts'
  */
 export type DeletionKind = 'deleted' | 'unknown'
 
-export type BlockList = Pick<Manifest, 'blocks' | 'isIndexed'>
+
 
 export interface Deletion extends DeletionRow {
   readonly key: string

@@ -5,14 +5,14 @@ import test, { type ExecutionContext } from 'ava'
 import { FileSystemError, type FileSystemErrorCode } from '../model/file-system-error.ts'
 import type { Manifest } from '../model/manifest.ts'
 import { Names } from './names.ts'
-import { joinNames } from './rows.ts'
+import { joinStoredNames } from './rows.ts'
 import { deleteDetached } from './trees.ts'
 
 /** Names on one node, in memory. */
 async function setUp(t: ExecutionContext) {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  const rows = joinNames(system, { disk: null, rows: null })
+  const rows = joinStoredNames(system, true)
   await rows.get('')
   const names = new Names(system, rows)
   const put = (...all: string[]) => Promise.all(all.map((name) => names.put(name, fileOf(name))))

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { type ActorSystem, type Disk, extension, InvalidOptionError } from '@troupe/core'
-import { consensus, type Keyspace, keyspace, type Partition, RevisionConflictError, type RowStore } from '@troupe/data'
+import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
+import { type Keyspace, keyspace, type Partition, RevisionConflictError } from '@troupe/data'
 import type { Manifest } from '../model/manifest.ts'
 
 /** Short texts that users attach to a file or a folder, by name: pairs, because any text may be a name. */
@@ -112,27 +112,6 @@ export function uploadKey(id: string): string {
  * The shard is never split, so that its leader takes all changes of names.
  */
 const TOGETHER: Partition = { name: 'together', isOrdered: true, positionOf: () => '', starts: () => [''] }
-
-/** Any two nodes that have them may be lost at once. Fewer nodes have one copy each. */
-export const NAME_COPIES = 5
-
-export interface NamesDisk {
-  readonly disk: Disk | null
-  readonly rows: RowStore | null
-}
-
-/** Joins the names of the cluster. @param disk of a storage node; null for a node that only uses them */
-export function joinNames(system: ActorSystem, disk: NamesDisk | null): Keyspace<NameRow> {
-  return keyspace<NameRow>(system, 'names', {
-    partition: TOGETHER,
-    replicate: consensus({ copies: NAME_COPIES }),
-    shards: 1,
-    maxShardBytes: Number.MAX_SAFE_INTEGER,
-    holdsCopies: disk !== null,
-    ...(disk?.disk && { disk: disk.disk }),
-    ...(disk?.rows && { rows: disk.rows }),
-  })
-}
 
 /** Joins names that lie in the node's `store`, like its other data. */
 export function joinStoredNames(system: ActorSystem, holdsCopies: boolean): Keyspace<NameRow> {

@@ -1,26 +1,8 @@
-import { type Actor, actor, type Protocol, protocol } from '@troupe/core'
+import { type Actor, actor } from '@troupe/core'
+import { Operator, type Refusal } from '../maintenance/operator.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import { COPIES } from '../model/block.ts'
 import type { Cluster } from './cluster.ts'
-
-/** Adds storage nodes and takes them away, for the process that has started them. */
-export interface Operator {
-  /** Begins to move all that a node has to the others. Then it ends. */
-  drain: (node: string) => Refusal | null
-  /** Adds a node, and drains another one, which may be gone for good. Answers with the name of the new one. */
-  replace: (node: string) => string | Refusal
-  $drained: (node: string) => void
-  $failed: (error: Error) => void
-}
-
-/** Why a request is not carried out. */
-export interface Refusal {
-  readonly code: 'NOT_FOUND' | 'BAD_REQUEST'
-  readonly message: string
-  readonly advice: string
-}
-
-export const Operator: Protocol<Operator> = protocol<Operator>('file-system.operator')
 
 const LOOK_MS = 200
 /** How often to look for a new node, in ms: sooner than the others begin to copy. */
@@ -101,7 +83,8 @@ function refusal({ nodes }: Cluster, node: string, left: number): Refusal | null
 
 /** Resolves when others have all that a node had, and the node is gone. */
 async function moveAway(cluster: Cluster, node: string, sleep: (ms: number) => Promise<void>): Promise<void> {
-  const { observer, names } = cluster
+  const { observer } = cluster
+  const names = cluster.files.keyspace
   const drained = new Set<string>()
   for (;;) {
     const stores = LivingStores.of(observer)

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
-import { read, type TestCluster, testCluster } from '../../nodes/test-cluster.ts'
+import { read, type TestCluster, testCluster } from '../../testing/test-cluster.ts'
 import { startGateway } from '../gateway.ts'
 
 /** How long a page may take over anything, on a machine that does much else. */

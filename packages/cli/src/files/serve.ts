@@ -1,0 +1,88 @@
+// `troupe files serve`: one node of a file system that spans hosts.
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { ActorSystem } from '@troupe/core'
+import type { Engine } from '@troupe/data'
+import { postgres } from '@troupe/data/postgres'
+import { COPIES, type GatewayOptions, joinFileSystem, startGateway } from '@troupe/files/internal'
+import { startNode } from '@troupe/server'
+import { Settings } from '@troupe/server/internal'
+import type { Terminal } from '../terminal.ts'
+import { DEFAULT_PORT, SETTINGS } from './settings.ts'
+
+/** `--no-gateway` and `--no-storage` turn these off. */
+export interface Roles {
+  readonly gateway: boolean
+  readonly storage: boolean
+}
+
+/** Serves until a signal stops the node. @returns the exit status */
+export async function serve(roles: Roles, terminal: Terminal): Promise<number> {
+  const { stopped } = await startFilesNode(roles, terminal)
+  await stopped
+  return Number(process.exitCode ?? 0)
+}
+
+export async function startFilesNode(roles: Roles, { env, out }: Pick<Terminal, 'env' | 'out'>): Promise<{ readonly stopped: Promise<void> }> {
+  const settings = new Settings('files serve', env)
+  const gateway = roles.gateway ? await gatewayOptions(settings) : null
+  const database = settings.read('FILES_DATABASE_URL')
+  const isAlone = !settings.has('SEEDS') && database === undefined
+  const minCopies = settings.integer('FILES_MIN_COPIES', 1, COPIES) ?? (isAlone ? 1 : undefined)
+  const folder = roles.storage ? join(settings.folder(settings.nodeEndpoint('PORT').port), 'blocks') : undefined
+
+  const engine = database === undefined ? undefined : await engineAt(database)
+  const system = await startNode({ engine, env, defaults: '0.3' })
+  for (const warning of settings.warningsOf('FILES_', Object.keys(SETTINGS))) system.log.warn(warning)
+  const stopped = untilStopped(system)
+  try {
+    const files = await joinFileSystem(system, { folder, zone: settings.zone(), minCopies })
+    if (folder !== undefined) out(`blocks: ${folder}`)
+    if (gateway !== null) {
+      const { url, close } = await startGateway(files, gateway).catch(explainListen)
+      system.onStop('before-stop', 'gateway', () => close())
+      out(`gateway: ${url}`)
+    }
+    return { stopped }
+  } catch (error) {
+    await system.stop()
+    throw error
+  }
+}
+
+function untilStopped(system: ActorSystem): Promise<void> {
+  return new Promise((resolve) => {
+    system.events.subscribe((event) => {
+      if (event.type === 'system-stopped') resolve(system.stop())
+    })
+  })
+}
+
+async function gatewayOptions(settings: Settings): Promise<GatewayOptions> {
+  const pem = (setting: string): Promise<string> =>
+    readFile(settings.read(setting) ?? '', 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
+      // The value is not shown, because it may be the key itself.
+      throw settings.invalid(setting, 'the path of a PEM file that this user can read', code)
+    })
+  const hasTls = settings.has('FILES_TLS_CERT') || settings.has('FILES_TLS_KEY')
+  return {
+    host: settings.host('FILES_HOST'),
+    port: settings.port('FILES_PORT', DEFAULT_PORT, 0),
+    password: settings.read('FILES_PASSWORD'),
+    tls: hasTls ? { cert: await pem('FILES_TLS_CERT'), key: await pem('FILES_TLS_KEY') } : undefined,
+    isPutAlways201: settings.isYes('FILES_ALWAYS_201'),
+  }
+}
+
+function explainListen(error: NodeJS.ErrnoException): never {
+  if (error.syscall !== 'listen' && error.syscall !== 'getaddrinfo') throw error
+  throw new Error(`${error.message}; change FILES_HOST or FILES_PORT, or pass --no-gateway`, { cause: error })
+}
+
+async function engineAt(connectionString: string): Promise<Engine> {
+  const { default: pg } = await import('pg').catch((cause: unknown) => {
+    throw new Error('FILES_DATABASE_URL needs the package pg; run "npm install pg"', { cause })
+  })
+  return postgres(new pg.Pool({ connectionString }))
+}
+
