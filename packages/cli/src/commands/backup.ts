@@ -1,4 +1,4 @@
-import { createReadStream, type Stats } from 'node:fs'
+import { createReadStream, existsSync, type Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
@@ -40,6 +40,7 @@ type Chunks = AsyncIterable<Uint8Array>
 const STANDARD = '-'
 /** Lines are written together up to this length. */
 const BATCH_LENGTH = 64 * 1024
+const KEEP_BLOCKS = 'The contents of files over 8 KiB are not included. Copy each folder "blocks" to one new node, before that node starts.'
 
 /** `troupe backup [FILE]`. */
 export function backup(
@@ -105,6 +106,8 @@ export function recover(
     const recovery = await recoveryOf(folders, terminal, options.setAside)
     const { keyspaces, warnings } = recovery
     print(json ? JSON.stringify({ keyspaces, warnings }) : lossesOf(recovery))
+    const hasBlocks = folders.some((folder) => existsSync(resolve(terminal.folder, folder, 'blocks')))
+    if (!json && hasBlocks && keyspaces.some(({ name }) => name === 'files')) print(KEEP_BLOCKS)
     if (to !== undefined) return report('Saved', await save(to, recovery.backup(), terminal), options, print)
     if (options.url === undefined && terminal.env.TROUPE_CONSOLE === undefined)
       throw new CommandError(
@@ -208,7 +211,7 @@ async function recoveryOf(folders: readonly string[], terminal: Terminal, setAsi
   }
   return readFolders(
     Object.fromEntries([...paths].map(([path, folder]) => [folder, nodeDisk(path)])),
-    setAside === undefined ? {} : { setAside },
+    { skipUnreadable: true, ...(setAside !== undefined && { setAside }) },
   )
 }
 

@@ -1,4 +1,4 @@
-import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import { checkOptions, type Disk, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
 import { keyspacesIn, MARKER } from '../embedded/folder/node-record.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
@@ -36,6 +36,8 @@ export interface RecoveryOptions {
    * Default: only those of a known loss, if their folder is the only one.
    */
   readonly setAside?: boolean
+  /** Whether a keyspace with an unknown partition or a newer format is left out with a warning. Default: it fails the call. */
+  readonly skipUnreadable?: boolean
 }
 
 /** A span of which a shard has rows. */
@@ -74,7 +76,7 @@ export async function readFolders(
   folders: Readonly<Record<string, Disk>>,
   options: RecoveryOptions = {},
 ): Promise<Recovery> {
-  checkOptions('readFolders', options, { partitions: is.anything, setAside: is.boolean })
+  checkOptions('readFolders', options, { partitions: is.anything, setAside: is.boolean, skipUnreadable: is.boolean })
   for (const [folder, disk] of Object.entries(folders))
     if (typeof disk?.list !== 'function') throw new InvalidOptionError('readFolders', folder, 'a disk', disk)
   const sources = await sourcesOf(folders, options.setAside)
@@ -92,16 +94,26 @@ export async function readFolders(
   const plans: Plan[] = []
   for (const name of [...names].sort()) {
     const keyspace = new StoppedKeyspace(name, sources)
+    const skip = (error: Error): void => {
+      if (options.skipUnreadable !== true) throw error
+      warnings.push(`all rows of "${name}" are left out, so keep these folders: ${error.message}`)
+    }
     try {
       await keyspace.open()
       const { map } = keyspace
-      if (map !== null) plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
-      else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is skipped: no folder contains its shard map`)
+      if (map !== null) {
+        const placement = partitionNamed(map.terms.partition, options.partitions ?? [])
+        if (placement === undefined) skip(unknownPartition(name, map))
+        else plans.push(await planOf(name, keyspace, map, placement))
+      } else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is skipped: no folder contains its shard map`)
       else {
         const why = `${marked.get(name)} contains the marker file ${MARKER}${name}, but no folder contains the shard map`
         keyspace.warnings.add(`all rows of "${name}" are lost, unless you have more folders: ${why}`)
       }
       warnings.push(...keyspace.warnings)
+    } catch (error) {
+      if (!(error instanceof NewerFormatError)) throw error
+      skip(error)
     } finally {
       await keyspace.close()
     }
@@ -118,19 +130,13 @@ export async function readFolders(
   }
 }
 
-async function planOf(
-  name: string,
-  keyspace: StoppedKeyspace,
-  map: ShardMap,
-  partitions: readonly Partition[],
-): Promise<Plan> {
+function unknownPartition(name: string, { terms }: ShardMap): BackupError {
+  const what = `"${name}" uses the custom partition "${terms.partition}"`
+  return new BackupError('mismatch', `${what}: pass it to readFolders() in "partitions"`)
+}
+
+async function planOf(name: string, keyspace: StoppedKeyspace, map: ShardMap, placement: Partition): Promise<Plan> {
   const { partition } = map.terms
-  const placement = partitionNamed(partition, partitions)
-  if (placement === undefined)
-    throw new BackupError(
-      'mismatch',
-      `"${name}" uses the custom partition "${partition}": pass it to readFolders() in "partitions"`,
-    )
   const holdings: Holding[] = []
   const sure = new Set<number>()
   const lost = new Set<number>()
