@@ -18,10 +18,10 @@ export interface EntryJson {
   readonly name: string
   readonly path: string
   readonly kind: 'file' | 'folder'
+  readonly modified?: string
   /** The rest of files only. */
   readonly sizeBytes?: number
   readonly sha256?: string
-  readonly modified?: string
   readonly type?: string
 }
 
@@ -34,7 +34,7 @@ export function afterOf(folder: string, query: URLSearchParams): string | undefi
 export function entriesOf(folder: string, { folders, files }: Listing): EntryJson[] {
   const short = (name: string): string => name.slice(folder.length)
   return [
-    ...folders.map(({ name }): EntryJson => ({ name: short(name), path: pathOfName(name), kind: 'folder' })),
+    ...folders.map(({ name, modifiedMs }): EntryJson => ({ name: short(name), path: pathOfName(name), kind: 'folder', modified: new Date(modifiedMs).toISOString() })),
     ...files.map(({ name, sizeBytes, sha256, modifiedMs, type }): EntryJson => {
       const modified = new Date(modifiedMs).toISOString()
       return { name: short(name), path: pathOfName(name), kind: 'file', sizeBytes, sha256, modified, type }

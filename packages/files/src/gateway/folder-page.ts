@@ -38,6 +38,7 @@ export async function answerFolderPage(exchange: Exchange): Promise<void> {
 <style>${style}</style>
 <header>
 <h1>${breadcrumbs(folder)}</h1>
+<button id="create">New folder</button>
 <label class="button">Store files<input type="file" id="files" multiple></label>
 <p class="health" id="health" hidden></p>
 </header>
@@ -96,7 +97,7 @@ async function pageOf({ files, name: folder, query }: Exchange): Promise<Page> {
   return { entries, column: 'name', isDescending: false, next, isFirst: after === undefined, isTooLarge }
 }
 
-/** Folders have neither size nor time, and always come first. */
+/** Folders have no size, and always come first. */
 function by(column: Column, isDescending: boolean): (a: EntryJson, b: EntryJson) => number {
   const keyOf = ({ sizeBytes = 0, modified = '' }: EntryJson): number | string =>
     column === 'size' ? sizeBytes : modified

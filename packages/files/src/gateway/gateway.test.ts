@@ -50,6 +50,23 @@ test('a file does not hide the folder of its name from a listing', async (t) => 
   t.is((await ask('GET', '/both')).body, 'the file')
 })
 
+test('a file and a folder keep the time that a client sets, with any of the usual properties', async (t) => {
+  const properties = [['lastmodified', 'DAV:'], ['getlastmodified', 'DAV:'], ['Win32LastModifiedTime', 'urn:schemas-microsoft-com:']]
+  const update = (xml) => `<propertyupdate xmlns="DAV:">${xml}</propertyupdate>`
+  for (const [name, namespace] of properties) {
+    const set = update(`<set><prop><${name} xmlns="${namespace}">${ANCIENT}</${name}></prop></set>`)
+    for (const path of ['file', 'folder/a']) await ask('PUT', `/${name}/${path}`, {}, 'x')
+    for (const path of ['file', 'folder']) t.regex((await ask('PROPPATCH', `/${name}/${path}`, {}, set)).body, /200 OK/)
+    await ask('PUT', `/${name}/folder/b`, {}, 'x')
+    await ask('MOVE', `/${name}/folder`, { Destination: `/${name}/moved` })
+
+    const { entries } = JSON.parse((await ask('GET', `/${name}/?json`)).body)
+    t.deepEqual(entries.map(({ modified }) => new Date(modified).toUTCString()), [ANCIENT, ANCIENT], name)
+  }
+  const remove = update('<remove><prop><getlastmodified/></prop></remove>')
+  t.regex((await ask('PROPPATCH', '/lastmodified/file', {}, remove)).body, /403 Forbidden/)
+})
+
 test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (t) => {
   const { headers } = await ask('PUT', '/if/a', {}, 'one')
   const etag = headers.etag!

@@ -29,7 +29,7 @@ async function stage(t: ExecutionContext, names: readonly string[], width: numbe
 async function drop(page: Page, name: string, content: string): Promise<void> {
   const dataTransfer = await page.evaluateHandle(`(() => {
     const data = new DataTransfer()
-    data.items.add(new File([${JSON.stringify(content)}], ${JSON.stringify(name)}))
+    data.items.add(new File([${JSON.stringify(content)}], ${JSON.stringify(name)}, { lastModified: 1500 }))
     return data
   })()`)
   await page.dispatchEvent('body', 'drop', { dataTransfer })
@@ -48,6 +48,24 @@ test.serial('a dropped file is stored, and replaces another one only if somebody
   t.is((await read(client, 'docs/old.txt')).toString(), 'old.txt')
   await Promise.all([page.waitForEvent('load', PATIENCE), replace.click(PATIENCE)])
   t.is((await read(client, 'docs/old.txt')).toString(), 'replaced')
+})
+
+test.serial('the page creates a folder, and a file that is dropped there keeps its time', async (t) => {
+  const { page, client } = await stage(t, ['taken'], 360)
+  const odd = '<b> #?%'
+  await page.click('#create')
+  for (const [name, refusal] of [['taken', 'already exists'], ['..', 'cannot be'], ['a/b', 'That failed']]) {
+    await page.fill('#name', name)
+    await page.click('#confirm')
+    await page.locator(`#refusal:text("${refusal}")`).waitFor(PATIENCE)
+  }
+  await page.fill('#name', odd)
+  await Promise.all([page.waitForEvent('load', PATIENCE), page.click('#confirm')])
+  await Promise.all([page.waitForEvent('load', PATIENCE), page.click('td.folder a')])
+  await drop(page, 'a', 'a')
+  await page.locator('td a').waitFor(PATIENCE)
+
+  t.is((await client.head(`docs/${odd}/a`))['x-oc-mtime'], '1.5')
 })
 
 test.serial('a dropped folder is stored without its unreadable file, which the page names', async (t) => {

@@ -1,4 +1,4 @@
-// The page of a folder uploads, renames and deletes files with this script.
+// The page of a folder uploads, renames, deletes and creates folders with this script.
 // Requests name the origin, because `fetch` refuses a path on a page whose URL has a password.
 
 /** @typedef {{ readonly path: string, readonly file: File }} Upload */
@@ -47,28 +47,41 @@ document.querySelector('tbody')?.addEventListener('click', ({ target }) => {
   const link = /** @type {HTMLAnchorElement} */ (target.closest('tr')?.querySelector('a'))
   const isMove = target.value === 'MOVE'
   const contents = !isMove && link.pathname.endsWith('/') ? ' with all that is in it' : ''
-  byId('question').textContent = `${target.textContent} “${link.textContent}”${contents}${isMove ? ' to:' : '?'}`
-  byId('refusal').textContent = ''
-  confirmation.textContent = target.textContent
-  newName.hidden = !isMove
   newName.value = decodeURIComponent(link.pathname.split('/').filter(Boolean).pop() ?? '')
+  confirmation.textContent = target.textContent
+  ask(`${target.textContent} “${link.textContent}”${contents}${isMove ? ' to:' : '?'}`, target.value, link.pathname)
+})
+byId('create').addEventListener('click', () => {
+  newName.value = ''
+  confirmation.textContent = 'Create'
+  ask('Name of the new folder:', 'MKCOL', null)
+})
+
+/** Opens the dialog for a change. */
+function ask(/** @type {string} */ question, /** @type {string} */ method, /** @type {string | null} */ path) {
+  byId('question').textContent = question
+  byId('refusal').textContent = ''
+  newName.hidden = method === 'DELETE'
   byId('form').onsubmit = async (event) => {
     event.preventDefault()
     confirmation.disabled = true
-    byId('refusal').textContent = await change(target.value, link.pathname)
+    byId('refusal').textContent = await change(method, path)
     confirmation.disabled = false
   }
   dialog.showModal()
-  if (isMove) newName.select()
-})
+  if (!newName.hidden) newName.select()
+}
 
-/** Renames or deletes an entry. @returns {Promise<string>} the reason of a refusal */
-async function change(/** @type {string} */ method, /** @type {string} */ path) {
+/** Renames or deletes the entry with that path, or creates a folder. @returns {Promise<string>} the reason of a refusal */
+async function change(/** @type {string} */ method, /** @type {string | null} */ path) {
   if (newName.value === '') return 'Enter a name.'
-  const move = { Destination: location.pathname + encodeURIComponent(newName.value), Overwrite: 'F' }
+  // The browser would resolve these before the gateway could refuse them.
+  if (/^\.\.?$/.test(newName.value)) return 'A name cannot be “.” or “..”.'
+  const newPath = location.pathname + encodeURIComponent(newName.value)
+  const move = { Destination: newPath, Overwrite: 'F' }
   const headers = { Accept: 'application/json', ...(method === 'MOVE' && move) }
-  const answer = await fetch(location.origin + path, { method, headers }).catch(() => null)
-  if (answer?.status === 412) return 'This name already exists.'
+  const answer = await fetch(location.origin + (path ?? newPath), { method, headers }).catch(() => null)
+  if (answer?.status === (method === 'MKCOL' ? 405 : 412)) return 'This name already exists.'
   if (!answer?.ok) return `That failed: ${reasonIn((await answer?.text()) ?? '')}`
   // A folder may disappear with its last entry.
   let folder = new URL(location.pathname, location.origin)
@@ -170,6 +183,7 @@ function send(/** @type {Upload} */ { path, file }, /** @type {boolean} */ isRep
     const request = new XMLHttpRequest()
     const name = path.split('/').map(encodeURIComponent).join('/')
     request.open('PUT', `${location.pathname}${name}?parents`)
+    request.setRequestHeader('X-OC-Mtime', String(file.lastModified / 1000))
     if (!isReplacing) request.setRequestHeader('If-None-Match', '*')
     request.upload.addEventListener('progress', ({ loaded, total }) => show(loaded / total))
     request.addEventListener('loadend', () => resolve({ status: request.status, text: request.responseText }))

@@ -9,7 +9,6 @@ import { badRequest } from '../exchange.ts'
 const NAMESPACE = 'http://owncloud.org/ns'
 /** Keys of properties. */
 export const CHECKSUMS: string = `{${NAMESPACE}}checksums`
-export const LAST_MODIFIED = '{DAV:}lastmodified'
 
 /** The time that a request gives its file or folder. @throws {FileSystemError} BAD_REQUEST */
 export function modifiedMsOf({ headers }: IncomingMessage): number | undefined {

@@ -3,7 +3,7 @@ import { pathOfName } from '../../names/file-name.ts'
 import { covers } from '../../names/locks.ts'
 import type { Entry, Folder } from '../../names/names.ts'
 import type { Lock } from '../../names/rows.ts'
-import { CHECKSUMS, LAST_MODIFIED, parseTime } from './owncloud.ts'
+import { CHECKSUMS, parseTime } from './owncloud.ts'
 import { DAV, type Element, emptyElement, escapeXml } from './xml.ts'
 
 /** A property by its namespace and name. */
@@ -122,6 +122,17 @@ export interface PropertyUpdate {
   answer(name: string): string
 }
 
+/** Properties that set the modification time, and are not stored. */
+const TIMES: ReadonlySet<string> = new Set(['{DAV:}lastmodified', '{DAV:}getlastmodified'])
+/** This one sets the time too. Windows reads it back, so it is also stored. */
+const WINDOWS_TIME = '{urn:schemas-microsoft-com:}Win32LastModifiedTime'
+
+/** Reads a date such as `Sun, 06 Nov 1994 08:49:37 GMT`. */
+function parseDate(text: string): number | undefined {
+  const ms = /^\w{3}, \d\d? \w{3} [1-9]\d{3} \d\d:\d\d:\d\d (GMT|UTC)$/.test(text) ? Date.parse(text) : Number.NaN
+  return Number.isNaN(ms) ? undefined : ms
+}
+
 /** @throws {FileSystemError} BAD_REQUEST @see RFC 4918, section 9.2 */
 export function updateOf(request: Element | undefined): PropertyUpdate {
   if (request?.namespace !== DAV || request.name !== 'propertyupdate') {
@@ -137,12 +148,14 @@ export function updateOf(request: Element | undefined): PropertyUpdate {
     for (const property of props.flatMap((prop) => prop.children)) {
       checkCount(names.push(property))
       const key = keyOf(property)
-      if (key === LAST_MODIFIED && name === 'set') modifiedMs = parseTime(property.xml.replace(/<[^<>]*>/g, '').trim())
+      const text = name === 'set' ? property.xml.replace(/<[^<>]*>/g, '').trim() : undefined
+      if (text !== undefined && key === WINDOWS_TIME) modifiedMs = parseDate(text) ?? modifiedMs
+      if (text !== undefined && TIMES.has(key)) modifiedMs = parseDate(text) ?? parseTime(text)
       // rclone repeats the checksum with a new time. A stored one would outlive the content.
       else if (key !== CHECKSUMS) change.set(key, name === 'set' ? property.xml : null)
     }
   }
-  const isProtected = ({ namespace, name }: Name): boolean => namespace === DAV && LIVE.has(name)
+  const isProtected = ({ namespace, name }: Name): boolean => namespace === DAV && LIVE.has(name) && change.has(keyOf({ namespace, name }))
   const listed = (some: readonly Name[]): string[] => some.map(({ namespace, name }) => emptyElement(namespace, name))
   const refused = names.filter(isProtected)
   if (refused.length === 0)
