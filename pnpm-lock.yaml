@@ -318,6 +318,9 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../data
+      '@troupe/files':
+        specifier: workspace:^
+        version: link:../files
       '@troupe/server':
         specifier: workspace:^
         version: link:../server
@@ -533,9 +536,6 @@ importers:
 
   packages/files:
     dependencies:
-      '@troupe/cli':
-        specifier: workspace:^
-        version: link:../cli
       '@troupe/console':
         specifier: workspace:^
         version: link:../console
@@ -545,34 +545,25 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../data
-      '@troupe/server':
-        specifier: workspace:^
-        version: link:../server
       '@troupe/strategies':
         specifier: workspace:^
         version: link:../strategies
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
-      '@troupe/transport-ws':
-        specifier: workspace:^
-        version: link:../transport-ws
       saxes:
         specifier: ^6.0.0
         version: 6.0.0
     devDependencies:
+      '@troupe/cli':
+        specifier: workspace:^
+        version: link:../cli
       '@troupe/test-tools':
         specifier: workspace:^
         version: link:../test-tools
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
-      '@types/pg':
-        specifier: 8.15.6
-        version: 8.15.6
-      pg:
-        specifier: 8.23.1
-        version: 8.23.1
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1

@@ -76,7 +76,8 @@ async function build() {
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
     cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'gateway', 'page'), withoutTypes)
     mkdirSync(join(dist, 'demo'))
-    for (const [name, code] of FORMER_PROGRAMS) writeFileSync(join(dist, name), `#!/usr/bin/env node\n${code}\n`, { mode: 0o755 })
+    for (const [name, code] of FORMER_PROGRAMS)
+      writeFileSync(join(dist, name), `#!/usr/bin/env node\n${code}\n`, { mode: 0o755 })
     for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)
     chmodSync(program, 0o755)
   } finally {

@@ -31,17 +31,21 @@ const agent = new Agent({ keepAlive: true })
 
 export const fileCosts: Bench = {
   name: 'file-costs',
-  about: 'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside the last release',
+  about:
+    'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside the last release',
   rounds: 5,
   extra: { only: listOf(SIDES) },
   async run({ rounds, quick, extra }): Promise<Report> {
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-costs-'))
-    const programs = await bundlePrograms([fileURLToPath(new URL('../../packages/cli/src/command.ts', import.meta.url))])
+    const programs = await bundlePrograms([
+      fileURLToPath(new URL('../../packages/cli/src/command.ts', import.meta.url)),
+    ])
     const main = programs.path('command.ts')
     const starts: Record<Side, (data: string) => Promise<Server>> = {
       troupe: (data) => startTroupe(main, data),
       seaweed: startSeaweed,
-      released: async (data) => startTroupe(await releasedProgram(join(dirname(main), 'packages/files/src/command.ts'), dirname(main)), data),
+      released: async (data) =>
+        startTroupe(await releasedProgram(join(dirname(main), 'packages/files/src/command.ts'), dirname(main)), data),
     }
     const servers: [Side, Server][] = []
     try {

@@ -83,7 +83,7 @@ export const fileSystem: Bench = {
         times.listingCpuMs.push((cpuMsIn(cluster) - cpuMs) / LISTED)
         for (let round = 0; round < rounds; round++) {
           const holders = (await cluster.files.keyspace.status()).nodes.filter(({ copies }) => copies > 0)
- const node = holders[round % holders.length]!.name
+          const node = holders[round % holders.length]!.name!
           times.restartMs.push(await restart(cluster, node))
           times.restartCpuMs.push(cpuMsIn(cluster, [node]))
         }
@@ -142,7 +142,7 @@ async function drain(url: string, mib: number): Promise<void> {
 
 /** Puts many names into one folder, in large steps. They all stand for one file. */
 async function store({ files, observer }: Cluster, count: number): Promise<void> {
- const names = files.keyspace
+  const names = files.keyspace
   async function* content(): AsyncGenerator<Uint8Array> {
     yield Buffer.from('content')
   }

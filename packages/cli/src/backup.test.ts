@@ -147,24 +147,27 @@ slowTest('recover refuses the folder of a running node, reports first, and resto
   t.deepEqual([await exported(troupe), await exported(troupe, 'saved')], [lines, lines])
 })
 
-slowTest('recover and export read the names of files, and leave out only a keyspace that they cannot read', async (t) => {
-  const folder = emptyFolder(t)
-  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
-  store(system, { disk: nodeDisk(folder) })
-  const partition = { name: 'by-tenant', isOrdered: true, positionOf: (key) => key, starts: () => [''] }
-  await keyspace(system, 'custom', { partition, shards: 1 }).put('a', 1)
-  await (await fileSystem(system, { folder: join(folder, 'blocks') })).write('paid.txt', 'paid')
-  await system.stop()
-  const { output, bytes } = slowPipe()
+slowTest(
+  'recover and export read the names of files, and leave out only a keyspace that they cannot read',
+  async (t) => {
+    const folder = emptyFolder(t)
+    const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+    store(system, { disk: nodeDisk(folder) })
+    const partition = { name: 'by-tenant', isOrdered: true, positionOf: (key) => key, starts: () => [''] }
+    await keyspace(system, 'custom', { partition, shards: 1 }).put('a', 1)
+    await (await fileSystem(system, { folder: join(folder, 'blocks') })).write('paid.txt', 'paid')
+    await system.stop()
+    const { output, bytes } = slowPipe()
 
-  const recovered = await called(['recover', folder, '--to', join(emptyFolder(t), 'saved')])
-  const { err } = await called(['export', folder], { output })
+    const recovered = await called(['recover', folder, '--to', join(emptyFolder(t), 'saved')])
+    const { err } = await called(['export', folder], { output })
 
-  t.regex(recovered.out, /all rows of "custom" are left out.*"blocks".*Saved files/s)
-  t.regex(err, /all rows of "custom" are left out/)
-  t.regex(bytes().toString(), /"keyspace":"files".*paid\.txt/)
-  await t.throwsAsync(readFolders({ a: nodeDisk(folder) }), { message: /custom partition "by-tenant"/ })
-})
+    t.regex(recovered.out, /all rows of "custom" are left out.*"blocks".*Saved files/s)
+    t.regex(err, /all rows of "custom" are left out/)
+    t.regex(bytes().toString(), /"keyspace":"files".*paid\.txt/)
+    await t.throwsAsync(readFolders({ a: nodeDisk(folder) }), { message: /custom partition "by-tenant"/ })
+  },
+)
 
 slowTest('drain --replicas and undrain act on all keyspaces', async (t) => {
   const { troupe, system } = await served(t, { rows: 1 })

@@ -7,7 +7,9 @@ import { called } from './testing/called.ts'
 
 test('files and demo end with status 2 and their usage if they are called wrongly', async (t) => {
   const files = ['', ' lss', ' ls --jsn', ' ls a b', ' put', ' stat', ' rm'].map((rest) => `files${rest}`)
-  const demo = ['--in-proces', '--generate-mib x', 'more', 'serve --port 70000', 'serve --folder data'].map((rest) => `demo ${rest}`)
+  const demo = ['--in-proces', '--generate-mib x', 'more', 'serve --port 70000', 'serve --folder data'].map(
+    (rest) => `demo ${rest}`,
+  )
   for (const line of [...files, ...demo]) {
     const { status, err } = await called(line.split(' '))
     t.is(status, 2, line)

@@ -2,20 +2,23 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
+import type { Invocation } from './arguments.ts'
 import type { DemoOptions } from './demo/demo.ts'
 import type { ServeOptions } from './demo/serve.ts'
-import type { Invocation } from './arguments.ts'
-import { CommandError, DONE, FAILED, table } from './terminal.ts'
-import type { Session } from './files/session.ts'
 import { explain, withoutPasswords } from './files/failures.ts'
 import type { Roles } from './files/serve.ts'
+import type { Session } from './files/session.ts'
 import { DEFAULT_PORT, SETTINGS } from './files/settings.ts'
+import { CommandError, DONE, FAILED, table } from './terminal.ts'
 
 export function addFilesCommand(cli: Invocation): void {
   const files = family(cli, 'files', 'run a node of the replicated file system, or store and fetch files')
     .option('--gateway <url>', `default FILES_GATEWAY, or http://127.0.0.1:${DEFAULT_PORT}`)
     .option('--json', 'ls, stat, status, scrub: print JSON')
-    .addHelpText('after', '\nFILES_PASSWORD holds the password of the gateway.\n\nExit status: 0 success, 1 failure of at least one file, 2 usage error')
+    .addHelpText(
+      'after',
+      '\nFILES_PASSWORD holds the password of the gateway.\n\nExit status: 0 success, 1 failure of at least one file, 2 usage error',
+    )
 
   const settings = table(Object.entries(SETTINGS).map(([name, about]) => [`  ${name}`, about]))
   files
@@ -23,11 +26,18 @@ export function addFilesCommand(cli: Invocation): void {
     .description('start one node of the file system')
     .option('--no-gateway', 'serve no HTTP')
     .option('--no-storage', 'store nothing')
-    .addHelpText('after', `\nIt reads the settings of every node, such as NAME, HOST, PORT, SEEDS, DATA_FOLDER and TROUPE_SECRET, and these:\n${settings}`)
+    .addHelpText(
+      'after',
+      `\nIt reads the settings of every node, such as NAME, HOST, PORT, SEEDS, DATA_FOLDER and TROUPE_SECRET, and these:\n${settings}`,
+    )
     .action((roles: Roles) => perform(cli, async () => (await import('./files/serve.ts')).serve(roles, cli.terminal)))
 
   /** Adds a command that talks to a gateway. */
-  const add = (usage: string, about: string, load: () => Promise<(session: Session, ...args: string[]) => Promise<void>>): void => {
+  const add = (
+    usage: string,
+    about: string,
+    load: () => Promise<(session: Session, ...args: string[]) => Promise<void>>,
+  ): void => {
     const command = files.command(usage).description(about)
     command.action(() =>
       perform(cli, async () => {
@@ -42,7 +52,11 @@ export function addFilesCommand(cli: Invocation): void {
   const entries = () => import('./files/entries.ts')
   const nodes = () => import('./files/maintenance.ts')
   add('put <source> [name]', 'store a file, or a folder with its contents', async () => (await transfer()).put)
-  add('get <name> [target]', 'fetch a file, or a folder (NAME ends with /); TARGET - is standard output', async () => (await transfer()).get)
+  add(
+    'get <name> [target]',
+    'fetch a file, or a folder (NAME ends with /); TARGET - is standard output',
+    async () => (await transfer()).get,
+  )
   add('ls [folder]', 'list a folder', async () => (await entries()).ls)
   add('rm <name...>', 'delete files', async () => (await entries()).rm)
   add('stat <name>', 'show size, hash, time and type of a file', async () => (await entries()).stat)
@@ -59,7 +73,9 @@ export function addDemoCommand(cli: Invocation): void {
     .option('--in-process', 'run all nodes in one process, over links in memory')
     .option('--generate-mib <n>', 'size of the generated file, in MiB', integer(1, 4_096), 64)
     .option('--folder <folder>', 'what to store beside it; default some files of Troupe')
-    .action((options: DemoOptions) => perform(cli, async () => (await import('./demo/demo.ts')).demo(options, cli.terminal)))
+    .action((options: DemoOptions) =>
+      perform(cli, async () => (await import('./demo/demo.ts')).demo(options, cli.terminal)),
+    )
   const serve = demo
     .command('serve')
     .description('keep such a cluster running until Ctrl-C, as "npm run serve" does in a checkout')
@@ -71,12 +87,17 @@ export function addDemoCommand(cli: Invocation): void {
       if (misplaced !== undefined) serve.error(`error: unknown option '${misplaced.long}'`)
       return perform(cli, async () => (await import('./demo/serve.ts')).serve(options, cli.terminal))
     })
-  demo.addHelpText('after', () => `\n${serve.helpInformation()}\nExit status: 0 success, 1 failure, 2 usage error, 128 and above interrupted by a signal`)
+  demo.addHelpText(
+    'after',
+    () =>
+      `\n${serve.helpInformation()}\nExit status: 0 success, 1 failure, 2 usage error, 128 and above interrupted by a signal`,
+  )
 }
 
 /** A command with subcommands. Its help writes values as `NAME`. */
 function family({ program }: Invocation, name: string, about: string): Command {
-  const capitals = (usage: string): string => usage.replace(/[<[].*/, (values) => values.toUpperCase().replace(/[<>]/g, ''))
+  const capitals = (usage: string): string =>
+    usage.replace(/[<[].*/, (values) => values.toUpperCase().replace(/[<>]/g, ''))
   return program
     .command(name)
     .description(about)
@@ -87,7 +108,8 @@ function family({ program }: Invocation, name: string, about: string): Command {
     .configureHelp({
       helpWidth: 120,
       optionTerm: ({ flags }) => capitals(flags),
-      optionDescription: ({ description, defaultValue }) => defaultValue === undefined ? description : `${description}; default ${defaultValue}`,
+      optionDescription: ({ description, defaultValue }) =>
+        defaultValue === undefined ? description : `${description}; default ${defaultValue}`,
       subcommandTerm: (command) => capitals(command.usage().replace('[options]', command.name())),
     })
 }

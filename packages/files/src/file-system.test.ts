@@ -12,12 +12,12 @@ import test from 'ava'
 import fc from 'fast-check'
 import { LivingStores } from './blocks/living-stores.ts'
 import { KEEP_MS, Promises } from './blocks/promises.ts'
-import { cli } from './testing/cli.ts'
 import { parseRange } from './gateway/file-requests.ts'
 import { GatewayError } from './gateway/gateway-client.ts'
 import { planHealing } from './maintenance/healing-plan.ts'
 import { BLOCK_BYTES, COPIES } from './model/block.ts'
 import { startMemoryCluster } from './nodes/memory-cluster.ts'
+import { cli } from './testing/cli.ts'
 import {
   Captured,
   read,
@@ -181,7 +181,7 @@ slowTest(
     const { cluster, client, view } = await testCluster(t)
     await client.put('before', [Buffer.from('kept')], null)
     const holders = await holdersOfNames(cluster)
- for (const node of holders) await cluster.kill(node)
+    for (const node of holders) await cluster.kill(node)
     await until('the dead are known', () => view.nodes.length === 2)
 
     const refused = await fetch(`${cluster.url}/new`, { method: 'PUT', body: 'x' })
@@ -199,8 +199,12 @@ slowTest(
 )
 
 async function holdersOfNames({ files }) {
-  const holders = async () => (await files.keyspace.status()).nodes.filter(({ copies }) => copies > 0).map(({ name }) => name)
-  await until('the names have their replicas', async () => (await files.status()).isWhole && (await holders()).length === 3)
+  const holders = async () =>
+    (await files.keyspace.status()).nodes.filter(({ copies }) => copies > 0).map(({ name }) => name)
+  await until(
+    'the names have their replicas',
+    async () => (await files.status()).isWhole && (await holders()).length === 3,
+  )
   return holders()
 }
 
@@ -312,7 +316,10 @@ slowTest('a cluster starts although the names of a node are damaged, and status 
   t.true((await client.status()).missingNames > 0)
   await client.command({ replace: holder })
   await until('it is gone', async () => !(await client.status()).nodes.some(({ node }) => node === holder))
-  t.deepEqual(cluster.nodes, ['s1', 's2', 's3', 's4', 's5', 's6'].filter((node) => node !== holder))
+  t.deepEqual(
+    cluster.nodes,
+    ['s1', 's2', 's3', 's4', 's5', 's6'].filter((node) => node !== holder),
+  )
 })
 
 slowTest('a node is replaced while files are read: status, scrub, replace and drain of the command', async (t) => {

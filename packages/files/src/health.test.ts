@@ -9,12 +9,12 @@ import { BlockDisk } from './blocks/block-disk.ts'
 import { actorName, nodeOf } from './blocks/block-store.ts'
 import { LivingStores } from './blocks/living-stores.ts'
 import { Scrubber } from './blocks/scrubber.ts'
-import { cli } from './testing/cli.ts'
 import { FileSystem } from './file-system.ts'
 import { startGateway } from './gateway/gateway.ts'
 import { startStorage } from './maintenance/storage.ts'
 import { blockIdOf } from './model/block.ts'
 import { joinStoredNames } from './names/rows.ts'
+import { cli } from './testing/cli.ts'
 import { Captured, read, scratch, testCluster, until } from './testing/test-cluster.ts'
 
 const fileFaults = async (system) => (await faultsOf(system)).filter(({ kind }) => kind.startsWith('files-'))

@@ -20,7 +20,11 @@ export interface FileSystemOptions {
 }
 
 /** Joins the file system. @param timing for tests @throws {InvalidOptionError | UnknownOptionError | FileInUseError} */
-export async function joinFileSystem(system: ActorSystem, options: FileSystemOptions, timing?: Partial<HealingTiming>): Promise<FileSystem> {
+export async function joinFileSystem(
+  system: ActorSystem,
+  options: FileSystemOptions,
+  timing?: Partial<HealingTiming>,
+): Promise<FileSystem> {
   checkOptions('fileSystem', options, {
     folder: is.string,
     inMemory: is.boolean,

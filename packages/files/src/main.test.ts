@@ -22,9 +22,7 @@ import { scratch, until } from './testing/test-cluster.ts'
 const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
 let programs: Programs
 test.before(async () => {
-  programs = await bundlePrograms(
-    [here('testing/full-disk-program.ts')],
-  )
+  programs = await bundlePrograms([here('testing/full-disk-program.ts')])
 })
 test.after.always(() => programs.remove())
 

@@ -61,7 +61,11 @@ export function settingWarnings(env: Readonly<Record<string, string | undefined>
 }
 
 /** @param settings all that begin with the prefix */
-export function prefixWarnings(env: Readonly<Record<string, string | undefined>>, prefix: string, settings: readonly string[]): string[] {
+export function prefixWarnings(
+  env: Readonly<Record<string, string | undefined>>,
+  prefix: string,
+  settings: readonly string[],
+): string[] {
   const given = Object.keys(env).filter((name) => name.startsWith(prefix) && env[name]?.trim())
   const mistakes = given.flatMap((name) => {
     if (settings.includes(name)) return quoted(env[name]!.trim(), name) ?? []
@@ -79,7 +83,10 @@ export function withLostSettings(error: unknown, env: Readonly<Record<string, st
 }
 
 /** The lines of a `.env` file that Node has misread. */
-function lostSettings(env: Readonly<Record<string, string | undefined>>, settings: readonly string[] = Object.keys(CHECKS)): string[] {
+function lostSettings(
+  env: Readonly<Record<string, string | undefined>>,
+  settings: readonly string[] = Object.keys(CHECKS),
+): string[] {
   const lost = lostVariables(env, settings)
   const isUnexplained = (setting: string): boolean =>
     env[setting] === undefined && !lost.some((line) => line.startsWith(`${setting} `))

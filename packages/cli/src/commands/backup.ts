@@ -40,7 +40,8 @@ type Chunks = AsyncIterable<Uint8Array>
 const STANDARD = '-'
 /** Lines are written together up to this length. */
 const BATCH_LENGTH = 64 * 1024
-const KEEP_BLOCKS = 'The contents of files over 8 KiB are not included. Copy each folder "blocks" to one new node, before that node starts.'
+const KEEP_BLOCKS =
+  'The contents of files over 8 KiB are not included. Copy each folder "blocks" to one new node, before that node starts.'
 
 /** `troupe backup [FILE]`. */
 export function backup(
@@ -209,10 +210,10 @@ async function recoveryOf(folders: readonly string[], terminal: Terminal, setAsi
     // A folder that is named twice is one replica.
     paths.set(await realpath(path), folder)
   }
-  return readFolders(
-    Object.fromEntries([...paths].map(([path, folder]) => [folder, nodeDisk(path)])),
-    { skipUnreadable: true, ...(setAside !== undefined && { setAside }) },
-  )
+  return readFolders(Object.fromEntries([...paths].map(([path, folder]) => [folder, nodeDisk(path)])), {
+    skipUnreadable: true,
+    ...(setAside !== undefined && { setAside }),
+  })
 }
 
 function lossesOf({ keyspaces, warnings }: Recovery): string {

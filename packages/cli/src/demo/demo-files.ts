@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { SeededRandom } from '@troupe/core'
 import { fileURLToPath } from 'node:url'
+import { SeededRandom } from '@troupe/core'
 
 /** A file that the demonstration stores. */
 export interface DemoFile {
@@ -55,4 +55,3 @@ function* generate(sizeBytes: number, seed: number): Generator<Uint8Array> {
     yield bytes
   }
 }
-

@@ -3,7 +3,16 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'
-import { BLOCK_BYTES, type BlockId, type Cluster, COPIES, formatBytes, formatMs, GatewayClient, startMemoryCluster } from '@troupe/files/internal'
+import {
+  BLOCK_BYTES,
+  type BlockId,
+  type Cluster,
+  COPIES,
+  formatBytes,
+  formatMs,
+  GatewayClient,
+  startMemoryCluster,
+} from '@troupe/files/internal'
 import { Progress } from '../files/progress.ts'
 import { DONE, FAILED, type Terminal, table } from '../terminal.ts'
 import { type DemoFile, demoFiles } from './demo-files.ts'
@@ -116,7 +125,9 @@ class Demonstration {
   /** Kills the fullest node once so many blocks are stored, and starts one with an empty disk in its place. @returns what it had */
   async #destroyNode(afterBlocks: number): Promise<{ readonly blocks: readonly BlockId[]; readonly atMs: number }> {
     const cluster = this.#cluster
-    const before = await this.#countUntil(({ blocks, lacking }) => blocks.length - lacking.length >= afterBlocks || this.#phase !== 'storing')
+    const before = await this.#countUntil(
+      ({ blocks, lacking }) => blocks.length - lacking.length >= afterBlocks || this.#phase !== 'storing',
+    )
     const victim = before.fullest
     const killed = `${victim} (${cluster.describe(victim)}), and deleted its disk`
     await cluster.kill(victim)
@@ -133,7 +144,8 @@ class Demonstration {
   /** @returns whether all blocks have got their replicas in time */
   async #heal(lost: readonly BlockId[]): Promise<boolean> {
     const deadlineMs = performance.now() + HEAL_DEADLINE_MS
-    const isHealed = (replicas: Replicas): boolean => replicas.lacking.length === 0 && lost.every((id) => replicas.countOf(id) > 0)
+    const isHealed = (replicas: Replicas): boolean =>
+      replicas.lacking.length === 0 && lost.every((id) => replicas.countOf(id) > 0)
     const replicas = await this.#countUntil((replicas) => isHealed(replicas) || performance.now() > deadlineMs)
     this.#rows.push(['after healing', String(replicas)])
     return isHealed(replicas)

@@ -1,6 +1,15 @@
 import { rm } from 'node:fs/promises'
 import { extname } from 'node:path'
-import { type Cluster, type ClusterOptions, GATEWAY, joinFileSystem, nextName, nodeNames, operator, untilServing } from '@troupe/files/internal'
+import {
+  type Cluster,
+  type ClusterOptions,
+  GATEWAY,
+  joinFileSystem,
+  nextName,
+  nodeNames,
+  operator,
+  untilServing,
+} from '@troupe/files/internal'
 import { type ProcessCluster, ProcessError, startProcesses } from '@troupe/server'
 import { SETTINGS } from '../files/settings.ts'
 
@@ -33,12 +42,23 @@ export async function startProcessCluster(options: ClusterOptions & { readonly l
   }
 }
 
-async function observe(processes: ProcessCluster, first: readonly string[], save: ClusterOptions['save']): Promise<NodeProcesses> {
+async function observe(
+  processes: ProcessCluster,
+  first: readonly string[],
+  save: ClusterOptions['save'],
+): Promise<NodeProcesses> {
   const url = (await processes.get(GATEWAY).waitFor(/^gateway: (\S+)\n/m))[1]!
   // The observer dials each new process, whose own seeds may all have been replaced.
-  const lookup = async (): Promise<string[]> => processes.processes.flatMap(({ pid, address }) => (pid === null ? [] : address))
+  const lookup = async (): Promise<string[]> =>
+    processes.processes.flatMap(({ pid, address }) => (pid === null ? [] : address))
   const seeds = { name: 'processes', lookup }
-  const observer = await processes.connect({ name: 'observer', defaults: '0.3', membership: true, seeds, lookupPeriodMs: LOOKUP_MS })
+  const observer = await processes.connect({
+    name: 'observer',
+    defaults: '0.3',
+    membership: true,
+    seeds,
+    lookupPeriodMs: LOOKUP_MS,
+  })
   let nodes = first
   return {
     url,

@@ -16,7 +16,9 @@ import { until } from '../testing/until.ts'
 
 let programs: Programs
 test.before(async () => {
-  programs = await bundlePrograms(['main.ts', 'node-process.ts'].map((file) => fileURLToPath(new URL(file, import.meta.url))))
+  programs = await bundlePrograms(
+    ['main.ts', 'node-process.ts'].map((file) => fileURLToPath(new URL(file, import.meta.url))),
+  )
 })
 test.after.always(() => programs.remove())
 
@@ -158,4 +160,3 @@ function isAlive(pid: number): boolean {
     return false
   }
 }
-

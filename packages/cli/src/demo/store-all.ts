@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type GatewayClient, GatewayError } from '@troupe/files/internal'
-import type { DemoFile } from './demo-files.ts'
 import type { Progress } from '../files/progress.ts'
+import type { DemoFile } from './demo-files.ts'
 
 /** Files on their way at once: large ones keep the links busy, small ones the disks, which wait more than they work. */
 const LARGE_AT_ONCE = 2

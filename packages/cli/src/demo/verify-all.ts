@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import type { GatewayClient } from '@troupe/files/internal'
 import { Limit } from '@troupe/files/internal'
-import { GENERATED_NAME } from './demo-files.ts'
 import type { Progress } from '../files/progress.ts'
+import { GENERATED_NAME } from './demo-files.ts'
 import type { StoredFile } from './store-all.ts'
 
 const AT_ONCE = 4

@@ -32,4 +32,3 @@ export async function stat({ client, terminal, isJson }: Session, given: string)
 export async function rm({ client }: Session, ...names: readonly string[]): Promise<void> {
   for (const name of names) await client.remove(name.replace(/^\/+/, ''))
 }
-

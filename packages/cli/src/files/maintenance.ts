@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AffectedFiles } from '@troupe/files'
-import type { FileSystemStatus, ScrubResult } from '@troupe/files'
+import type { AffectedFiles, FileSystemStatus, ScrubResult } from '@troupe/files'
 import type { Session } from './session.ts'
 
 const LOOK_MS = 1_000

@@ -48,7 +48,7 @@ export class Progress {
     if (nowMs - this.#shownMs < (this.#out.progress ? BAR_MS : LINE_MS)) return
     this.#shownMs = nowMs
     if (this.#out.progress) this.#out.progress(`\r${this.#bar()}\x1b[K`)
- else this.#out.err(this.#line())
+    else this.#out.err(this.#line())
   }
 
   #bar(): string {

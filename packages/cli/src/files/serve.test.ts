@@ -56,7 +56,7 @@ async function hostsJoinAndDrain(t, database) {
   const hosts = await Promise.all([0, 1, 2].map(start))
   const command = async (...args) => {
     const { out, err } = await called(['files', '--gateway', hosts[1].url, ...args])
- return out + err
+    return out + err
   }
   const untilWhole = (size) =>
     until(`${size} hosts have all replicas`, async () => {
@@ -96,7 +96,7 @@ test.serial('a host refuses a gateway beyond loopback without a password', async
     DATA_FOLDER: emptyFolder(t),
     FILES_HOST: '0.0.0.0',
     FILES_PASWORD: 'misspelt',
- FILES_GATEWAY: '"quoted"',
+    FILES_GATEWAY: '"quoted"',
   })
   t.is(await host.end('SIGKILL'), 1)
   t.regex(host.out.text, /"FILES_PASWORD" is not a setting.*requires a password/s)

@@ -23,7 +23,10 @@ export async function serve(roles: Roles, terminal: Terminal): Promise<number> {
   return Number(process.exitCode ?? 0)
 }
 
-export async function startFilesNode(roles: Roles, { env, out }: Pick<Terminal, 'env' | 'out'>): Promise<{ readonly stopped: Promise<void> }> {
+export async function startFilesNode(
+  roles: Roles,
+  { env, out }: Pick<Terminal, 'env' | 'out'>,
+): Promise<{ readonly stopped: Promise<void> }> {
   const settings = new Settings('files serve', env)
   const gateway = roles.gateway ? await gatewayOptions(settings) : null
   const database = settings.read('FILES_DATABASE_URL')
@@ -85,4 +88,3 @@ async function engineAt(connectionString: string): Promise<Engine> {
   })
   return postgres(new pg.Pool({ connectionString }))
 }
-

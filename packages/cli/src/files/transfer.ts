@@ -4,13 +4,12 @@ import type { Stats } from 'node:fs'
 import { type FileHandle, lstat, mkdir, open, readdir, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import type { IncomingHttpHeaders } from 'node:http'
 import { basename, dirname, join, resolve, sep } from 'node:path'
-import { makeFolder } from '@troupe/files/internal'
-import type { GatewayClient, GatewayError } from '@troupe/files/internal'
-import { isFolderName } from '@troupe/files/internal'
-import { explain } from './failures.ts'
-import type { Session } from './session.ts'
 import { pipeline } from 'node:stream/promises'
+import type { GatewayClient, GatewayError } from '@troupe/files/internal'
+import { isFolderName, makeFolder } from '@troupe/files/internal'
+import { explain } from './failures.ts'
 import { Progress } from './progress.ts'
+import type { Session } from './session.ts'
 
 /** Requests in flight. */
 const CONCURRENCY = 8
@@ -210,10 +209,12 @@ async function setTime(path: string, { 'x-oc-mtime': seconds }: IncomingHttpHead
 }
 
 async function print({ client, terminal }: Session, name: string): Promise<void> {
-  await pipeline(await client.get(name), terminal.output ?? process.stdout, { end: false }).catch((error: NodeJS.ErrnoException) => {
-    // The reader has had enough, as `head` does.
-    if (error.code !== 'EPIPE') throw error
-  })
+  await pipeline(await client.get(name), terminal.output ?? process.stdout, { end: false }).catch(
+    (error: NodeJS.ErrnoException) => {
+      // The reader has had enough, as `head` does.
+      if (error.code !== 'EPIPE') throw error
+    },
+  )
 }
 
 /** A path stays as it was typed where possible, because messages quote it. */

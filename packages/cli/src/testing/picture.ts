@@ -5,8 +5,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { serveConsole } from '@troupe/console'
-import { chromium } from 'playwright-core'
 import { GatewayClient } from '@troupe/files/internal'
+import { chromium } from 'playwright-core'
 import { startProcessCluster } from '../demo/process-cluster.ts'
 
 const { CHROMIUM = '/usr/bin/chromium' } = process.env

@@ -1,7 +1,6 @@
 import { BLOCK_BYTES, type BlockId } from '../model/block.ts'
-import type { Manifest } from '../model/manifest.ts'
+import type { BlockList, Manifest } from '../model/manifest.ts'
 import { packIds, unpackIds } from '../model/packed-ids.ts'
-import type { BlockList } from '../model/manifest.ts'
 
 /** Ids that stand in a manifest itself. More are in blocks of their own, so that listings of folders stay small. */
 const MAX_INLINE = 256

@@ -14,9 +14,9 @@ import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { makeCertificates } from '@troupe/test-tools/certificates'
 import { freePort } from '@troupe/test-tools/free-port'
 import test from 'ava'
-import { cli } from '../testing/cli.ts'
 import { blockIdOf } from '../model/block.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
+import { cli } from '../testing/cli.ts'
 import {
   Captured,
   read,

@@ -34,7 +34,14 @@ export function afterOf(folder: string, query: URLSearchParams): string | undefi
 export function entriesOf(folder: string, { folders, files }: Listing): EntryJson[] {
   const short = (name: string): string => name.slice(folder.length)
   return [
-    ...folders.map(({ name, modifiedMs }): EntryJson => ({ name: short(name), path: pathOfName(name), kind: 'folder', modified: new Date(modifiedMs).toISOString() })),
+    ...folders.map(
+      ({ name, modifiedMs }): EntryJson => ({
+        name: short(name),
+        path: pathOfName(name),
+        kind: 'folder',
+        modified: new Date(modifiedMs).toISOString(),
+      }),
+    ),
     ...files.map(({ name, sizeBytes, sha256, modifiedMs, type }): EntryJson => {
       const modified = new Date(modifiedMs).toISOString()
       return { name: short(name), path: pathOfName(name), kind: 'file', sizeBytes, sha256, modified, type }

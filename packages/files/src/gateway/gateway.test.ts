@@ -51,7 +51,11 @@ test('a file does not hide the folder of its name from a listing', async (t) => 
 })
 
 test('a file and a folder keep the time that a client sets, with any of the usual properties', async (t) => {
-  const properties = [['lastmodified', 'DAV:'], ['getlastmodified', 'DAV:'], ['Win32LastModifiedTime', 'urn:schemas-microsoft-com:']]
+  const properties = [
+    ['lastmodified', 'DAV:'],
+    ['getlastmodified', 'DAV:'],
+    ['Win32LastModifiedTime', 'urn:schemas-microsoft-com:'],
+  ]
   const update = (xml) => `<propertyupdate xmlns="DAV:">${xml}</propertyupdate>`
   for (const [name, namespace] of properties) {
     const set = update(`<set><prop><${name} xmlns="${namespace}">${ANCIENT}</${name}></prop></set>`)
@@ -61,7 +65,11 @@ test('a file and a folder keep the time that a client sets, with any of the usua
     await ask('MOVE', `/${name}/folder`, { Destination: `/${name}/moved` })
 
     const { entries } = JSON.parse((await ask('GET', `/${name}/?json`)).body)
-    t.deepEqual(entries.map(({ modified }) => new Date(modified).toUTCString()), [ANCIENT, ANCIENT], name)
+    t.deepEqual(
+      entries.map(({ modified }) => new Date(modified).toUTCString()),
+      [ANCIENT, ANCIENT],
+      name,
+    )
   }
   const remove = update('<remove><prop><getlastmodified/></prop></remove>')
   t.regex((await ask('PROPPATCH', '/lastmodified/file', {}, remove)).body, /403 Forbidden/)

@@ -18,4 +18,3 @@ export interface Refusal {
 }
 
 export const Operator: Protocol<Operator> = protocol<Operator>('file-system.operator')
-

@@ -13,8 +13,6 @@ import { type DeletionRow, type NameRow, newId } from './rows.ts'
  */
 export type DeletionKind = 'deleted' | 'unknown'
 
-
-
 export interface Deletion extends DeletionRow {
   readonly key: string
 }

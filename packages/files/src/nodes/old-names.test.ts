@@ -25,7 +25,13 @@ async function writeFormat4(folder) {
   const partition = { name: 'together', isOrdered: true, positionOf: () => '', starts: () => [''] }
   const seeds = NODES.map((name) => `memory://${name}`)
   const start = async (name, i) => {
-    const system = await createSystem({ name, seeds, transport: network.transport(seeds[i]), membership: { minMembers: 3 }, log: false })
+    const system = await createSystem({
+      name,
+      seeds,
+      transport: network.transport(seeds[i]),
+      membership: { minMembers: 3 },
+      log: false,
+    })
     const disk = nodeDisk(join(folder, name, 'keyspace'))
     const names = keyspace(system, 'names', { partition, replicate: consensus({ copies: 5 }), shards: 1, disk })
     startStorage(system, { names, blocks: await BlockDisk.open(join(folder, name, 'blocks')) })
@@ -44,7 +50,8 @@ test('a folder of format 4 is migrated whole or not at all, and once, wherever a
   const layout = join(folder, 'cluster.json')
   await writeFormat4(folder)
   for (const node of NODES) await rename(join(folder, node, 'keyspace'), join(saved, node))
-  const putBack = (nodes) => Promise.all(nodes.map((node) => cp(join(saved, node), join(folder, node, 'keyspace'), { recursive: true })))
+  const putBack = (nodes) =>
+    Promise.all(nodes.map((node) => cp(join(saved, node), join(folder, node, 'keyspace'), { recursive: true })))
   const opened = async (use) => {
     await (await openDataFolder(folder, 3)).release()
     t.false(existsSync(join(folder, 's1', 'keyspace')))

@@ -1,6 +1,6 @@
 import { type Actor, actor } from '@troupe/core'
-import { Operator, type Refusal } from '../maintenance/operator.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
+import { Operator, type Refusal } from '../maintenance/operator.ts'
 import { COPIES } from '../model/block.ts'
 import type { Cluster } from './cluster.ts'
 

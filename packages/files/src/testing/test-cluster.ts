@@ -6,8 +6,8 @@ import type { ExecutionContext } from 'ava'
 import { GatewayClient } from '../gateway/gateway-client.ts'
 import type { HealingTiming } from '../maintenance/storage.ts'
 import type { Cluster } from '../nodes/cluster.ts'
-import { ClusterView } from './cluster-view.ts'
 import { startMemoryCluster } from '../nodes/memory-cluster.ts'
+import { ClusterView } from './cluster-view.ts'
 
 /** A folder that is gone after the test. */
 export async function scratch(t: ExecutionContext): Promise<string> {

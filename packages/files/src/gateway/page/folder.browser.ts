@@ -54,7 +54,11 @@ test.serial('the page creates a folder, and a file that is dropped there keeps i
   const { page, client } = await stage(t, ['taken'], 360)
   const odd = '<b> #?%'
   await page.click('#create')
-  for (const [name, refusal] of [['taken', 'already exists'], ['..', 'cannot be'], ['a/b', 'That failed']]) {
+  for (const [name, refusal] of [
+    ['taken', 'already exists'],
+    ['..', 'cannot be'],
+    ['a/b', 'That failed'],
+  ]) {
     await page.fill('#name', name)
     await page.click('#confirm')
     await page.locator(`#refusal:text("${refusal}")`).waitFor(PATIENCE)

@@ -155,7 +155,8 @@ export function updateOf(request: Element | undefined): PropertyUpdate {
       else if (key !== CHECKSUMS) change.set(key, name === 'set' ? property.xml : null)
     }
   }
-  const isProtected = ({ namespace, name }: Name): boolean => namespace === DAV && LIVE.has(name) && change.has(keyOf({ namespace, name }))
+  const isProtected = ({ namespace, name }: Name): boolean =>
+    namespace === DAV && LIVE.has(name) && change.has(keyOf({ namespace, name }))
   const listed = (some: readonly Name[]): string[] => some.map(({ namespace, name }) => emptyElement(namespace, name))
   const refused = names.filter(isProtected)
   if (refused.length === 0)
