@@ -98,3 +98,17 @@ test('ordinary frames count as a lasting transfer only if their receipts are lat
   meter.received(2_400, 2_399)
   t.is(meter.carriedMs, 2_400)
 })
+
+test('a receipt that has waited behind the chunks of the peer does not widen the window', (t) => {
+  const meter = new LinkMeter()
+  measure(meter, 0, 2)
+  // Two chunks at 50 kB/s. Their receipts then need 5 s.
+  meter.probed(1_000, 15_000, 15_000)
+  meter.probed(1_000, 30_000, 15_000)
+  meter.heard(6_000, 15_000, 300)
+  meter.received(6_300, 1_300)
+  meter.received(6_600, 1_600)
+
+  meter.probed(6_600, 60_000, 30_000)
+  t.false(meter.hasRoom(60_000))
+})

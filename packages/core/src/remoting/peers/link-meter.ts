@@ -50,6 +50,10 @@ export class LinkMeter {
   #probedMs = Number.NEGATIVE_INFINITY
   /** The one-way delay without queues, plus the difference between the clocks. */
   #baseMs = Number.POSITIVE_INFINITY
+  /** The round trip without the queues of both directions. */
+  #pathMs = Number.POSITIVE_INFINITY
+  /** When a frame of the size of a chunk last arrived. */
+  #largeHeardMs = Number.NEGATIVE_INFINITY
   /** Offsets in the sent bytes: what has arrived, and the last probe. */
   #arrivedBytes = 0
   #probedBytes = 0
@@ -95,7 +99,7 @@ export class LinkMeter {
   }
 
   get #assumedWindow(): number {
-    return Math.min(WIDE_BYTES, ASSUMED_BYTES_PER_MS * (this.roundTripMs + USUAL_MS))
+    return Math.min(WIDE_BYTES, ASSUMED_BYTES_PER_MS * (Math.min(this.roundTripMs, this.#pathMs) + USUAL_MS))
   }
 
   /** Whether the last probe is old enough for another one behind a frame without a chunk. */
@@ -110,6 +114,7 @@ export class LinkMeter {
    * @returns whether it needs a probe
    */
   heard(nowMs: number, frameBytes: number, silentMs: number): boolean {
+    if (frameBytes >= SMALL_CHUNK_BYTES) this.#largeHeardMs = nowMs
     const isSuspect = frameBytes >= SUSPECT_BYTES && silentMs > 2 * USUAL_MS
     if (isSuspect) this.#pendingTripMs = Math.max(this.#pendingTripMs, silentMs)
     if (this.isIdle) return isSuspect
@@ -163,11 +168,14 @@ export class LinkMeter {
     this.#pendingTripMs = this.isIdle && !this.isInDoubt ? 0 : tripMs
     this.#arrivedBytes = offset
     this.#baseMs = aheadBytes === 0 ? delayMs : Math.min(this.#baseMs, delayMs)
+    const queueMs = Math.min(tripMs, delayMs - this.#baseMs)
+    // The receipt may have waited behind the peer's chunks. If that widened the window, the two queues would feed each other.
+    this.#pathMs = this.#largeHeardMs > sentMs ? Math.min(this.#pathMs, tripMs - queueMs) : tripMs - queueMs
     this.#timeArrival(arrivedMs, offset)
     if (aheadBytes >= SMALL_CHUNK_BYTES) {
       // Ordinary frames on a fast link delay nothing, however many there are.
       if (tripMs > USUAL_MS) this.carried(nowMs, false)
-      this.#resize(nowMs, aheadBytes, tripMs, Math.min(tripMs, delayMs - this.#baseMs))
+      this.#resize(nowMs, aheadBytes, tripMs, queueMs)
     }
     if (this.isIdle) {
       this.#isDraining = false
@@ -193,7 +201,7 @@ export class LinkMeter {
     // Both rates are lower bounds of the bandwidth, because the link may have been idle for a part of their time.
     const rate = Math.max(this.#rate, aheadBytes / tripMs)
     if (queueMs > USUAL_MS) this.#isNarrow = rate < NARROW_BYTES_PER_MS
-    const fittingBytes = rate * (tripMs - queueMs + USUAL_MS) + SMALL_CHUNK_BYTES
+    const fittingBytes = rate * (this.#pathMs + USUAL_MS) + SMALL_CHUNK_BYTES
     this.#windowBytes = queueMs > USUAL_MS ? fittingBytes : Math.max(this.#window, fittingBytes)
     this.#queuedSinceMs = queueMs > 2 * USUAL_MS ? (this.#queuedSinceMs ?? nowMs) : null
     if (nowMs - (this.#queuedSinceMs ?? nowMs) > DRAIN_AFTER_MS + 4 * tripMs) this.#isDraining = true
