@@ -1,49 +1,35 @@
 // `npm run check:example`: installs the packed package in an empty project, and runs examples/in-a-page there in one process, in
 // several, on separate hosts and under AVA. The hosts are network namespaces, which need Linux, root and the command `ip`.
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Namespaces } from '@troupe/test-tools/namespaces'
-import { packRoot } from './built-branch.mjs'
+import { InstalledProject } from './installed-project.mjs'
 
 const EXAMPLE = 'examples/in-a-page'
 const HOSTS = ['a', 'b', 'c', 'd', 'caller']
-const TIMEOUT_MS = 180_000
 
-const namespaces = Namespaces.create(HOSTS.length)
-if (typeof namespaces === 'string') throw new Error(`cannot create the hosts: ${namespaces}`)
-const project = mkdtempSync(join(tmpdir(), 'troupe-example-'))
-const children = []
-process.on('exit', () => {
-  for (const child of children) child.kill('SIGKILL')
-  namespaces.remove()
-  rmSync(project, { recursive: true, force: true, maxRetries: 5 })
-})
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
+const project = new InstalledProject({ hosts: HOSTS.length, packages: ['ava', 'tsx'] })
+const { folder, namespaces } = project
 
-install()
+copyExample()
 await check('one process', start('main.ts'))
 await check('several processes', start('main.ts', ['--on', 'processes']))
 await checkHosts()
 console.log('\n# AVA')
-run('npx', 'ava', `${EXAMPLE}/cluster.test.ts`)
+project.run('npx', 'ava', `${EXAMPLE}/cluster.test.ts`)
 console.log('\nthe example runs in all four ways')
 
 /** Follows examples/README.md and the guide to AVA. */
-function install() {
+function copyExample() {
   const read = (file) => readFileSync(new URL(`../${file}`, import.meta.url), 'utf8')
-  writeFileSync(join(project, 'package.json'), '{ "private": true, "type": "module" }\n')
   writeFileSync(
-    join(project, 'ava.config.js'),
+    join(folder, 'ava.config.js'),
     /^\/\/ ava\.config\.js$.+?(?=^```)/ms.exec(read('docs/guides/ava.md'))[0],
   )
-  run('npm', 'install', '--no-audit', '--no-fund', packRoot(project), 'ava', 'tsx')
-  cpSync(join(project, 'node_modules/troupe/examples'), join(project, 'examples'), { recursive: true })
+  cpSync(join(folder, 'node_modules/troupe/examples'), join(folder, 'examples'), { recursive: true })
 }
 
 /** Acts as the operator whom `--on hosts` asks to kill and start servers. */
@@ -80,13 +66,5 @@ async function check(title, child, onLine = () => {}) {
 }
 
 function start(file, args = [], wrapper = [], env = {}) {
-  const [command, ...rest] = [...wrapper, process.execPath, '--import=tsx', `${EXAMPLE}/${file}`, ...args]
-  const stdio = ['ignore', 'pipe', 'inherit']
-  const child = spawn(command, rest, { cwd: project, env: { ...process.env, ...env }, stdio, timeout: TIMEOUT_MS })
-  children.push(child)
-  return child
-}
-
-function run(command, ...args) {
-  execFileSync(command, args, { cwd: project, stdio: 'inherit', timeout: TIMEOUT_MS })
+  return project.start([...wrapper, process.execPath, '--import=tsx', `${EXAMPLE}/${file}`, ...args], env)
 }
