@@ -1,4 +1,4 @@
-import { addAbortSignal, Readable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { FileSystem } from './file-system.ts'
 import type { FileSystemStatus, ScrubResult } from './maintenance/status.ts'
@@ -78,14 +78,7 @@ export function filesOf(files: FileSystem): Files {
       const { type = mediaTypeOf(name), overwrite = true, sha256 } = options
       const only = (now: Entry | undefined): boolean =>
         (overwrite || now === undefined) && (sha256 === undefined || now?.sha256 === sha256)
-      const failure = new AbortController()
-      try {
-        const chunks = chunksOf(content, failure.signal)
-        return infoOf(await files.put(name, chunks, type, { only }))
-      } catch (error) {
-        failure.abort(error)
-        throw error
-      }
+      return infoOf(await files.put(name, chunksOf(content), type, { only }))
     },
     async *read(path, options = {}) {
       checkOptions('files.read', options, { start: is.integer(0), end: is.integer(0), sha256: is.string })
@@ -95,8 +88,7 @@ export function filesOf(files: FileSystem): Files {
         const advice = 'Call stat, and read the file from its start.'
         throw new FileSystemError('PRECONDITION_FAILED', `${JSON.stringify(path)} has another SHA-256 now`, advice)
       }
-      // The caller may change a chunk, and the cache has the original.
-      for await (const chunk of files.read(file, start, Math.min(end, file.sizeBytes))) yield new Uint8Array(chunk)
+      yield* files.read(file, start, Math.min(end, file.sizeBytes), { copies: true })
     },
     stat: async (path) => infoOf(await files.stat(fileNameOf(path))),
     async *list(path = '') {
@@ -155,16 +147,15 @@ function isMediaType(value: unknown): string | null {
 /** A stream yields nothing the second time, so a retry would store an empty file. */
 const usedStreams = new WeakSet<object>()
 
-async function* chunksOf(content: FileContent, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
   if (content instanceof Blob) return yield* content.stream()
   const isStream = Symbol.asyncIterator in Object(content)
   if (usedStreams.has(content as object) || (content instanceof Readable && content.readableEnded))
     throw new InvalidOptionError('files.write', 'content', 'a new stream for each attempt', 'a used stream')
   if (isStream) usedStreams.add(content as object)
-  for await (const chunk of isStream ? closedOnAbort(content as AsyncIterable<unknown>, signal) : [content]) {
+  for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
     if (typeof chunk === 'string') yield Buffer.from(chunk)
-    // A stream may fill the same buffer again before its block is complete.
-    else if (chunk instanceof Uint8Array) yield isStream ? new Uint8Array(chunk) : chunk
+    else if (chunk instanceof Uint8Array) yield chunk
     else
       throw new InvalidOptionError(
         'files.write',
@@ -173,14 +164,4 @@ async function* chunksOf(content: FileContent, signal: AbortSignal): AsyncGenera
         typeof chunk,
       )
   }
-}
-
-/** An iterator closes its stream only after the pending read, which never ends if the stream hangs. */
-async function* closedOnAbort(stream: AsyncIterable<unknown>, signal: AbortSignal): AsyncGenerator<unknown> {
-  if (stream instanceof Readable) return yield* addAbortSignal(signal, stream)
-  if (!(stream instanceof ReadableStream)) return yield* stream
-  const reader = stream.getReader()
-  // The caller gets the error of the write, which came first.
-  signal.addEventListener('abort', () => void reader.cancel(signal.reason).catch(() => {}))
-  for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value
 }

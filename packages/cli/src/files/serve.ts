@@ -10,6 +10,9 @@ import { Settings } from '@troupe/server/internal'
 import type { Terminal } from '../terminal.ts'
 import { DEFAULT_PORT, SETTINGS } from './settings.ts'
 
+/** A stop gives running transfers as long as `startServer` gives its requests, in ms. */
+const DRAIN_MS = 15_000
+
 /** `--no-gateway` and `--no-storage` turn these off. */
 export interface Roles {
   readonly gateway: boolean
@@ -43,7 +46,7 @@ export async function startFilesNode(
     if (folder !== undefined) out(`blocks: ${folder}`)
     if (gateway !== null) {
       const { url, close } = await startGateway(files, gateway).catch(explainListen)
-      system.onStop('before-stop', 'gateway', () => close())
+      system.onStop('before-stop', 'gateway', () => close(DRAIN_MS), { timeoutMs: DRAIN_MS + 1_000 })
       out(`gateway: ${url}`)
     }
     return { stopped }

@@ -5,7 +5,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { fileSystem } from '../index.ts'
 import { BLOCK_BYTES } from '../model/block.ts'
-import { BlockCutter, SLOTS } from './block-cutter.ts'
+import { BlockCutter, FULL_SIZE_UPLOADS, SMALL_BLOCK_BYTES } from './block-cutter.ts'
 import { MemoryBlocks } from './blocks.ts'
 
 async function simulated() {
@@ -38,7 +38,7 @@ test.serial('a stream is split into full blocks and a rest, whatever its chunks'
   }
 })
 
-test.serial('uploads share one limit of memory while the disk is slow', async (t) => {
+test.serial('each upload holds one block while the disk is slow', async (t) => {
   const { world, files } = await simulated()
   const { write } = MemoryBlocks.prototype
   t.teardown(() => Object.assign(MemoryBlocks.prototype, { write }))
@@ -54,49 +54,46 @@ test.serial('uploads share one limit of memory while the disk is slow', async (t
       yield new Uint8Array(65_536)
     }
   }
-  const writes = Promise.all(Array.from({ length: 2 * SLOTS }, (_, i) => files.write(`${i}`, content())))
+  const writes = Promise.all(Array.from({ length: 2 * FULL_SIZE_UPLOADS }, (_, i) => files.write(`${i}`, content())))
   await world.advance(9_000)
-  t.true(readBytes < 1.5 * SLOTS * BLOCK_BYTES)
+  t.true(readBytes <= FULL_SIZE_UPLOADS * (BLOCK_BYTES + SMALL_BLOCK_BYTES) + 8 * BLOCK_BYTES)
   await world.during(writes)
 })
 
-test.serial('a stalled upload fails only when another one needs its memory, and stores nothing', async (t) => {
+test.serial('paused uploads delay no other upload, and continue later', async (t) => {
   const { world, files } = await simulated()
-  async function* stalling() {
-    yield new Uint8Array(100_000)
+  async function* pausing() {
+    yield new Uint8Array(SMALL_BLOCK_BYTES)
     await world.sleep(100_000)
     yield new Uint8Array(1)
   }
-  const failed = new Map()
-  for (let i = 0; i < SLOTS; i++) files.write(`${i}`, stalling()).catch((error) => failed.set(`${i}`, error))
-  await world.advance(50_000)
-  await world.during(files.write('small', new Uint8Array(20_000)), 1_000)
-  t.is(failed.size, 0)
+  const paused = Promise.all(Array.from({ length: FULL_SIZE_UPLOADS + 1 }, (_, i) => files.write(`${i}`, pausing())))
+  await world.advance(1_000)
+  const content = randomBytes(BLOCK_BYTES + 6)
+  await world.during(files.write('fast', content), 500)
+  await world.during(paused, 101_000)
 
-  await world.during(files.write('large', new Uint8Array(100_000)), 16_000)
-  await world.advance(60_000)
-  t.is(failed.size, 1)
-  const [[path, error]] = failed
-  t.regex(error.message, /stalled while others waited/)
-  await t.throwsAsync(world.during(files.stat(path)), { code: 'NOT_FOUND' })
+  const chunks = []
+  const read = async () => {
+    for await (const chunk of files.read('fast', { start: 300_000 })) chunks.push(chunk)
+  }
+  await world.during(read())
+  t.is(chunks[1].length, SMALL_BLOCK_BYTES)
+  t.true(content.subarray(300_000).equals(Buffer.concat(chunks)))
 })
 
-test.serial('a write that has stalled closes its stream', async (t) => {
+test.serial('a failed write closes its stream', async (t) => {
   const { world, files } = await simulated()
-  const bytes = new Uint8Array(100_000)
-  const hanging = () => {
-    const stream = new PassThrough()
-    stream.write(bytes)
-    return stream
-  }
-  const ofNode = hanging()
-  let reason = null
-  const ofWeb = new ReadableStream({ start: (queue) => queue.enqueue(bytes), cancel: (why) => (reason = why) })
-  const failures = [ofNode, ofWeb].map((stream) => t.throwsAsync(files.write('a', stream), { code: 'UNAVAILABLE' }))
-  await world.advance(1_000)
-  for (let i = 0; i < SLOTS; i++) void files.write(`${i}`, hanging())
-
-  await world.during(Promise.all(failures), 16_000)
+  const { write } = MemoryBlocks.prototype
+  t.teardown(() => Object.assign(MemoryBlocks.prototype, { write }))
+  MemoryBlocks.prototype.write = () => Promise.reject(new Error('broken'))
+  const bytes = new Uint8Array(5 * BLOCK_BYTES)
+  const ofNode = new PassThrough()
+  ofNode.write(bytes)
+  let isCancelled = false
+  const ofWeb = new ReadableStream({ start: (queue) => queue.enqueue(bytes), cancel: () => (isCancelled = true) })
+  for (const stream of [ofNode, ofWeb])
+    await t.throwsAsync(world.during(files.write('a', stream)), { code: 'UNAVAILABLE' })
   t.true(ofNode.destroyed)
-  t.is(reason?.code, 'UNAVAILABLE')
+  t.true(isCancelled)
 })

@@ -1,97 +1,77 @@
-import { type ActorSystem, type Cancellable, extension } from '@troupe/core'
+import { type ActorSystem, extension } from '@troupe/core'
 import { BLOCK_BYTES } from '../model/block.ts'
-import { FileSystemError } from '../model/file-system-error.ts'
-import { Limit } from '../model/limit.ts'
 
-/** The blocks that all uploads of a node may fill concurrently. Each takes one slot. */
-export const SLOTS = 32
-/** A block needs no slot up to this size, so small files never wait. */
-const FREE_BYTES = 32 * 1024
-/** While others wait for a slot, an upload must deliver so many bytes in each period to keep its own. */
-const MIN_PROGRESS_BYTES = 64 * 1024
-const PROGRESS_MS = 15_000
+/** The uploads of a node that may fill blocks of the full size concurrently. */
+export const FULL_SIZE_UPLOADS = 32
+/** The size of the blocks of further uploads. */
+export const SMALL_BLOCK_BYTES: number = BLOCK_BYTES / 4
 
-const slots = extension('files-upload-slots', () => new Limit(SLOTS))
+const EMPTY = new Uint8Array()
+const fullSize = extension('files-full-size-uploads', () => new Set<BlockCutter>())
 
-/** Cuts one stream into blocks, within the memory that all uploads share. It is no generator, which would keep its last block alive. */
+/**
+ * Cuts one stream into blocks, and holds one at a time. It never waits for memory, because a slow client would then delay others. If
+ * many uploads are running, it cuts smaller blocks instead. It is no generator, which would keep its last block alive.
+ */
 export class BlockCutter {
-  readonly #system: ActorSystem
-  readonly #slots: Limit
+  /** The size of all blocks but the last. It is final once the stream has outgrown a small block. */
+  blockBytes: number = SMALL_BLOCK_BYTES
+  readonly #fullSize: Set<BlockCutter>
   readonly #store: (block: Uint8Array) => Promise<void>
-  #parts: Uint8Array[] = []
+  #buffer: Uint8Array = EMPTY
   #filled = 0
-  /** The next check of progress; null without a slot. */
-  #check: Cancellable | null = null
-  #onStall: (error: Error) => void = () => {}
-  #hasStalled = false
+  #isFirst = true
 
-  /** @param store takes a block, which keeps its slot until the call resolves */
+  /** @param store takes a block; the stream is not read until it resolves */
   constructor(system: ActorSystem, store: (block: Uint8Array) => Promise<void>) {
-    this.#system = system
-    this.#slots = system.extension(slots)
+    this.#fullSize = system.extension(fullSize)
     this.#store = store
   }
 
-  /** @throws {FileSystemError} UNAVAILABLE if the stream stalls while others wait */
+  /** Copies each chunk before it reads the next, so the stream may reuse its buffer. */
   async cut(stream: AsyncIterable<Uint8Array>): Promise<void> {
     try {
-      await new Promise<void>((resolve, reject) => {
-        this.#onStall = reject
-        this.#read(stream).then(resolve, reject)
-      })
+      for await (const chunk of stream) {
+        if (this.#isFirst && this.#filled + chunk.length >= this.blockBytes) this.#chooseSize()
+        for (let at = 0; at < chunk.length; ) {
+          const part = chunk.subarray(at, at + this.blockBytes - this.#filled)
+          this.#append(part)
+          at += part.length
+          if (this.#filled === this.blockBytes) await this.#flush()
+        }
+      }
       if (this.#filled > 0) await this.#flush()
     } finally {
-      this.#release()
+      this.#fullSize.delete(this)
     }
   }
 
-  async #read(stream: AsyncIterable<Uint8Array>): Promise<void> {
-    for await (const chunk of stream) {
-      if (this.#hasStalled) return
-      for (let at = 0; at < chunk.length; ) {
-        const part = chunk.subarray(at, at + BLOCK_BYTES - this.#filled)
-        this.#parts.push(part)
-        this.#filled += part.length
-        at += part.length
-        if (this.#check === null && this.#filled > FREE_BYTES) {
-          await this.#slots.acquire()
-          this.#checkLater()
-        }
-        if (this.#filled === BLOCK_BYTES) await this.#flush()
-      }
-    }
+  #chooseSize(): void {
+    if (this.#fullSize.size === FULL_SIZE_UPLOADS) return
+    this.#fullSize.add(this)
+    this.blockBytes = BLOCK_BYTES
   }
 
-  #checkLater(): void {
-    const expected = this.#filled + MIN_PROGRESS_BYTES
-    this.#check = this.#system.after(PROGRESS_MS, () => {
-      if (this.#filled >= expected || !this.#slots.hasWaiting) return void this.#checkLater()
-      // The slot is free before the next upload is checked, so no more of them fail than necessary.
-      this.#hasStalled = true
-      this.#release()
-      this.#onStall(stalled())
-    })
+  #append(part: Uint8Array): void {
+    const filled = this.#filled + part.length
+    // The first chunk is often the whole file.
+    if (filled > this.#buffer.length) this.#resize(this.#isFirst && this.#filled === 0 ? filled : this.blockBytes)
+    this.#buffer.set(part, this.#filled)
+    this.#filled = filled
   }
 
-  async #flush(): Promise<void> {
-    this.#check?.cancel()
-    const { buffer, byteOffset } = Buffer.concat(this.#parts, this.#filled)
-    this.#parts = []
-    await this.#store(new Uint8Array(buffer, byteOffset, this.#filled))
-    this.#release()
+  #resize(sizeBytes: number): void {
+    const buffer = new Uint8Array(Buffer.allocUnsafeSlow(sizeBytes).buffer)
+    buffer.set(this.#buffer.subarray(0, this.#filled))
+    this.#buffer = buffer
   }
 
-  #release(): void {
-    this.#parts = []
+  #flush(): Promise<void> {
+    if (this.#filled < this.#buffer.length) this.#resize(this.#filled)
+    const block = this.#buffer
+    this.#buffer = EMPTY
     this.#filled = 0
-    if (this.#check === null) return
-    this.#check.cancel()
-    this.#check = null
-    this.#slots.release()
+    this.#isFirst = false
+    return this.#store(block)
   }
-}
-
-function stalled(): FileSystemError {
-  const advice = 'Nothing was stored. Store the file again, with fewer concurrent uploads.'
-  return new FileSystemError('UNAVAILABLE', 'the upload has stalled while others waited for its memory', advice)
 }

@@ -1,4 +1,4 @@
-import { BLOCK_BYTES, type BlockId } from '../model/block.ts'
+import type { BlockId } from '../model/block.ts'
 import type { BlockList, Manifest } from '../model/manifest.ts'
 import { packIds, unpackIds } from '../model/packed-ids.ts'
 
@@ -32,12 +32,12 @@ export async function* blocksOf(
   for (let i = Math.floor(first / IDS_OF_LIST); i < Math.min(lists.length, end / IDS_OF_LIST); i++) {
     const offset = i * IDS_OF_LIST
     const list = await get(lists[i]!)
-    yield* unpackIds(list.subarray(ID_BYTES * Math.max(0, first - offset), ID_BYTES * (end - offset)))
+    const ids = list.subarray(ID_BYTES * Math.max(0, first - offset), ID_BYTES * (end - offset))
+    // As strings, a whole list would take 3 MiB in each download.
+    for (let at = 0; at < ids.length; at += ID_BYTES) yield* unpackIds(ids.subarray(at, at + ID_BYTES))
   }
 }
 
 export function blockBytesOf({ blockBytes = FIRST_BLOCK_BYTES }: Manifest): number {
   return blockBytes
 }
-
-export const NEW_BLOCKS: Pick<Manifest, 'blockBytes'> = { blockBytes: BLOCK_BYTES }

@@ -33,7 +33,7 @@ async function cluster(count, link) {
     const late = results.filter(({ value }) => value >= 1_000).length
     return { errors, late, tookMs: world.nowMs - startMs }
   }
-  return { world, readAll }
+  return { world, reader, ids: blocks.map(blockIdOf), readAll }
 }
 
 test.serial('reads over busy links all succeed, at the speed of the links', async (t) => {
@@ -43,11 +43,28 @@ test.serial('reads over busy links all succeed, at the speed of the links', asyn
   t.true(tookMs < 28_000)
 })
 
-test.serial('a read fails after it has waited for a minute, and blames no replica', async (t) => {
-  const { readAll } = await cluster(300, { bytesPerSecond: BLOCK_BYTES })
-  const { errors } = await readAll()
-  t.true(errors.length > 0 && errors.length < 130)
-  t.true(errors.every(({ code, message }) => code === 'UNAVAILABLE' && message.includes('behind other downloads')))
+test.serial('a read waits for over a minute behind others', async (t) => {
+  const { readAll } = await cluster(210, { bytesPerSecond: BLOCK_BYTES })
+  const { errors, tookMs } = await readAll()
+  t.is(errors.length, 0)
+  t.true(tookMs > 60_000)
+})
+
+test.serial('waiting reads that nobody wants any more use no link', async (t) => {
+  const { world, reader, ids } = await cluster(50, { delayMs: 1 })
+  let isWanted = true
+  const reads = Promise.allSettled(ids.map((id) => reader.find(id, () => isWanted)))
+  const shared = reader.get(ids.at(-1))
+  isWanted = false
+  t.is((await world.during(reads)).filter(({ value }) => value).length, 3 * 4 + 1)
+  t.is(blockIdOf(await shared), ids.at(-1))
+})
+
+test.serial('a host reads its own replicas, however many reads wait', async (t) => {
+  const { world, ids } = await cluster(50, { delayMs: 1 })
+  const reader = new BlockReader(world.nodes.get('b').system)
+  const replicas = await world.during(Promise.all(ids.map((id) => reader.find(id, () => true))))
+  t.true(replicas.every(({ node }) => node === 'b'))
 })
 
 test.serial('the window doubles with each round trip on fast links', async (t) => {
@@ -60,13 +77,13 @@ for (const [state, harm] of Object.entries({
   paused: (world) => world.pause('a'),
   slow: (world) => world.shapeLink('a', 'gateway', { bytesPerSecond: BLOCK_BYTES / 4 }),
 }))
-  test.serial(`a ${state} host delays only the reads in its window, by one timeout`, async (t) => {
+  test.serial(`a ${state} host delays only the reads in its window, by two seconds`, async (t) => {
     const { world, readAll } = await cluster(300, { delayMs: 1 })
     harm(world)
     const { errors, late, tookMs } = await readAll()
     t.is(errors.length, 0)
     t.true(late <= 4)
-    t.true(tookMs < 5_200)
+    t.true(tookMs < 2_200)
   })
 
 test.serial('reads do not wait for each other when no host answers', async (t) => {
@@ -74,5 +91,6 @@ test.serial('reads do not wait for each other when no host answers', async (t) =
   for (const host of HOSTS) world.pause(host)
   const { errors, tookMs } = await readAll()
   t.is(errors.length, 300)
+  t.true(errors.every(({ message }) => message.includes('too few storage nodes answer')))
   t.true(tookMs < 20_200)
 })

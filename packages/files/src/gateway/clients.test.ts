@@ -9,6 +9,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { makeCertificates } from '@troupe/test-tools/certificates'
@@ -131,10 +132,25 @@ async function gatewayWith(t, put, stallMs?) {
   return started
 }
 
-test('an upload that the gateway is too busy to read gets 503', async (t) => {
-  const busy = await gatewayWith(t, () => new Promise(() => {}), 200)
-  const answer = await text(send(busy, 'PUT /busy HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nne'))
-  t.regex(answer, /^HTTP\/1.1 503.*too busy/s)
+test('an upload does not count as stalled while the gateway is too busy to read it', async (t) => {
+  const put = async (_, content) => {
+    await sleep(700)
+    socket.write('xt')
+    return { sha256: await text(content) }
+  }
+  const busy = await gatewayWith(t, put, 200)
+  const socket = send(busy, 'PUT /busy HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 4\r\n\r\nne')
+  t.regex(await text(socket), /^HTTP\/1.1 201.*next/s)
+})
+
+test('a closing gateway finishes an upload, and takes no further request on its connection', async (t) => {
+  const closing = await startGateway(shared.cluster.files, { port: 0 })
+  const socket = send(closing, 'PUT /last HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n')
+  await once(socket, 'readable')
+  const closed = closing.close(60_000)
+  socket.write('x')
+  t.regex(await text(socket), /HTTP\/1.1 201.*Connection: close/s)
+  await closed
 })
 
 test('a client can send the rest of an upload that was refused during a pause', async (t) => {
@@ -261,6 +277,27 @@ testWith(['rclone', 'openssl'], 'rclone sees an edit of the same size and time o
   await sync('files:synced', copy)
   t.deepEqual(await readdir(copy, 'latin1'), await readdir(source, 'latin1'))
   t.is((await stat(join(copy, 'a'))).mtime.toUTCString(), THEN.toUTCString())
+})
+
+testWith(['rclone', 'openssl'], 'a refused upload of rclone keeps the old version', async (t) => {
+  const { cluster, client } = await testCluster(t)
+  const refusing = await startGateway(cluster.files, { port: 0 })
+  t.teardown(() => refusing.close())
+  const rclone = await rcloneFor(t, refusing.url, makeCertificates().ca)
+  const source = await tree(t, ['a', 'b'])
+  const sync = (status, ...args) => rclone(status, 'sync', '--checksum', ...args, source, 'files:photos')
+  await sync(0)
+  for (const name of ['a', 'b']) await writeFile(join(source, name), Buffer.alloc(2_000_000))
+
+  for (const code of ['UNAVAILABLE', 'DISK_FULL']) {
+    cluster.files.put = () => Promise.reject(new FileSystemError(code, 'refused', ''))
+    await sync(1, '--low-level-retries=2')
+    t.is(String(await read(client, 'photos/a')), 'a')
+  }
+  await rclone(0, 'deletefile', 'files:photos/b')
+  // Another gateway would not recognize the DELETE either.
+  await sync(1, '--user-agent=other', '--retries=2', '--backup-dir=files:replaced')
+  t.is(String(await read(client, 'replaced/a')), 'a')
 })
 
 testWith(['rclone', 'openssl'], 'a backup by rclone keeps its copy of a lost file, and restores it', async (t) => {

@@ -43,7 +43,7 @@ export async function answerGet({ files, name, request, response }: Exchange): P
   response.setHeader('Content-Type', manifest.type)
   response.setHeader('Content-Length', end - start)
   if (request.method === 'HEAD') response.end()
-  else await send(files.read(manifest, start, end), response)
+  else await send(files.read(manifest, start, end, { isWanted: () => !response.destroyed }), response)
 }
 
 /** Stores the body as it comes. A body that is cut off leaves no trace in the names. */

@@ -8,6 +8,7 @@ import { visible } from '../model/format.ts'
 import { isFolderName, nameFromPath, pathOfName } from '../names/file-name.ts'
 import { answerCluster } from './cluster-requests.ts'
 import { answerDuringUpload, type Exchange, hasBody, parseTarget } from './exchange.ts'
+import { FailedUploads } from './failed-uploads.ts'
 import { answerDelete, answerGet, answerPut } from './file-requests.ts'
 import { answerFolderJson } from './folder-json.ts'
 import { answerFolderPage } from './folder-page.ts'
@@ -48,10 +49,17 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
   if (password === undefined && !isLoopback(host))
     throw new Error(`a gateway on "${host}" requires a password: set FILES_PASSWORD, or set FILES_HOST to 127.0.0.1`)
   const digest = password === undefined ? undefined : digestOf(password)
+  const failedUploads = new FailedUploads()
+  const open = new Set<ServerResponse>()
   const listener = (request: IncomingMessage, response: ServerResponse): void => {
-    if (hasBody(request)) response.setTimeout(stallMs, () => endIfStalled(request, response))
+    open.add(response)
+    response.on('close', () => {
+      open.delete(response)
+      if (!server.listening) server.closeIdleConnections()
+    })
+    if (hasBody(request)) response.setTimeout(stallMs, () => endIfStalled(request, response, stallMs))
     if (digest === undefined || timingSafeEqual(digest, digestOf(passwordOf(request))))
-      void answer({ files, isPutAlways201, request, response })
+      void answer({ files, isPutAlways201, request, response }, failedUploads)
     else askForPassword(request, response)
   }
   const limits = { maxHeaderSize: MAX_HEADER_BYTES }
@@ -66,7 +74,7 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
   })
   const { address, port: chosen, family } = server.address() as AddressInfo
   const url = `${tls === undefined ? 'http' : 'https'}://${family === 'IPv6' ? `[${address}]` : address}:${chosen}`
-  return { url, close: (graceMs = 2_000) => close(server, graceMs) }
+  return { url, close: (graceMs = 2_000) => close(server, open, graceMs) }
 }
 
 function isLoopback(host: string): boolean {
@@ -101,26 +109,25 @@ function askForPassword(request: IncomingMessage, response: ServerResponse): voi
   answerError(request, response, new FileSystemError('UNAUTHORIZED', message, advice))
 }
 
-function endIfStalled(request: IncomingMessage, response: ServerResponse): void {
+function endIfStalled(request: IncomingMessage, response: ServerResponse, stallMs: number): void {
   // The client waits for the gateway, as during a scrub.
   if (request.complete) return
+  // The upload waits for a busy link.
+  if (request.readableLength > 0) return void response.setTimeout(stallMs)
   const advice = 'Nothing was stored. Send the request again.'
-  const error =
-    request.readableLength > 0
-      ? new FileSystemError('UNAVAILABLE', 'the gateway is too busy to read the upload', advice)
-      : new FileSystemError('REQUEST_TIMEOUT', 'the upload has stalled', advice)
-  answerError(request, response, error)
+  answerError(request, response, new FileSystemError('REQUEST_TIMEOUT', 'the upload has stalled', advice))
   // The rest of the body must not complete the upload after this answer.
   request.socket.destroySoon()
 }
 
-async function answer(unnamed: Omit<Exchange, 'name' | 'query'>): Promise<void> {
+async function answer(unnamed: Omit<Exchange, 'name' | 'query'>, failedUploads: FailedUploads): Promise<void> {
   const { request, response } = unnamed
   // Bytes are what their uploader says they are: no browser is to guess that some text is a page.
   response.setHeader('X-Content-Type-Options', 'nosniff')
   // Otherwise a browser guesses from the old time of a file that it stays fresh for months.
   response.setHeader('Cache-Control', 'no-cache')
   try {
+    failedUploads.check(request, response)
     const { path, query } = parseTarget(request.url ?? '')
     // `OPTIONS *` asks for the server: RFC 9110, section 9.3.7.
     const name = path === '*' && request.method === 'OPTIONS' ? '' : nameFromPath(path)
@@ -170,7 +177,9 @@ function answerListing(exchange: Exchange): Promise<void> {
   return isPage ? answerFolderPage(exchange) : answerFolderJson(exchange)
 }
 
-async function close(server: Server, graceMs: number): Promise<void> {
+async function close(server: Server, open: ReadonlySet<ServerResponse>, graceMs: number): Promise<void> {
+  // Otherwise a client sends further requests, until one is cut off.
+  for (const response of open) if (!response.headersSent) response.setHeader('Connection', 'close')
   const closed = new Promise<void>((resolve) => server.close(() => resolve()))
   server.closeIdleConnections()
   const deadline = setTimeout(() => server.closeAllConnections(), graceMs)
