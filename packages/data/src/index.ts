@@ -6,6 +6,7 @@ export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolder
 export type { Bucket } from './backup/schedule/bucket.ts'
 export type { BackupScheduleOptions } from './backup/schedule/schedule.ts'
 export type { DeletionReport } from './dropped/dropped-types.ts'
+export { diskReserveBytes } from './embedded/capacity/disk-space.ts'
 export type { CompactionReport } from './embedded/host/compaction/compactor.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'

@@ -29,6 +29,18 @@ export function diskSpaceOf(system: ActorSystem, meter: DiskMeter): DiskSpace {
 }
 
 /**
+ * The free space that the keyspaces of a node need for deletes, snapshots and their next start. Leave it free if you write files
+ * of your own. It changes with the data.
+ *
+ * @param totalBytes the size of the file system that you write to, so that data on a disk of another size does not count
+ */
+export function diskReserveBytes(system: ActorSystem, totalBytes?: number): number {
+  return [...system.extension(spaces).values()]
+    .filter((space) => totalBytes === undefined || space.mayHaveSize(totalBytes))
+    .reduce((sum, { reserveBytes }) => sum + reserveBytes, 0)
+}
+
+/**
  * Compares the free space of a disk with a reserve. The reserve grows with the data, and has no minimum: a small store must keep
  * working beside large files of its program, because that program may have to write rows in order to delete those files.
  */
@@ -71,7 +83,13 @@ export class DiskSpace {
     return next
   }
 
-  get #reserveBytes(): number {
+  /** Whether this may be the file system of that size. The size of a pooled one, such as ZFS, varies a little. */
+  mayHaveSize(totalBytes: number): boolean {
+    const { room } = this.#meter
+    return room === null || Math.abs(room.totalBytes - totalBytes) <= totalBytes / 100
+  }
+
+  get reserveBytes(): number {
     const atMs = this.#system.clock.now()
     if (atMs - this.#reserve.atMs >= measureMsFor(this.#needs.length))
       this.#reserve = { bytes: reserveOf(this.#needs.map((need) => need())), atMs }
@@ -80,7 +98,7 @@ export class DiskSpace {
 
   #shortageAt(freeBytes: number): Shortage | null {
     const last = this.#shortage
-    const reserveBytes = this.#reserveBytes
+    const reserveBytes = this.reserveBytes
     if (freeBytes >= LOW * reserveBytes * (last === null ? 1 : HYSTERESIS)) return null
     const isFull = freeBytes < reserveBytes * (last?.isFull === true ? HYSTERESIS : 1)
     const state = isFull ? 'is out of disk space for data' : 'is low on disk space'

@@ -76,7 +76,9 @@ export class Writes {
   #write(batch: readonly TimedChange[], answer: WriteRequest['answer']): Deferred<unknown> {
     const bytes = bytesOfBatch(batch)
     if (bytes > MAX_BATCH_BYTES) checkLargeBatch(batch)
-    const refusal = batch.some(({ value }) => value === null) ? null : this.#options.growth?.refusal()
+    // A delete with revision 0 only requires that its key is absent, so it makes no room for the puts of its batch.
+    const deletesRow = batch.some(({ value, revision }) => value === null && revision !== 0)
+    const refusal = deletesRow || batch.every(({ value }) => value === null) ? null : this.#options.growth?.refusal()
     if (refusal) throw refusal
     // List the fields one by one: a spread takes a quarter of the CPU time of a single-node write, and of a read.
     const { position, reply, sinceMs, untilMs } = this.#routing.request(batch[0]!.key)
