@@ -433,7 +433,7 @@ test('a node that must drop a copy later waits exactly while another one makes t
         const isWhole = ranked.slice(0, COPIES).every((node) => held.get(node)!.has(id))
         return !isWhole && ranked.indexOf(self) >= COPIES && ranked.find((node) => held.get(node)!.has(id)) !== self
       })
-      return planHealing(self, held, order).waiting === later.length
+      return planHealing(self, held, order).waiting.length === later.length
     }),
   )
   t.pass()

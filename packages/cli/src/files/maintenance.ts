@@ -12,12 +12,13 @@ export async function status({ client, terminal, isJson }: Session): Promise<voi
 
 function table({ isWhole, nodes, missingNames, lost, endangered, foreign, unknownBlocks }: FileSystemStatus): string {
   const width = Math.max(6, ...nodes.map(({ node }) => node.length))
-  const rows = nodes.map(({ node, blocks, damaged, setAside, isDraining, isDrained }) => {
+  const rows = nodes.map(({ node, blocks, damaged, setAside, isDraining, isDrained, refusal }) => {
     const notes = [
       isDraining && (isDrained ? 'drained' : 'draining'),
       damaged > 0 && `${damaged} found damaged`,
       setAside > 0 && `${setAside} set aside`,
       foreign.includes(node) && 'stored under other names',
+      refusal,
     ]
     return `${node.padEnd(width)}${String(blocks).padStart(8)} blocks  ${notes.filter(Boolean).join(', ')}`.trimEnd()
   })

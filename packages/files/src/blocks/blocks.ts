@@ -1,6 +1,6 @@
 import type { Clock } from '@troupe/core'
 import type { BlockId } from '../model/block.ts'
-import { PackedSet } from '../model/packed-ids.ts'
+import { JournaledSet } from '../model/packed-ids.ts'
 
 /** The facts that a node stores beside its blocks. */
 export interface Label {
@@ -19,10 +19,17 @@ export interface Age {
   readonly idleMs: number
 }
 
+/** The space on a file system. */
+export interface Room {
+  readonly freeBytes: number
+  /** 0 for one without a size. */
+  readonly totalBytes: number
+}
+
 /** The replicas of one node, on shelves by the first byte of their ids. */
 export interface Blocks {
   /** The replicas that count as intact. */
-  readonly ids: Omit<PackedSet, 'add' | 'delete'>
+  readonly ids: Omit<JournaledSet, 'add' | 'addAll' | 'delete'>
   /** The corrupt replicas. Each stays until an intact one replaces it, or no file needs it. */
   readonly setAside: ReadonlySet<BlockId>
   readonly label: Label
@@ -45,11 +52,12 @@ export interface Blocks {
   discard(id: BlockId, beforeMs: number): Promise<boolean>
   /** Finds the replicas of a shelf that have vanished or appeared. */
   relist(shelf: number): Promise<void>
+  room(): Promise<Room>
 }
 
 /** Blocks for tests and simulations. They end with their process. */
 export class MemoryBlocks implements Blocks {
-  readonly ids: PackedSet = new PackedSet()
+  readonly ids: JournaledSet = new JournaledSet()
   readonly setAside: ReadonlySet<BlockId> = new Set()
   label: Label = NEW_LABEL
   onLoss: Blocks['onLoss'] = () => {}
@@ -93,4 +101,8 @@ export class MemoryBlocks implements Blocks {
   }
 
   async relist(): Promise<void> {}
+
+  async room(): Promise<Room> {
+    return { freeBytes: 0, totalBytes: 0 }
+  }
 }

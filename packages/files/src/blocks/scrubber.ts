@@ -1,3 +1,5 @@
+import type { ActorSystem } from '@troupe/core'
+import { paced } from '../model/background.ts'
 import { SHELVES, unpackIds } from '../model/packed-ids.ts'
 import type { Blocks } from './blocks.ts'
 
@@ -11,8 +13,10 @@ export interface ScrubReport {
 /** The background scrub reads each replica once in this time, in ms. */
 const PASS_MS = 7 * 24 * 3_600_000
 /** One step compares shelves with their folders until it has seen so many replicas, or so many shelves. */
-const STEP_BLOCKS = 2_000
+const STEP_BLOCKS = 250
 const STEP_SHELVES = 8
+/** The background scrub rests after reading so many replicas. */
+const READ_BLOCKS = 16
 
 /** Checks the replicas of one node. `Blocks` reports each loss. */
 export class Scrubber {
@@ -42,12 +46,13 @@ export class Scrubber {
   }
 
   /** One step of the background scrub. The wall clock chooses the shelf to read, so a restart does not begin the pass again. */
-  async step(wallMs: number): Promise<void> {
+  async step(system: ActorSystem): Promise<void> {
     await this.#relistSome()
-    const shelf = Math.floor(wallMs / (PASS_MS / SHELVES)) % SHELVES
+    const shelf = Math.floor(system.clock.wall() / (PASS_MS / SHELVES)) % SHELVES
     if (shelf === this.#readShelf) return
+    await this.#blocks.relist(shelf)
+    for await (const id of paced(system, this.#idsOn(shelf), READ_BLOCKS)) await this.#blocks.read(id)
     this.#readShelf = shelf
-    await this.scrub(shelf, shelf + 1)
   }
 
   /** Lists all shelves once a replica is missing, because whole folders are usually lost together. */

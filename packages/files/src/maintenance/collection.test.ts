@@ -35,6 +35,18 @@ test('deleted, replaced and unfinished files free their blocks within minutes, a
   t.is((await world.during(files.status())).unknownBlocks, 0)
 })
 
+test('a shared block stays for two minutes after its last file, because a copy of that may be under way', async (t) => {
+  const { world, files, blocks } = await started()
+  for (const path of ['a', 'b']) await world.during(files.write(path, contentOf(1)))
+  await world.during(files.delete('a'))
+  await world.advance(1.9 * MINUTE)
+  await world.during(files.delete('b'))
+  await world.advance(1.9 * MINUTE)
+  t.is(blocks.ids.size, 1)
+  await world.advance(MINUTE)
+  t.is(blocks.ids.size, 0)
+})
+
 test('a restore of older names frees no later block, and can be corrected', async (t) => {
   const { site, monday, tuesday } = await withBackups()
   await site.restore(monday)

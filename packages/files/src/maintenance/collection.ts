@@ -2,38 +2,42 @@
  * Frees the blocks that no file needs.
  *
  * A replica is deleted only if all of this holds. The names record its deletion, so names that are older than the block, as after a
- * wrong restore, cannot free it. No file and no upload has referred to it at any moment of a later reading of all names. And it was not
- * written since the record, nor in the last two minutes, within which an upload has either entered its blocks in the names or failed.
+ * wrong restore, cannot free it. No file and no upload refers to it at one later moment. No file has let go of it in the two minutes
+ * before, so no copy of such a file is under way. And it was not written since the record, nor in those two minutes, within which an
+ * upload has either entered its blocks in the names or failed.
  *
  * 1. Read the deletions that are due: those of files after two minutes, and those of unknown blocks after a week.
- * 2. Read all names, and spare each block that they refer to.
- * 3. Delete the other blocks on all nodes, and then the records.
+ * 2. Spare each block that has references, or a later deletion.
+ * 3. Delete the other blocks on all nodes.
+ * 4. Delete the records, unless a node is absent: it may return with the blocks.
  *
- * A sweep finds the unknown blocks, at the start and every six hours. It lists all replicas, and two minutes later records those of
- * which the names have no trace.
+ * A sweep finds the unknown blocks, at the start and once a day. It lists the replicas without references, and two minutes later
+ * records those of which the names still have no trace.
  */
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
-import { blocksOf } from '../blocks/block-list.ts'
 import { BlockReader } from '../blocks/block-reader.ts'
 import type { StoreReport } from '../blocks/block-store.ts'
 import type { LivingStores } from '../blocks/living-stores.ts'
+import { paced } from '../model/background.ts'
 import { type BlockId, COPIES } from '../model/block.ts'
-import { FileSystemError } from '../model/file-system-error.ts'
 import type { BlockList } from '../model/manifest.ts'
-import { PackedSet, packIds, unpackIds } from '../model/packed-ids.ts'
-import { type Deletion, deletionsOf, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
-import { createdMsOf, LAST_KEY, type NameRow } from '../names/rows.ts'
+import { PackedSet, packIds, SHELVES, unpackIds } from '../model/packed-ids.ts'
+import { type Deletion, deletionsOf, keyAt, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
+import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { deleteDetached } from '../names/trees.ts'
-import { partsOf, takeInventory } from './healing-rounds.ts'
+import { blocksIn, locate, partsOf, takeInventory } from './inventory.ts'
+import { References } from './references.ts'
 
 export interface CollectionOptions {
   readonly system: ActorSystem
   readonly names: Keyspace<NameRow>
-  readonly minCopies: number
+  readonly minCopies: number | undefined
   /** The time within which an upload protects its blocks, in ms. A block is deleted after twice that. */
   readonly unusedMs: number
   readonly settleMs: number
+  /** Called when the records of unknown blocks have changed. */
+  readonly onUnknown: () => void
 }
 
 /** A recorded deletion, with all its blocks. */
@@ -42,14 +46,15 @@ interface Due extends Deletion {
 }
 
 const UNKNOWN_MS = 7 * 86_400_000
-const SWEEP_MS = 6 * 3_600_000
+const SWEEP_MS = 86_400_000
+/** A node that has left is expected back for this time, in ms. */
+const ABSENT_MS = 86_400_000
 /** The most blocks that one round frees. */
 const MAX_BLOCKS = 100_000
 const BATCH_ROWS = 200
 /** How long a node may take to delete the blocks of a round, in ms. */
-const FREE_MS = 3_600_000
-/** How long it may take to read all names, in ms. */
-const READ_MS = 600_000
+const FREE_MS = 30_000
+const FREE_MS_PER_BLOCK = 30
 
 export class Collection {
   readonly #options: CollectionOptions
@@ -57,6 +62,11 @@ export class Collection {
   #sweepAtMs = Number.NEGATIVE_INFINITY
   #sweep: { readonly ids: PackedSet; readonly listedMs: number; readonly isPurge: boolean } | null = null
   #wantsPurge = false
+  #references: References | null = null
+  /** By node, when it has left; null while it is up. */
+  readonly #leftMs = new Map<string, number | null>()
+  /** While records wait for an absent node: the last one that these runs of the other nodes have carried out. */
+  #done: { readonly runs: string; readonly key: string } | null = null
 
   constructor(options: CollectionOptions) {
     this.#options = options
@@ -66,6 +76,19 @@ export class Collection {
   /** The next round begins a sweep that frees the unknown blocks without the week's wait. */
   purge(): void {
     this.#wantsPurge = true
+  }
+
+  /** Tells it the storage nodes that are up. */
+  notice(nodes: readonly string[]): void {
+    for (const [node, leftMs] of this.#leftMs) this.#leftMs.set(node, leftMs ?? this.#options.system.clock.now())
+    for (const node of nodes) this.#leftMs.set(node, null)
+  }
+
+  /** Frees its memory. A later round reads the names again. */
+  close(): void {
+    this.#references?.close()
+    this.#references = null
+    this.#done = null
   }
 
   async run(stores: LivingStores): Promise<void> {
@@ -78,8 +101,16 @@ export class Collection {
     // A full disk takes no label, and needs this round most. The next one tries again.
     const unbound = reports.filter(({ namesCreatedMs }) => namesCreatedMs === null)
     await Promise.allSettled(unbound.map(({ node }) => stores.ref(node).ask('bind', createdMs)))
+    await this.#index().load()
     await this.#stepSweep(stores)
     await this.#freeDue(stores, reports)
+  }
+
+  #index(): References {
+    const { system, names } = this.#options
+    if (this.#references?.isLost === true) this.close()
+    this.#references ??= new References(system, names, (id) => this.#reader.get(id))
+    return this.#references
   }
 
   get #graceMs(): number {
@@ -87,59 +118,78 @@ export class Collection {
   }
 
   async #freeDue(stores: LivingStores, reports: readonly StoreReport[]): Promise<void> {
-    const { system, minCopies, unusedMs, settleMs } = this.#options
+    const { system, names, onUnknown } = this.#options
     const startMs = system.clock.now()
-    const due = await this.#readDue()
+    const wallMs = system.clock.wall()
+    const runs = reports.map(({ run }) => run).join()
+    const isComplete = this.#isComplete(stores)
+    if (isComplete || this.#done?.runs !== runs) this.#done = null
+    const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - this.#graceMs, this.#done?.key), stores)
+    const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), stores)
+    const due = [...deleted, ...unknown]
     if (due.length === 0) return
-    const unused = new PackedSet()
-    for (const { ids } of due) for (const id of ids) unused.add(id)
-    // A corrupt replica is not listed, and must be freed too.
-    if (reports.every(({ setAside }) => setAside === 0)) await this.#keepStored(unused, stores)
-    if (unused.size > 0) await this.#spareNeeded(unused)
 
+    const unused = new Set(await this.#index().unusedAmong(due.flatMap(({ ids }) => ids)))
+    const recent = deletionsOf(
+      names,
+      'deleted',
+      system.clock.wall() + this.#graceMs,
+      keyAt('deleted', wallMs - this.#graceMs),
+    )
+    for await (const { freed } of recent) for (const id of await this.#idsOfDeleted(freed, stores)) unused.delete(id)
+
+    await this.#free(stores, due, unused, startMs)
+
+    await this.#forget(due.filter(({ atMs }) => isComplete || atMs < wallMs - UNKNOWN_MS))
+    if (deleted.length > 0) this.#done = { runs, key: deleted.at(-1)!.key }
+    if (unknown.length > 0) onUnknown()
+  }
+
+  /** Whether these are all nodes that may have replicas. */
+  #isComplete(stores: LivingStores): boolean {
+    const { system, minCopies = COPIES } = this.#options
+    for (const [node, leftMs] of this.#leftMs)
+      if (leftMs !== null && system.clock.now() - leftMs > ABSENT_MS) this.#leftMs.delete(node)
+    return stores.size >= minCopies && [...this.#leftMs.keys()].every((node) => stores.nodes.includes(node))
+  }
+
+  /** @param readMs a time before the references were checked */
+  async #free(stores: LivingStores, due: readonly Due[], unused: ReadonlySet<BlockId>, readMs: number): Promise<void> {
+    const { system, unusedMs, settleMs } = this.#options
     const groups = due.map(({ ids, atMs }) => ({ ids: packIds(ids.filter((id) => unused.has(id))), atMs }))
+    const timeoutMs = FREE_MS + FREE_MS_PER_BLOCK * unused.size
     const free = async (): Promise<boolean> => {
-      const sinceReadMs = this.#graceMs + system.clock.now() - startMs
+      const sinceReadMs = this.#graceMs + system.clock.now() - readMs
       // The clocks of two nodes may differ by `unusedMs`.
       const idleMsOf = (atMs: number): number => Math.max(sinceReadMs, system.clock.wall() - atMs - unusedMs)
       const requests = groups.flatMap(({ ids, atMs }) => (ids.length === 0 ? [] : [{ ids, idleMs: idleMsOf(atMs) }]))
-      const counts = stores.nodes.map((node) => stores.ref(node).ask('free', requests, { timeoutMs: FREE_MS }))
+      const counts = stores.nodes.map((node) => stores.ref(node).ask('free', requests, { timeoutMs }))
       return (await Promise.all(counts)).some((count) => count > 0)
     }
     // A healer may have copied a replica back meanwhile.
     while (await free()) await new Promise<void>((resolve) => system.after(settleMs, resolve))
-
-    // The records wait for a node that certainly has replicas.
-    if (stores.size < Math.min(COPIES, minCopies)) return
-    await this.#forget(due)
   }
 
-  async #readDue(): Promise<readonly Due[]> {
-    const { system, names } = this.#options
+  /** The first deletions, as many as one round frees. */
+  async #read(deletions: AsyncIterable<Deletion>, stores: LivingStores): Promise<readonly Due[]> {
     const due: Due[] = []
     let count = 0
-    for (const kind of ['deleted', 'unknown'] as const) {
-      const waitMs = kind === 'deleted' ? this.#graceMs : UNKNOWN_MS
-      for await (const deletion of deletionsOf(names, kind, system.clock.wall() - waitMs)) {
-        if (count >= MAX_BLOCKS) break
-        const ids = await this.#idsOfDeleted(deletion.freed)
-        count += ids.length
-        due.push({ ...deletion, ids })
-      }
+    for await (const deletion of deletions) {
+      const ids = await this.#idsOfDeleted(deletion.freed, stores)
+      due.push({ ...deletion, ids })
+      count += ids.length
+      if (count >= MAX_BLOCKS) break
     }
     return due
   }
 
-  /** If the list of a large file is gone, a sweep finds what is left of its blocks. */
-  async #idsOfDeleted(list: BlockList): Promise<readonly BlockId[]> {
-    const ids = unpackIds(list.blocks)
-    if (list.isIndexed !== true) return ids
-    try {
-      for await (const id of blocksOf(list, (id) => this.#reader.get(id))) ids.push(id)
-    } catch (error) {
-      if (!(error instanceof FileSystemError)) throw error
-    }
-    return ids
+  /** The lists of a large file come last, so that an interrupted round can be repeated. If one is gone, a sweep finds its blocks. */
+  async #idsOfDeleted({ blocks, isIndexed }: BlockList, stores: LivingStores): Promise<readonly BlockId[]> {
+    const ids = unpackIds(blocks)
+    if (isIndexed !== true) return ids
+    const listed: BlockId[][] = []
+    for (const list of blocksIn(await locate(stores, ids))) listed.push(unpackIds(await this.#reader.get(list)))
+    return [...listed.flat(), ...ids]
   }
 
   async #forget(deletions: readonly Deletion[]): Promise<void> {
@@ -150,31 +200,38 @@ export class Collection {
   }
 
   async #stepSweep(stores: LivingStores): Promise<void> {
-    const { clock } = this.#options.system
+    const { system, onUnknown } = this.#options
+    const { clock } = system
     if (this.#wantsPurge || (this.#sweep === null && clock.now() >= this.#sweepAtMs)) {
       const isPurge = this.#wantsPurge
       const ids = new PackedSet()
-      for (const shelves of await partsOf(stores))
-        for (const inventory of (await takeInventory(stores, shelves)).values()) for (const id of inventory) ids.add(id)
+      for await (const shelves of paced(system, await partsOf(stores), 1))
+        for (const id of await this.#index().unusedAmong(blocksIn(await takeInventory(stores, shelves)))) ids.add(id)
       this.#sweep = { ids, listedMs: clock.now(), isPurge }
       if (isPurge) this.#wantsPurge = false
     } else if (this.#sweep !== null && clock.now() >= this.#sweep.listedMs + this.#graceMs) {
       await this.#recordUnknown(this.#sweep.ids, this.#sweep.isPurge, stores)
+      onUnknown()
+      // A purge, and a node whose clock is behind, record deletions before that key.
+      this.#done = null
       this.#sweep = null
       this.#sweepAtMs = clock.now() + SWEEP_MS
     }
   }
 
-  async #recordUnknown(ids: PackedSet, isPurge: boolean, stores: LivingStores): Promise<void> {
+  async #recordUnknown(listed: PackedSet, isPurge: boolean, stores: LivingStores): Promise<void> {
     const { system, names } = this.#options
-    await this.#spareNeeded(ids)
+    const ids = new PackedSet()
+    for await (const { part, of } of paced(system, await partsOf(stores), 1)) {
+      const some = unpackIds(listed.packed((part * SHELVES) / of, ((part + 1) * SHELVES) / of))
+      for (const id of blocksIn(await locate(stores, await this.#index().unusedAmong(some)))) ids.add(id)
+    }
     const purged: Deletion[] = []
     for (const kind of ['deleted', 'unknown'] as const)
       for await (const deletion of deletionsOf(names, kind)) {
         if (isPurge && kind === 'unknown') purged.push(deletion)
-        else for (const id of await this.#idsOfDeleted(deletion.freed)) ids.delete(id)
+        else for (const id of await this.#idsOfDeleted(deletion.freed, stores)) ids.delete(id)
       }
-    await this.#keepStored(ids, stores)
     if (isPurge) {
       await recordDeletion(system, names, ids.packed(), 'deleted', system.clock.wall() - this.#graceMs - 1)
       return this.#forget(purged)
@@ -185,63 +242,5 @@ export class Collection {
       `${ids.size} blocks belong to no file, as after a crash during an upload, or a restore of older names. They are kept for a week; ` +
         'restore the latest names within that time, or free them with "troupe files purge"',
     )
-  }
-
-  /** Removes the ids of which no node has a replica. */
-  async #keepStored(set: PackedSet, stores: LivingStores): Promise<void> {
-    const all = unpackIds(set.packed())
-    for (let at = 0; at < all.length; at += MAX_BLOCKS) {
-      const ids = all.slice(at, at + MAX_BLOCKS)
-      const answers = await Promise.all(stores.nodes.map((node) => stores.ref(node).ask('has', packIds(ids))))
-      for (const [i, id] of ids.entries()) if (answers.every((has) => has[i] === 0)) set.delete(id)
-    }
-  }
-
-  /**
-   * Removes the blocks of all files that there were at any moment of the reading. A file may be moved from a folder that was not read
-   * yet to one that was, so the changes count too.
-   *
-   * @throws {FileSystemError} if the block list of a large file is lost
-   */
-  async #spareNeeded(unused: PackedSet): Promise<void> {
-    const { system, names } = this.#options
-    const indexed: BlockList[] = []
-    let isLost = false
-    let latest = 0
-    let check = (): void => {}
-    const mark = (): Promise<number> =>
-      writeEvenIfFull(names, [{ key: LAST_KEY, value: { closedMs: system.clock.wall() } }])
-    const reached = (revision: number): Promise<void> =>
-      new Promise((resolve, reject) => {
-        const timer = system.after(READ_MS, () => reject(new Error('the names were not read in time')))
-        check = () => {
-          if (latest < revision) return
-          timer.cancel()
-          resolve()
-        }
-        check()
-      })
-    const onLost = (): void => {
-      isLost = true
-    }
-    const first = await mark()
-    const unwatch = names.watch({ initial: true, onLost }, ({ key, value, revision }) => {
-      if (value !== undefined && 'blocks' in value) {
-        for (const id of unpackIds(value.blocks)) unused.delete(id)
-        if (value.isIndexed) indexed.push(value)
-      }
-      if (key !== LAST_KEY) return
-      latest = revision
-      check()
-    })
-    try {
-      await reached(first)
-      // All rows were listed. The changes that were made meanwhile come before this one.
-      await reached(await mark())
-      for (const list of indexed) for await (const id of blocksOf(list, (id) => this.#reader.get(id))) unused.delete(id)
-      if (isLost) throw new Error('changes of names were missed')
-    } finally {
-      unwatch()
-    }
   }
 }

@@ -1,11 +1,12 @@
-import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
+import { type Actor, actor, type Cancellable, type Protocol, protocol, type Ref } from '@troupe/core'
 import { BlockStore, Draining, nodeOf } from '../blocks/block-store.ts'
 import type { LivingStores } from '../blocks/living-stores.ts'
+import type { TaskHealth } from '../model/background.ts'
 import { type HealingOptions, type HealingOutcome, HealingRounds } from './healing-rounds.ts'
 
 /** Makes lost copies anew. One per node; all of them together do the work of each block once. */
 export interface Healer {
-  /** A node has lost replicas, or has begun or ended a drain. */
+  /** A node has lost replicas, or has begun or ended a drain or a refusal. */
   changed: () => void
   $stores: (all: readonly Ref<BlockStore>[]) => void
   /** Time to look whether something is missing. */
@@ -28,6 +29,7 @@ export interface HealerReport {
 export const Healer: Protocol<Healer> = protocol<Healer>('file-system.healer')
 
 export interface HealerOptions extends HealingOptions {
+  readonly health: TaskHealth
   readonly stores: () => LivingStores
   /** How often to look without a cause, in ms: finds what a write left with a stand-in. */
   readonly periodMs: number
@@ -44,15 +46,17 @@ export function healer(options: HealerOptions): Actor<Healer> {
     const rounds = new HealingRounds(ctx, options)
     let looking = false
     let isSettled = false
-    let next: { cancel(): void } | null = null
+    let next: { readonly atMs: number; readonly timer: Cancellable } | null = null
     let known: ReadonlySet<string> = new Set()
     /** A restart must not cost a copy of the whole node. The start of any node ends this wait. */
     let waitsUntilMs = Number.NEGATIVE_INFINITY
 
     const lookIn = (ms: number): void => {
       isSettled = false
-      next?.cancel()
-      next = ctx.after(ms, 'look')
+      const atMs = ctx.clock.now() + ms
+      if (next !== null && next.atMs <= atMs) return
+      next?.timer.cancel()
+      next = { atMs, timer: ctx.after(ms, 'look') }
     }
     return {
       changed: () => lookIn(options.settleMs),
@@ -63,19 +67,22 @@ export function healer(options: HealerOptions): Actor<Healer> {
         lookIn(options.settleMs)
       },
       look: () => {
+        next?.timer.cancel()
+        next = null
         if (looking) return lookIn(options.settleMs)
         looking = true
-        next = null
         ctx.pipe(rounds.run(options.stores(), Math.max(0, waitsUntilMs - ctx.clock.now())), 'looked', 'failed')
       },
-      looked: ({ againMs }) => {
+      looked: ({ againMs, hasStranded, error }) => {
+        if (error === null) options.health.succeeded()
+        else options.health.failed(error)
         looking = false
         if (againMs !== null) lookIn(againMs)
-        else isSettled = next === null
+        else isSettled = next === null && !hasStranded
       },
       failed: (error) => {
         // A node went away meanwhile, most often: the next round sees who is left.
-        ctx.log.debug('healing was cut short', error)
+        options.health.failed(error)
         looking = false
         lookIn(options.settleMs)
       },

@@ -1,7 +1,5 @@
 import { type BlockId, COPIES } from '../model/block.ts'
-
-/** The holders of each block, as the nodes report them. */
-export type Inventories = ReadonlyMap<string, ReadonlySet<BlockId>>
+import type { Inventories } from './inventory.ts'
 
 export interface HealingPlan {
   /** Blocks this node is to copy, with the nodes that lack them. */
@@ -9,7 +7,7 @@ export interface HealingPlan {
   /** Copies here that are one too many, with the nodes that must confirm theirs before this one goes. */
   readonly extras: readonly { readonly id: BlockId; readonly owners: readonly string[] }[]
   /** Copies here that will be too many when another node has made those that are missing. */
-  readonly waiting: number
+  readonly waiting: readonly BlockId[]
 }
 
 /**
@@ -19,7 +17,7 @@ export interface HealingPlan {
 export function planHealing(self: string, inventories: Inventories, order: (id: BlockId) => string[]): HealingPlan {
   const copies: { id: BlockId; to: string[] }[] = []
   const extras: { id: BlockId; owners: string[] }[] = []
-  let waiting = 0
+  const waiting: BlockId[] = []
   for (const id of inventories.get(self) ?? []) {
     const ranked = order(id)
     const owners = ranked.slice(0, COPIES)
@@ -27,7 +25,7 @@ export function planHealing(self: string, inventories: Inventories, order: (id: 
     if (lacking.length === 0) {
       if (!owners.includes(self)) extras.push({ id, owners })
     } else if (ranked.find((node) => inventories.get(node)?.has(id)) === self) copies.push({ id, to: lacking })
-    else if (!owners.includes(self)) waiting++
+    else if (!owners.includes(self)) waiting.push(id)
   }
   return { copies, extras, waiting }
 }

@@ -1,15 +1,20 @@
 import type { Context, Ref } from '@troupe/core'
-import { type BlockStore, nodeOf, type Shelves, type StoreReport } from '../blocks/block-store.ts'
+import { type BlockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import { PUT_TIMEOUT_MS } from '../blocks/block-writer.ts'
-import { type LivingStores, stateOf } from '../blocks/living-stores.ts'
-import type { BlockId } from '../model/block.ts'
+import type { Blocks } from '../blocks/blocks.ts'
+import type { LivingStores } from '../blocks/living-stores.ts'
+import { restAfter } from '../model/background.ts'
+import { type BlockId, COPIES } from '../model/block.ts'
 import { Limit } from '../model/limit.ts'
-import { unpackIds } from '../model/packed-ids.ts'
-import { type HealingPlan, type Inventories, planHealing } from './healing-plan.ts'
+import { PackedSet } from '../model/packed-ids.ts'
+import { type HealingPlan, planHealing } from './healing-plan.ts'
+import { HealingQueue } from './healing-queue.ts'
+import { locate, replicasOf } from './inventory.ts'
 
 export interface HealingOptions {
   /** The blocks of this node. */
   readonly store: Ref<BlockStore>
+  readonly blocks: Blocks
   /** Quiet time after a change before anybody acts, in ms: nodes often come and go together. */
   readonly settleMs: number
 }
@@ -18,55 +23,88 @@ export interface HealingOptions {
 export interface HealingOutcome {
   /** When to look again, in ms from now; null when there is nothing left to do. */
   readonly againMs: number | null
+  /** Whether blocks lack a replica that no node takes. */
+  readonly hasStranded: boolean
+  /** The last failure among the blocks that wait for a retry. */
+  readonly error: Error | null
 }
+
+/** The nodes, as one round sees them. */
+interface Round {
+  readonly stores: LivingStores
+  readonly refusing: readonly string[]
+  /** The nodes that know other names, or none. */
+  readonly foreign: readonly string[]
+  /** Whether only the last replica of a block is copied, because a node may return. */
+  readonly isWaiting: boolean
+}
+
+type Work = Pick<HealingPlan, 'copies' | 'extras'>
+type Surroundings = Pick<Context<never>, 'signal' | 'clock' | 'sleep'>
 
 /** The blocks in flight take at most half of the 8 MiB that may wait for one peer. */
 const AT_ONCE = 4
-/** How long to leave a node alone that could not take a copy, in ms: its disk may be full. */
+/** The delay of a retry doubles up to this while nothing advances, in ms. */
 const RETRY_MS = 5_000
+/** The least time between two blocks for a node that refuses them, in ms. */
+const PROBE_MS = 10_000
 /** After this many failed copies in a row, a round sends a node no more. */
 const MAX_FAILURES = 16
 
-/** One look around after another, with what they have done so far. */
+/** Works through the {@link HealingQueue}, one batch in each round. */
 export class HealingRounds {
   readonly counts = { healed: 0, dropped: 0 }
-  readonly #ctx: Pick<Context<never>, 'signal' | 'log'>
+  readonly #ctx: Surroundings
   readonly #store: Ref<BlockStore>
+  readonly #own: Blocks['ids']
   readonly #settleMs: number
   readonly #limit = new Limit(AT_ONCE)
-  /**
-   * The copies that were due in the round before. During a write some nodes have the block already and others not yet: what is
-   * missing in two rounds running is missing indeed.
-   */
-  #suspected = new Set<BlockId>()
-  /** Copies that had to wait for others in the round before, and when to look at them again, in ms. */
-  #held = 0
-  #heldMs: number
-  /** The state of the nodes before the last round, if that found nothing to do. */
-  #settled: string | null = null
-  /** By node, the last error and the number of failed copies in a row, in this round. */
+  readonly #queue: HealingQueue
+  /** The blocks that lack a replica, because too few nodes take one. */
+  readonly #stranded = new PackedSet()
+  /** The number of blocks of the last retry, and its delay. */
+  #retry = { count: 0, delayMs: 0 }
+  #error: Error | null = null
+  #probedMs = Number.NEGATIVE_INFINITY
+  /** By node, the last error and the number of failed copies in a row, since the last retry. */
   readonly #failures = new Map<string, { readonly error: unknown; readonly count: number }>()
 
-  constructor(ctx: Pick<Context<never>, 'signal' | 'log'>, { store, settleMs }: HealingOptions) {
+  constructor(ctx: Surroundings, { store, blocks, settleMs }: HealingOptions) {
     this.#ctx = ctx
     this.#store = store
+    this.#own = blocks.ids
     this.#settleMs = settleMs
-    this.#heldMs = settleMs
+    this.#queue = new HealingQueue(blocks.ids)
   }
 
   /** @param waitMs for so long, only the last replica of a block is copied */
   async run(stores: LivingStores, waitMs: number): Promise<HealingOutcome> {
+    const queue = this.#queue
     const reports = await stores.reports()
     const refusing = reports.filter(({ isRefusing }) => isRefusing).map(({ node }) => node)
-    const foreign = await this.#shareLabel(stores, reports)
-    const state = [stateOf(reports), stores.nodes.filter((node) => stores.isDraining(node)), refusing, foreign].join(
-      '/',
-    )
-    if (state === this.#settled) return { againMs: null }
-    this.#failures.clear()
-    const outcome = await this.#checkAll(stores, refusing, foreign, waitMs)
-    this.#settled = outcome.againMs === null ? state : null
-    return outcome
+    const round = { stores, refusing, foreign: await this.#shareLabel(stores, reports), isWaiting: waitMs > 0 }
+    if (!queue.hasDue) {
+      queue.resume('retry')
+      this.#failures.clear()
+      this.#error = null
+    }
+    if (!round.isWaiting) queue.resume('absence')
+    for (const node of stores.nodes) if (!refusing.includes(node)) queue.resume(`room:${node}`)
+    await queue.update(stores, reports)
+
+    const restMs = await this.#check(queue.take(), round)
+    await this.#probe(round)
+    const againMs = queue.hasDue ? restMs : (this.#nextRetryMs() ?? (queue.count('absence') > 0 ? waitMs : null))
+    return { againMs, hasStranded: this.#stranded.size > 0, error: this.#error }
+  }
+
+  /** Other nodes are done within milliseconds, or long after if one has failed. @returns null if no block needs a retry */
+  #nextRetryMs(): number | null {
+    const count = this.#queue.count('retry')
+    const delayMs =
+      count > 0 && count === this.#retry.count ? Math.min(RETRY_MS, 2 * this.#retry.delayMs) : this.#settleMs
+    this.#retry = { count, delayMs }
+    return count === 0 ? null : delayMs
   }
 
   /** Tells new nodes which names refer to the blocks that they will get. @returns the nodes that know other names, or none */
@@ -79,65 +117,70 @@ export class HealingRounds {
     return current.filter(({ namesCreatedMs }) => namesCreatedMs !== own).map(({ node }) => node)
   }
 
-  /** Checks all blocks, a part at a time. */
-  async #checkAll(
-    stores: LivingStores,
-    refusing: readonly string[],
-    foreign: readonly string[],
-    waitMs: number,
-  ): Promise<HealingOutcome> {
-    const suspected = this.#suspected
-    this.#suspected = new Set()
-    let failures = 0
-    // Copies here that others count on just now, or still have to make.
-    let held = 0
-    // After each copy there may be one too many elsewhere.
-    let isUnsure = false
-    let isWaiting = false
-    for (const shelves of await partsOf(stores)) {
-      const inventories = await takeInventory(stores, shelves)
-      // A node that takes no new replicas keeps those that it has.
-      const rank = (node: string, id: BlockId): number =>
-        Number(refusing.includes(node) && !inventories.get(node)?.has(id))
-      const order = (id: BlockId): string[] => stores.order(id).sort((a, b) => rank(a, id) - rank(b, id))
-      const plan = planHealing(nodeOf(this.#store), inventories, order)
-      for (const { id } of plan.copies) this.#suspected.add(id)
-      const isLast = (id: BlockId): boolean => [...inventories.values()].filter((ids) => ids.has(id)).length === 1
-      const due = plan.copies.filter(({ id }) => waitMs === 0 || isLast(id))
-      const ready = due.filter(({ id }) => suspected.has(id))
-      isUnsure ||= due.length > 0
-      isWaiting ||= waitMs > 0 && plan.copies.length + plan.waiting > 0
-      // A node with other names would collect the block as unused.
-      const extras = plan.extras.filter(({ owners }) => !owners.some((node) => foreign.includes(node)))
-      const results = await this.#carryOut(ready, extras, stores)
-      if (waitMs === 0) held += plan.waiting
-      failures += results.filter(({ status }) => status === 'rejected').length
-      held += results.filter((result) => result.status === 'fulfilled' && result.value === false).length
+  /** @returns the rest before the next batch, in ms. Only the search for work is paced, and the copies are not */
+  async #check(ids: readonly BlockId[], round: Round): Promise<number> {
+    try {
+      const startMs = this.#ctx.clock.now()
+      const { copies, extras } = await this.#plan(ids, round)
+      if (copies.length + extras.length === 0) return restAfter(this.#ctx.clock.now() - startMs)
+      // During a write, some nodes have the block and others not yet. So a replica must be missing twice.
+      if (copies.length > 0) await this.#ctx.sleep(this.#settleMs)
+      const suspects = [...copies, ...extras].map(({ id }) => id)
+      await this.#carryOut(await this.#plan(suspects, round), round.stores)
+      return 0
+    } catch (error) {
+      for (const id of ids) this.#queue.postpone(id, 'retry')
+      throw error
     }
-    // Others are done within milliseconds, or long after if one has failed.
-    this.#heldMs = held !== this.#held || held === 0 ? this.#settleMs : Math.min(RETRY_MS, 2 * this.#heldMs)
-    this.#held = held
-    if (failures > 0) return { againMs: RETRY_MS }
-    if (held > 0) return { againMs: this.#heldMs }
-    if (isUnsure) return { againMs: this.#settleMs }
-    return { againMs: isWaiting ? waitMs : null }
   }
 
-  /** @returns of each step: false for a copy that others count on just now */
-  async #carryOut(
-    copies: HealingPlan['copies'],
-    extras: HealingPlan['extras'],
-    stores: LivingStores,
-  ): Promise<readonly PromiseSettledResult<unknown>[]> {
-    const work: Promise<unknown>[] = [
+  /** Returns the work that is possible now, and postpones the rest. */
+  async #plan(ids: readonly BlockId[], { stores, refusing, foreign, isWaiting }: Round): Promise<Work> {
+    const own = ids.filter((id) => this.#own.has(id))
+    const inventories = await locate(stores, own)
+    for (const id of ids) this.#stranded.delete(id)
+    const orders = new Map<BlockId, string[]>()
+    for (const id of own) {
+      // A node that takes no new replicas keeps those that it has.
+      const closed = refusing.filter((node) => !inventories.get(node)!.has(id))
+      const all = stores.order(id)
+      const open = all.filter((node) => !closed.includes(node))
+      const passedOver = open.length < COPIES ? all : all.slice(0, all.indexOf(open[COPIES - 1]!))
+      for (const node of closed) if (passedOver.includes(node)) this.#queue.postpone(id, `room:${node}`)
+      if (closed.length > 0 && open.length < COPIES) this.#stranded.add(id)
+      orders.set(id, open)
+    }
+    const plan = planHealing(nodeOf(this.#store), inventories, (id) => orders.get(id)!)
+    const mayWait = (id: BlockId): boolean => isWaiting && replicasOf(id, inventories) > 1
+    for (const { id } of plan.copies) if (mayWait(id)) this.#queue.postpone(id, 'absence')
+    for (const id of plan.waiting) this.#queue.postpone(id, isWaiting ? 'absence' : 'retry')
+    return {
+      copies: plan.copies.filter(({ id }) => !mayWait(id)),
+      // A node with other names would collect the block as unused.
+      extras: plan.extras.filter(({ owners }) => !owners.some((node) => foreign.includes(node))),
+    }
+  }
+
+  async #carryOut({ copies, extras }: Work, stores: LivingStores): Promise<void> {
+    const results = await Promise.allSettled([
       ...copies.map(({ id, to }) => this.#limit.run(() => this.#copy(id, to, stores))),
       ...extras.map(({ id, owners }) => this.#limit.run(() => this.#drop(id, owners, stores))),
-    ]
-    const results = await Promise.allSettled(work)
-    const failed = results.filter((result) => result.status === 'rejected')
-    if (failed.length > 0)
-      this.#ctx.log.warn(`${failed.length} copies could not be mended, trying again later: ${failed[0]?.reason}`)
-    return results
+    ])
+    // Also after a success, because a copy may make the replica of this node one too many.
+    for (const { id } of [...copies, ...extras]) if (this.#own.has(id)) this.#queue.postpone(id, 'retry')
+    for (const result of results) if (result.status === 'rejected') this.#error = result.reason
+  }
+
+  /** Sends each refusing node one block that it has missed, because only a write shows that a failed disk works again. */
+  async #probe({ stores, refusing }: Round): Promise<void> {
+    if (refusing.length === 0 || this.#ctx.clock.now() - this.#probedMs < PROBE_MS) return
+    const probes = refusing.map(async (node) => {
+      const id = this.#queue.sample(`room:${node}`)
+      if (id !== undefined) await this.#copy(id, [node], stores)
+    })
+    // The node reports its refusal as a fault.
+    await Promise.allSettled(probes)
+    this.#probedMs = this.#ctx.clock.now()
   }
 
   async #copy(id: BlockId, to: readonly string[], stores: LivingStores): Promise<void> {
@@ -159,37 +202,13 @@ export class HealingRounds {
       if (result.status === 'rejected') throw result.reason
   }
 
-  /** @returns whether the copy here is gone: others may count on it just now */
-  async #drop(id: BlockId, owners: readonly string[], stores: LivingStores): Promise<boolean> {
-    if (this.#ctx.signal.aborted) return false
+  /** The replica stays if another node counts on it just now. */
+  async #drop(id: BlockId, owners: readonly string[], stores: LivingStores): Promise<void> {
+    if (this.#ctx.signal.aborted) return
     const kept = await Promise.all(owners.map((node) => stores.ref(node).ask('keep', id)))
     const isDropped = kept.every(Boolean) && (await this.#store.ask('drop', id))
     // After a failure above they keep it for a while: it is unknown which of them have promised it.
     for (const node of owners) stores.ref(node).tell('release', id)
     if (isDropped) this.counts.dropped++
-    return isDropped
   }
 }
-
-/** Blocks of one node that are listed in a message. */
-const LISTED = 100_000
-
-/** All shelves, in parts that are small enough for a message. */
-export async function partsOf(stores: LivingStores, nodes = stores.nodes): Promise<readonly Shelves[]> {
-  const reports = await Promise.all(nodes.map((node) => stores.ref(node).ask('report')))
-  const most = Math.max(0, ...reports.map(({ blocks }) => blocks))
-  let of = 1
-  while (of < 256 && most / of > LISTED) of *= 2
-  return Array.from({ length: of }, (_, part) => ({ part, of }))
-}
-
-/** Asks every node for what it has. One that does not answer fails the round: its copies must not count as lost. */
-export async function takeInventory(stores: LivingStores, shelves: Shelves): Promise<Inventories> {
-  const inventories = stores.nodes.map(async (node): Promise<[string, Set<BlockId>]> => {
-    return [node, new Set(unpackIds(await stores.ref(node).ask('inventory', shelves, { timeoutMs: LIST_MS })))]
-  })
-  return new Map(await Promise.all(inventories))
-}
-
-/** How long a node may take to list its blocks, in ms. */
-const LIST_MS = 30_000

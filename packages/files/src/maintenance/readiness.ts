@@ -3,7 +3,7 @@ import type { Keyspace } from '@troupe/data'
 import { LivingStores } from '../blocks/living-stores.ts'
 import { type BlockId, COPIES } from '../model/block.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
-import { partsOf, takeInventory } from './healing-rounds.ts'
+import { blocksIn, type Inventories, locate, partsOf, replicasOf, takeInventory } from './inventory.ts'
 
 const CHECK_MS = 500
 /** The checks take at most one part in so many of the time. */
@@ -63,14 +63,11 @@ export class Readiness {
     // A full disk must not hold up an update permanently. The status reports its files as endangered.
     const wanted = Math.min(COPIES, (await stores.reports()).filter(({ isRefusing }) => !isRefusing).length)
     const lacking = new Set<BlockId>()
-    for (const shelves of await partsOf(stores)) {
-      const inventories = [...(await takeInventory(stores, shelves)).values()]
-      for (const ids of inventories)
-        for (const id of ids) {
-          if (this.#lacking?.has(id) === false) continue
-          if (inventories.filter((others) => others.has(id)).length < wanted) lacking.add(id)
-        }
+    const count = (inventories: Inventories): void => {
+      for (const id of blocksIn(inventories)) if (replicasOf(id, inventories) < wanted) lacking.add(id)
     }
+    if (this.#lacking !== null) count(await locate(stores, [...this.#lacking]))
+    else for (const shelves of await partsOf(stores)) count(await takeInventory(stores, shelves))
     return lacking
   }
 }

@@ -4,19 +4,18 @@ import { BlockReader } from '../blocks/block-reader.ts'
 import type { LivingStores } from '../blocks/living-stores.ts'
 import { type BlockId, COPIES } from '../model/block.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
-import type { Manifest } from '../model/manifest.ts'
+import type { BlockList } from '../model/manifest.ts'
 import { packIds, unpackIds } from '../model/packed-ids.ts'
 
 /** The blocks that one request to each node asks for. */
 const BATCH = 5_000
 
-interface NamedFile {
+export interface NamedFile {
   readonly path: string
-  readonly row: Manifest
+  readonly row: BlockList
 }
 
-interface CountedFile {
-  readonly path: string
+interface CountedFile extends NamedFile {
   /** Those of its worst block. */
   replicas: number
 }
@@ -31,6 +30,7 @@ export async function* countReplicas(
   let blocks: { readonly id: BlockId; readonly file: CountedFile }[] = []
   const finished: CountedFile[] = []
   const count = async (): Promise<void> => {
+    if (blocks.length === 0) return
     const ids = packIds(blocks.map(({ id }) => id))
     const answers = await Promise.all(stores.nodes.map((node) => stores.ref(node).ask('has', ids)))
     for (const [i, { file }] of blocks.entries())
@@ -39,7 +39,7 @@ export async function* countReplicas(
   }
   for await (const { path, row } of files) {
     if (row.blocks.length === 0) continue
-    const file = { path, replicas: COPIES }
+    const file = { path, row, replicas: COPIES }
     for await (const id of idsOf(row, reader)) {
       if (id === null) file.replicas = 0
       else blocks.push({ id, file })
@@ -54,7 +54,7 @@ export async function* countReplicas(
 }
 
 /** The blocks of a file, with those that list its blocks. It ends with null if such a list cannot be read. */
-async function* idsOf(row: Manifest, reader: BlockReader): AsyncGenerator<BlockId | null> {
+async function* idsOf(row: BlockList, reader: BlockReader): AsyncGenerator<BlockId | null> {
   if (row.isIndexed) yield* unpackIds(row.blocks)
   try {
     yield* blocksOf(row, (id) => reader.get(id))

@@ -29,6 +29,8 @@ export interface StorageStatus {
   readonly damaged: number
   /** Corrupt replicas that the node keeps, because no intact one has replaced them. */
   readonly setAside: number
+  /** Why it takes no new blocks, as on a full disk. Absent while it takes them. */
+  readonly refusal?: string
   readonly isDraining: boolean
   /** Whether it drains, and has neither blocks nor names left. */
   readonly isDrained: boolean
@@ -52,9 +54,9 @@ export async function statusOf(system: ActorSystem, names: Keyspace<NameRow>): P
   const hasNames = (node: string): boolean =>
     keyspace.moving > 0 || keyspace.nodes.some(({ name, copies }) => name === node && copies > 0)
   const nodes = reports
-    .map(({ node, blocks, losses, setAside, isDraining }) => {
+    .map(({ node, blocks, losses, setAside, isDraining, refusal }) => {
       const isDrained = isDraining && blocks === 0 && !hasNames(node)
-      return { node, blocks, damaged: losses, setAside, isDraining, isDrained }
+      return { node, blocks, damaged: losses, setAside, isDraining, isDrained, ...(refusal && { refusal }) }
     })
     .sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }))
   const allAnswer = nodes.length === stores.size && healers.length === stores.size

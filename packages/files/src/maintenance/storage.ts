@@ -2,13 +2,14 @@ import { type Fault, reportFaults } from '@troupe/console'
 import { type ActorSystem, alwaysRestart } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
 import { LABEL_FILE } from '../blocks/block-disk.ts'
-import { actorName, BlockStore, blockStore, nodeOf } from '../blocks/block-store.ts'
+import { actorName, BlockStore, blockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import type { Blocks } from '../blocks/blocks.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
-import { COPIES } from '../model/block.ts'
+import { TaskHealth } from '../model/background.ts'
 import type { NameRow } from '../names/rows.ts'
 import { UNUSED_MS } from '../names/upload.ts'
 import { type AffectedFiles, type Audit, Auditor, auditor } from './auditor.ts'
+import { Audits } from './audits.ts'
 import { collector } from './collector.ts'
 import { Healer, healer } from './healer.ts'
 import { Readiness } from './readiness.ts'
@@ -39,25 +40,32 @@ const SHOWN = 5
 
 /** Makes a system a storage node: it starts the store of its blocks, and the actors that repair, collect and audit them. */
 export function startStorage(system: ActorSystem, options: StorageOptions): void {
-  const { names, blocks, zone = hostOf(system.address), minCopies = COPIES } = options
+  const { names, blocks, zone = hostOf(system.address), minCopies } = options
   const node = system.name
   const common = { node, system, names, minCopies, ...TIMING, ...options.timing }
   const as = (role: string) => ({ name: actorName(role, node, zone), supervise: alwaysRestart })
-  const onLoss = (): void => {
+  const onChange = (): void => {
     for (const ref of system.findAll(Healer)) ref.tell('changed')
     for (const ref of system.findAll(Auditor)) ref.tell('changed')
   }
-  const store = system.spawn(blockStore(blocks, { periodMs: common.periodMs, onLoss }), as('blocks'))
-  system.spawn(healer({ ...common, store, stores: () => LivingStores.of(system) }), as('healer'))
-  const collections = system.spawn(collector(common), as('collector'))
-  const audits = system.spawn(auditor(common), as('auditor'))
+  const tasks = {
+    scrub: new TaskHealth(system, `the background scrub of ${node} keeps failing, so corruption would go unnoticed`),
+    healing: new TaskHealth(system, `${node} keeps failing to rebuild replicas`),
+    collection: new TaskHealth(system, 'deleted files free no space, because their collection keeps failing'),
+    audit: new TaskHealth(system, 'the audit of the files keeps failing, so a loss would go unnoticed'),
+  }
+  const audits = new Audits(common)
+  const stores = (): LivingStores => LivingStores.of(system)
+  const onUnknown = (): void => audits.recountUnknown()
+  const store = system.spawn(blockStore(blocks, { ...common, health: tasks.scrub, onChange }), as('blocks'))
+  system.spawn(healer({ ...common, health: tasks.healing, store, blocks, stores }), as('healer'))
+  system.spawn(collector({ ...common, health: tasks.collection, onUnknown }), as('collector'))
+  const findings = system.spawn(auditor({ ...common, health: tasks.audit, audits }), as('auditor'))
   const faults = async (): Promise<readonly Fault[]> => [
-    ...faultsIn(await audits.ask('latest')),
-    ...taskFaults('the audit of the files keeps failing, so a loss would go unnoticed', await audits.ask('failure')),
-    ...taskFaults(
-      'deleted files free no space, because their collection keeps failing',
-      await collections.ask('failure'),
-    ),
+    ...faultsIn(await findings.ask('latest')),
+    ...uploadFaults(audits.uploadRefusal),
+    ...diskFaults(await store.ask('report')),
+    ...Object.values(tasks).flatMap(taskFaults),
   ]
   reportFaults(system, 'files', faults, { refusesRemoval: () => removalRefusal(node, blocks) })
   const readiness = new Readiness(system, names)
@@ -95,9 +103,21 @@ function namesakeFaults(system: ActorSystem): readonly Fault[] {
   }))
 }
 
-function taskFaults(what: string, failure: string | null): readonly Fault[] {
-  if (failure === null) return []
-  const cause = `${what}: ${failure}`
+function uploadFaults(refusal: string | null): readonly Fault[] {
+  if (refusal === null) return []
+  const cause = `uploads of files are refused: ${refusal}`
+  const remedy = 'start or add storage nodes, or make room on their disks by deleting files'
+  return [{ severity: 'critical', kind: 'requests-failing', subject: 'files', cause, remedy }]
+}
+
+function diskFaults({ node, isRefusing, refusal }: StoreReport): readonly Fault[] {
+  if (!isRefusing) return []
+  const remedy = 'delete files, add a storage node, or enlarge or repair this disk'
+  return [{ severity: 'warning', kind: 'node-problem', subject: node, cause: `${node} ${refusal}`, remedy }]
+}
+
+function taskFaults({ failure: cause }: TaskHealth): readonly Fault[] {
+  if (cause === null) return []
   const remedy = 'fix the other faults first; if this lasts, restart the node that the error names'
   return [{ severity: 'warning', kind: 'files-endangered', subject: 'files', cause, remedy }]
 }

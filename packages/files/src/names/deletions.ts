@@ -1,6 +1,6 @@
 /*
  * The record of the blocks that a change of the names has let go. Such a block may still belong to another file, so the collector
- * checks all names before it frees one.
+ * checks its references before it frees one.
  */
 import type { ActorSystem } from '@troupe/core'
 import type { DeleteRequest, Keyspace, PutRequest } from '@troupe/data'
@@ -45,13 +45,14 @@ export async function recordDeletion(
     await writeEvenIfFull(rows, deletionOf(system, { blocks: ids.slice(at, at + ROW_BYTES) }, kind, atMs))
 }
 
-/** Yields the deletions of a kind that were recorded before a time of the wall clock, the oldest first. */
+/** Yields the deletions of a kind that were recorded before a time of the wall clock, the oldest first. @param after a key */
 export async function* deletionsOf(
   rows: Keyspace<NameRow>,
   kind: DeletionKind,
   beforeMs: number = Number.MAX_SAFE_INTEGER,
+  after = `${kind}:`,
 ): AsyncGenerator<Deletion> {
-  for await (const { key, value } of rows.list({ start: `${kind}:`, end: keyAt(kind, beforeMs), ...ASK }))
+  for await (const { key, value } of rows.list({ start: `${after}\0`, end: keyAt(kind, beforeMs), ...ASK }))
     yield { key, ...(value as DeletionRow) }
 }
 
@@ -70,6 +71,6 @@ export function writeEvenIfFull(
 }
 
 /** The keys of a kind sort by time. */
-function keyAt(kind: DeletionKind, atMs: number): string {
+export function keyAt(kind: DeletionKind, atMs: number): string {
   return `${kind}:${String(Math.max(0, Math.floor(atMs))).padStart(16, '0')}`
 }

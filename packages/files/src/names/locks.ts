@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import type { ActorSystem } from '@troupe/core'
-import type { Keyspace } from '@troupe/data'
+import { type Keyspace, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../model/file-system-error.ts'
 import { told } from '../model/storage-failure.ts'
+import { writeEvenIfFull } from './deletions.ts'
 import { whileMajority } from './majority.ts'
 import { LOCKS, type Lock, type NameRow } from './rows.ts'
 
@@ -40,14 +41,14 @@ export class Locks {
     const row = await told(() =>
       whileMajority(this.#system, this.#rows, this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })),
     )
-    return active(row?.value)
+    return active(row?.value, this.#system.clock.wall())
   }
 
   /** @throws {FileSystemError} LOCKED */
   async add(wanted: Omit<Lock, 'token' | 'expiresAtMs'>): Promise<Lock> {
     // Short, because some clients have little room for a header with a token and two ETags.
     const token = `lock:${randomBytes(16).toString('base64url')}`
-    const lock = { ...wanted, token, expiresAtMs: Date.now() + wanted.timeoutMs }
+    const lock = { ...wanted, token, expiresAtMs: this.#system.clock.wall() + wanted.timeoutMs }
     await this.#change((locks) => {
       const rival = locks.find((other) => (other.isExclusive || lock.isExclusive) && overlaps(other, lock))
       if (rival !== undefined) throw locked(rival, 'no-conflicting-lock')
@@ -65,7 +66,7 @@ export class Locks {
     await this.#change((locks) => {
       found = locks.find((lock) => sent.has(lock.token) && covers(lock, name))
       if (found === undefined) return locks
-      const next = { ...found, timeoutMs, expiresAtMs: Date.now() + timeoutMs }
+      const next = { ...found, timeoutMs, expiresAtMs: this.#system.clock.wall() + timeoutMs }
       const others = locks.filter((lock) => lock !== found)
       found = next
       return [...others, next]
@@ -98,15 +99,21 @@ export class Locks {
     if ((await this.all()).some(isGone)) await this.#change((locks) => locks.filter((lock) => !isGone(lock)))
   }
 
-  /** @param change may be called several times */
+  /** It works on a full store, because clients lock files in order to delete them. @param change may be called several times */
   async #change(change: (locks: readonly Lock[]) => readonly Lock[]): Promise<void> {
-    const update = (row: NameRow | undefined): NameRow | undefined => {
-      const locks = change(active(row))
-      return locks.length === 0 ? undefined : { locks }
+    const update = async (): Promise<unknown> => {
+      for (const endMs = this.#system.clock.now() + TIMEOUT_MS; ; ) {
+        const row = await this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })
+        const locks = change(active(row?.value, this.#system.clock.wall()))
+        const current = { key: LOCKS, revision: row?.revision ?? 0 }
+        try {
+          return await writeEvenIfFull(this.#rows, [locks.length === 0 ? current : { ...current, value: { locks } }])
+        } catch (error) {
+          if (!(error instanceof RevisionConflictError) || this.#system.clock.now() > endMs) throw error
+        }
+      }
     }
-    await told(() =>
-      whileMajority(this.#system, this.#rows, this.#rows.update(LOCKS, update, { timeoutMs: TIMEOUT_MS })),
-    )
+    await told(() => whileMajority(this.#system, this.#rows, update()))
   }
 }
 
@@ -155,8 +162,7 @@ export function plain(name: string): string {
   return name.replace(/\/$/, '')
 }
 
-function active(row: NameRow | undefined): readonly Lock[] {
-  const now = Date.now()
+function active(row: NameRow | undefined, now: number): readonly Lock[] {
   return row !== undefined && 'locks' in row ? row.locks.filter(({ expiresAtMs }) => expiresAtMs > now) : []
 }
 

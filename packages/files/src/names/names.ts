@@ -2,7 +2,7 @@ import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../model/file-system-error.ts'
 import type { Manifest } from '../model/manifest.ts'
-import { deletionOf } from './deletions.ts'
+import { deletionOf, writeEvenIfFull } from './deletions.ts'
 import { isFolderName } from './file-name.ts'
 import { whileMajority } from './majority.ts'
 import { lastOf, type Path, Paths, split } from './paths.ts'
@@ -345,7 +345,7 @@ export class Names {
         if (path.missing.length > 0 || row.isLasting || !(await this.#isEmpty(id))) return
         // From now on nobody adds an entry without noticing.
         const mark = { key: closedKey(id), value: { closedMs: this.#system.clock.wall() }, ttlMs: CLOSED_MS }
-        const closed = await this.#batch([{ ...mark, revision: 0 }])
+        const closed = await writeEvenIfFull(this.#rows, [{ ...mark, revision: 0 }])
         if (!(await this.#isEmpty(id))) return void (await this.#batch([{ key: mark.key, revision: closed }]))
         await this.#batch([
           { key, revision },
