@@ -1,6 +1,6 @@
 /** The nodes and the clients of the scenario `files`. */
 import { actor, type Clock, type Protocol, protocol, type Random } from '@troupe/core'
-import { type Keyspace, store } from '@troupe/data'
+import { type Keyspace, type MemoryEngine, memoryEngine, store } from '@troupe/data'
 import type { SimulatedClient, SimulatedNode } from '@troupe/testkit'
 import { FileSystem } from '../../packages/files/src/file-system.ts'
 import { type Files, filesOf } from '../../packages/files/src/library.ts'
@@ -21,6 +21,8 @@ const PERIOD_MS = 10_000
 export interface Site {
   readonly clock: Clock
   hasEngine: boolean | null
+  /** Another function gives the nodes an empty database at their next start. */
+  createEngine: (clock: Clock) => MemoryEngine
   hasLostNode: boolean
   readonly nodes: Map<string, SimulatedNode>
   readonly drives: Map<string, Drive>
@@ -34,6 +36,7 @@ export interface Site {
 export const siteOf = (clock: Clock): Site => ({
   clock,
   hasEngine: null,
+  createEngine: memoryEngine,
   hasLostNode: false,
   nodes: new Map(),
   drives: new Map(),
@@ -42,6 +45,10 @@ export const siteOf = (clock: Clock): Site => ({
   harmed: new Set(),
   bug: null,
 })
+
+export function replicasOf({ drives }: Site, id: BlockId): number {
+  return [...drives.values()].filter((drive) => drive.isIntact(id)).length
+}
 
 export interface Request extends Input {
   readonly f: 'read' | 'write' | 'move' | 'delete'
@@ -69,7 +76,8 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   site.nodes.set(name, node)
   const blocks = site.drives.get(name) ?? new Drive(() => site.nodes.get(name)!)
   site.drives.set(name, blocks)
-  const engine = site.hasEngine ? faultyEngine(node, DURATION_MS - TIMEOUT_MS, TIMEOUT_MS) : null
+  node.disk.room = () => blocks.room()
+  const engine = site.hasEngine ? faultyEngine(node, DURATION_MS - TIMEOUT_MS, TIMEOUT_MS, site.createEngine) : null
   const minMembers = Math.floor((node.others.length + 1) / 2) + 1
   const system = await node.createSystem({
     ...(engine === null

@@ -8,6 +8,12 @@ export type Size = 'inline' | 'block' | 'shared' | 'large'
 /** Names the content of one write. */
 export type Version = `${Size} ${number}`
 
+export interface Stored {
+  readonly path: string
+  readonly version: Version
+  readonly ids: readonly BlockId[]
+}
+
 /** Each content ends with its version, padded to this length. */
 const LABEL_BYTES = 16
 

@@ -379,11 +379,11 @@ export const catalogue: readonly Mutant[] = [
   mutant(
     'needed-blocks-are-collected',
     files,
-    faultyHandlers(({ discard, inventory }) =>
-      inventory === undefined
-        ? {}
-        : { discard: (request) => discard!({ ...(request as object), needed: { bits: new Uint8Array(1), turn: 0 } }) },
-    ),
+    faultyHandlers(({ free, inventory }) => {
+      if (inventory === undefined) return {}
+      const withAllBlocks = (request: object): object => ({ ...request, ids: inventory({ part: 0, of: 1 }) })
+      return { free: (requests) => free!((requests as readonly object[]).map(withAllBlocks)) }
+    }),
   ),
   // Files: the status names each lost file.
   mutant(

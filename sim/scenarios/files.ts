@@ -53,7 +53,7 @@ const faultyFiles = scenario({
 })
 
 /**
- * The file system: the usual faults, a lost node, full drives, and corrupt and missing blocks. A read returns one whole write, no
- * acknowledged file is lost, the replicas are rebuilt, and the status is true.
+ * The file system: the usual faults, a lost node, full disks, corrupt and missing blocks, slow links and restores. A read returns one
+ * whole write, no acknowledged file is lost, the replicas are rebuilt, and the status is true.
  */
 export const files = withTrueStatus(faultyFiles, SETTLE_MS)
