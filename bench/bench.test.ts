@@ -371,6 +371,13 @@ slowTest('the bench of file costs measures small and large files [real time]', a
   for (const work of ['small file', 'MiB up', 'MiB down']) t.true(JSON.parse(out)[`troupe ${work}, CPU ms`] > 0)
 })
 
+slowTest('the bench of maintenance compares two clusters [real time]', async (t) => {
+  const { status, out, err } = await called('file-maintenance', '--quick', '--json')
+
+  t.is(status, 0, err)
+  t.true(JSON.parse(out).ratio > 0)
+})
+
 const home = process.env.TROUPE_TRACES
 /** Traces of the quick suite. All traces take minutes. */
 const QUICK = ['lirs-multi1', 'lirs-cpp', 'lirs-cs', 'lirs-ps']

@@ -8,6 +8,7 @@ import { cache } from './cache/cache.ts'
 import { connections } from './connections/connections.ts'
 import { entities } from './entities/entities.ts'
 import { fileCosts } from './file-system/file-costs.ts'
+import { fileMaintenance } from './file-system/file-maintenance.ts'
 import { fileSystem } from './file-system/file-system.ts'
 import { growth } from './growth/growth.ts'
 import { hello } from './hello.ts'
@@ -48,6 +49,7 @@ const benches: readonly Bench[] = [
   growth,
   fileSystem,
   fileCosts,
+  fileMaintenance,
   replication,
   replicas,
   failover,

@@ -1,14 +1,13 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { Agent, type IncomingMessage, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { releasedProgram } from '@troupe/test-tools/released-program'
 import { type Bench, chosen, listOf, type Report, ratiosOf, rotated, samplesReport } from '../bench.ts'
+import { agent, send } from './requests.ts'
 import { type Server, startSeaweed, startTroupe } from './servers.ts'
 import { cpuMsOf, syncsDuring } from './usage.ts'
 
@@ -26,8 +25,6 @@ const FULL: Sizes = { files: 5_000, mib: 128, idleMs: 10_000 }
 const QUICK: Sizes = { files: 100, mib: 8, idleMs: 200 }
 const IN_FLIGHT = 64
 const SMALL_BYTES = 4_096
-
-const agent = new Agent({ keepAlive: true })
 
 export const fileCosts: Bench = {
   name: 'file-costs',
@@ -108,15 +105,6 @@ async function putSmallFiles(server: Server, count: number): Promise<void> {
     while (sent < count) await send('PUT', server.urlOf(`${folder}/${sent++}`), randomBytes(SMALL_BYTES))
   }
   await Promise.all(Array.from({ length: IN_FLIGHT }, loop))
-}
-
-async function send(method: string, url: string, body?: Uint8Array): Promise<Buffer> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, { method, agent }, resolve).on('error', reject).end(body)
-  })
-  const bytes = await buffer(response)
-  if (response.statusCode! >= 300) throw new Error(`${method} ${url}: ${response.statusCode} ${bytes}`)
-  return bytes
 }
 
 async function cpuMsDuring({ pids }: Server, work: () => Promise<unknown>): Promise<number> {
