@@ -11,7 +11,8 @@ import { agent, send } from './requests.ts'
 import { type Server, startSeaweed, startTroupe } from './servers.ts'
 import { cpuMsOf, syncsDuring } from './usage.ts'
 
-const SIDES = ['troupe', 'seaweed', 'released'] as const
+/** `troupe` has a gateway without storage, as SeaweedFS has. With `hosts`, a storage node is the gateway, as in the manual. */
+const SIDES = ['troupe', 'hosts', 'seaweed', 'released'] as const
 type Side = (typeof SIDES)[number]
 
 /** The work of one round. */
@@ -40,6 +41,7 @@ export const fileCosts: Bench = {
     const main = programs.path('command.ts')
     const starts: Record<Side, (data: string) => Promise<Server>> = {
       troupe: (data) => startTroupe(main, data),
+      hosts: (data) => startTroupe(main, data, 'hosts'),
       seaweed: startSeaweed,
       released: async (data) =>
         startTroupe(await releasedProgram(join(dirname(main), 'packages/files/src/command.ts'), dirname(main)), data),
@@ -78,8 +80,11 @@ async function measure(servers: readonly [Side, Server][], rounds: number, sizes
     add(`${side} small file, syncs`, syncs / sizes.files)
   }
   for (const [name, other] of Object.entries(samples)) {
-    const own = samples[name.replace(/^\w+/, 'troupe')]
-    if (own !== undefined && own !== other) samples[`troupe over ${name}`] = ratiosOf(own, other)
+    if (!/^(seaweed|released) /.test(name)) continue
+    for (const side of ['troupe', 'hosts']) {
+      const own = samples[name.replace(/^\w+/, side)]
+      if (own !== undefined) samples[`${side} over ${name}`] = ratiosOf(own, other)
+    }
   }
   return samplesReport(samples)
 }

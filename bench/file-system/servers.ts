@@ -17,15 +17,20 @@ export interface Server {
 const COPIES = 3
 const START_MS = 120_000
 
-/** Starts three storage nodes and a gateway with `troupe files serve`. @param command the path of the executable */
-export async function startTroupe(command: string, folder: string): Promise<Server> {
+/**
+ * Starts three storage nodes with `troupe files serve`.
+ *
+ * @param command the path of the executable
+ * @param layout whether a fourth node is the gateway, or one of the three hosts
+ */
+export async function startTroupe(command: string, folder: string, layout: 'gateway' | 'hosts' = 'gateway'): Promise<Server> {
   const url = new URL(`http://127.0.0.1:${await freePort()}`)
-  const ports = await Promise.all(Array.from({ length: COPIES + 1 }, freePort))
+  const ports = await Promise.all(Array.from({ length: layout === 'hosts' ? COPIES : COPIES + 1 }, freePort))
   const SEEDS = ports.map((port) => `ws://127.0.0.1:${port}`).join()
   const children = ports.map((port, i) => {
     const env = { NAME: `n${i}`, PORT: String(port), SEEDS, DATA_FOLDER: join(folder, `n${i}`), FILES_PORT: url.port }
-    const role = i < COPIES ? '--no-gateway' : '--no-storage'
-    return spawn(process.execPath, [command, 'files', 'serve', role], { env, stdio: ['ignore', 'ignore', 'inherit'] })
+    const flags = [...(i < ports.length - 1 ? ['--no-gateway'] : []), ...(i < COPIES ? [] : ['--no-storage'])]
+    return spawn(process.execPath, [command, 'files', 'serve', ...flags], { env, stdio: ['ignore', 'ignore', 'inherit'] })
   })
   await untilReady(children, async () => {
     const { isWhole, nodes } = (await (await fetch(`${url}?cluster`)).json()) as FileSystemStatus

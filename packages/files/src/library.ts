@@ -88,7 +88,7 @@ export function filesOf(files: FileSystem): Files {
         const advice = 'Call stat, and read the file from its start.'
         throw new FileSystemError('PRECONDITION_FAILED', `${JSON.stringify(path)} has another SHA-256 now`, advice)
       }
-      yield* files.read(file, start, Math.min(end, file.sizeBytes), { copies: true })
+      yield* files.read(file, start, Math.min(end, file.sizeBytes))
     },
     stat: async (path) => infoOf(await files.stat(fileNameOf(path))),
     async *list(path = '') {

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { MemoryStore } from '@troupe/strategies/caching'
 import type { BlockId } from '../model/block.ts'
 import type { Manifest } from '../model/manifest.ts'
+import { markShared, recycle } from './block-buffers.ts'
 import { blockBytesOf, blocksOf } from './block-list.ts'
 import { BlockReader } from './block-reader.ts'
 
@@ -15,8 +16,8 @@ const SLOW_CLIENT_MS = 1_000
 export interface DownloadOptions {
   /** Returns false once the client has left. Its waiting blocks are then not read. */
   readonly isWanted?: () => boolean
-  /** Whether the client may change the chunks. Otherwise it shares them with the cache. */
-  readonly copies?: boolean
+  /** By default, the client may keep and change its chunks. A borrowed one is read-only, and valid until the next is requested. */
+  readonly borrows?: boolean
 }
 
 /** A block that a download needs next. */
@@ -46,10 +47,17 @@ export class Downloads {
     end: number,
     options: DownloadOptions = {},
   ): AsyncGenerator<Uint8Array> {
-    const { isWanted = () => true, copies = false } = options
+    const { isWanted = () => true, borrows = false } = options
+    let borrowed: Uint8Array | null = null
     const chunkOf = (block: Uint8Array, offset: number): Uint8Array => {
       const chunk = block.subarray(Math.max(0, start - offset), end - offset)
-      return copies ? new Uint8Array(chunk) : chunk
+      if (borrows) {
+        borrowed = block
+        return chunk
+      }
+      const copy = new Uint8Array(chunk)
+      recycle(block)
+      return copy
     }
     if (start >= end) return
     if (manifest.content !== undefined) return yield chunkOf(manifest.content, 0)
@@ -84,6 +92,7 @@ export class Downloads {
         const timer = upcoming.length > 0 ? this.#system.after(SLOW_CLIENT_MS, release) : null
         yield chunk
         timer?.cancel()
+        if (borrowed !== null) recycle(borrowed)
         isSlow = this.#system.clock.now() - yieldedMs >= SLOW_CLIENT_MS
       }
     } finally {
@@ -113,7 +122,9 @@ export class Downloads {
     if (cached !== undefined) return cached
     const { bytes, node } = await this.#reader.find(id, isWanted)
     // The operating system caches local blocks. Here, those of a long read would only cause full garbage collections.
-    if (!isOfLongRead || node !== name) this.#cache.set(id, bytes, Number.POSITIVE_INFINITY, clock.now())
+    if (isOfLongRead && node === name) return bytes
+    markShared(bytes)
+    this.#cache.set(id, bytes, Number.POSITIVE_INFINITY, clock.now())
     return bytes
   }
 }

@@ -5,7 +5,7 @@ import { visible } from '../model/format.ts'
 import { MAX_INLINE_BYTES, type Manifest } from '../model/manifest.ts'
 import { mediaTypeOf } from '../model/media-type.ts'
 import { isFolderName, pathOfName } from '../names/file-name.ts'
-import { badRequest, bodyOf, checkConditions, drained, type Exchange, find, isNotFound } from './exchange.ts'
+import { badRequest, bodyOf, checkConditions, type Exchange, find, isNotFound } from './exchange.ts'
 import { conditionsOf, isSameVersion, judgeConditions, preconditionFailed, type Validators } from './preconditions.ts'
 import { checkIfAndLocks, touchedByWrite } from './webdav/if-header.ts'
 import { modifiedMsOf, sha1Of, verified } from './webdav/owncloud.ts'
@@ -43,7 +43,7 @@ export async function answerGet({ files, name, request, response }: Exchange): P
   response.setHeader('Content-Type', manifest.type)
   response.setHeader('Content-Length', end - start)
   if (request.method === 'HEAD') response.end()
-  else await send(files.read(manifest, start, end, { isWanted: () => !response.destroyed }), response)
+  else await send(files.read(manifest, start, end, { borrows: true, isWanted: () => !response.destroyed }), response)
 }
 
 /** Stores the body as it comes. A body that is cut off leaves no trace in the names. */
@@ -160,10 +160,21 @@ function chooseRange({ sizeBytes }: Manifest, range: string | undefined, respons
 
 async function send(content: AsyncIterable<Uint8Array>, response: ServerResponse): Promise<void> {
   for await (const bytes of content) {
+    if (!response.destroyed) await written(bytes, response)
     if (response.destroyed) return
-    if (!response.write(bytes)) await drained(response)
   }
   response.end()
+}
+
+/** Resolves when the socket no longer needs the bytes, or the client is gone. */
+function written(bytes: Uint8Array, response: ServerResponse): Promise<void> {
+  return new Promise((resolve) => {
+    response.once('close', resolve)
+    response.write(bytes, () => {
+      response.off('close', resolve)
+      resolve()
+    })
+  })
 }
 
 async function isFolder(files: FileSystem, name: string, error: unknown): Promise<boolean> {
