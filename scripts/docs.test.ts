@@ -251,7 +251,7 @@ test('every error class has a brand, by which instanceof knows errors of other c
     t.is(line, `  static override readonly brand: symbol = Symbol.for('troupe.${name}')`)
 })
 
-/** Omits the demonstration, which is an application with errors of its own. */
+/** Omits the file system, which has errors of its own. */
 function librarySources(): string[] {
   return readdirSync(join(root, 'packages'))
     .filter((name) => name !== 'files' && name !== 'test-tools')
