@@ -5,10 +5,9 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
-import { releasedProgram } from '@troupe/test-tools/released-program'
 import { type Bench, chosen, listOf, type Report, ratiosOf, rotated, samplesReport } from '../bench.ts'
 import { agent, send } from './requests.ts'
-import { type Server, startSeaweed, startTroupe } from './servers.ts'
+import { releasedCommand, type Server, startSeaweed, startTroupe } from './servers.ts'
 import { cpuMsOf, syncsDuring } from './usage.ts'
 
 /** `troupe` has a gateway without storage, as SeaweedFS has. With `hosts`, a storage node is the gateway, as in the manual. */
@@ -43,8 +42,7 @@ export const fileCosts: Bench = {
       troupe: (data) => startTroupe(main, data),
       hosts: (data) => startTroupe(main, data, 'hosts'),
       seaweed: startSeaweed,
-      released: async (data) =>
-        startTroupe(await releasedProgram(join(dirname(main), 'packages/files/src/command.ts'), dirname(main)), data),
+      released: async (data) => startTroupe(await releasedCommand(dirname(main)), data),
     }
     const servers: [Side, Server][] = []
     try {

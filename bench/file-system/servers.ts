@@ -1,9 +1,10 @@
 /** The clusters of the bench `file-costs`. Each has three storage processes and a gateway on loopback, and SeaweedFS also a master. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdir } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '@troupe/test-tools/free-port'
+import { releasedProgram } from '@troupe/test-tools/released-program'
 import type { FileSystemStatus } from '../../packages/files/src/index.ts'
 import { killAll } from '../replication/processes.ts'
 
@@ -23,14 +24,21 @@ const START_MS = 120_000
  * @param command the path of the executable
  * @param layout whether a fourth node is the gateway, or one of the three hosts
  */
-export async function startTroupe(command: string, folder: string, layout: 'gateway' | 'hosts' = 'gateway'): Promise<Server> {
+export async function startTroupe(
+  command: string,
+  folder: string,
+  layout: 'gateway' | 'hosts' = 'gateway',
+): Promise<Server> {
   const url = new URL(`http://127.0.0.1:${await freePort()}`)
   const ports = await Promise.all(Array.from({ length: layout === 'hosts' ? COPIES : COPIES + 1 }, freePort))
   const SEEDS = ports.map((port) => `ws://127.0.0.1:${port}`).join()
   const children = ports.map((port, i) => {
     const env = { NAME: `n${i}`, PORT: String(port), SEEDS, DATA_FOLDER: join(folder, `n${i}`), FILES_PORT: url.port }
     const flags = [...(i < ports.length - 1 ? ['--no-gateway'] : []), ...(i < COPIES ? [] : ['--no-storage'])]
-    return spawn(process.execPath, [command, 'files', 'serve', ...flags], { env, stdio: ['ignore', 'ignore', 'inherit'] })
+    return spawn(process.execPath, [command, 'files', 'serve', ...flags], {
+      env,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
   })
   await untilReady(children, async () => {
     const { isWhole, nodes } = (await (await fetch(`${url}?cluster`)).json()) as FileSystemStatus

@@ -826,7 +826,7 @@ test('each template sets the newest defaults, instead of their single options', 
 
 test('the package server documents each setting that it reads', (t) => {
   const source = ['settings', 'server', 'start-node'].map((name) => read(`../../../server/src/${name}.ts`)).join('')
-  const readers = /(?<=(?:#read|required|\.port|\.nodeEndpoint)\(')[A-Z_]+/g
+  const readers = /(?<=(?:\.read|\.isYes|required|\.port|\.nodeEndpoint)\(')[A-Z_]+/g
   t.deepEqual([...new Set(source.match(readers))].sort(), settingsOf('server.ts').sort())
 })
 

@@ -25,7 +25,7 @@ export async function* blocksOf(
   { blocks, isIndexed }: BlockList,
   get: (id: BlockId) => Promise<Uint8Array>,
   first = 0,
-  end = Infinity,
+  end: number = Infinity,
 ): AsyncGenerator<BlockId> {
   if (isIndexed !== true) return yield* unpackIds(blocks.subarray(ID_BYTES * first, ID_BYTES * end))
   const lists = unpackIds(blocks)
