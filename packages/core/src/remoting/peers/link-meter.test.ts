@@ -111,4 +111,11 @@ test('a receipt that has waited behind the chunks of the peer does not widen the
 
   meter.probed(6_600, 60_000, 30_000)
   t.false(meter.hasRoom(60_000))
+
+  // The second probe finds no queue, because the chunks before it have arrived.
+  meter.probed(7_500, 60_100, 100)
+  meter.heard(8_000, 15_000, 300)
+  meter.received(8_000, 7_200)
+  meter.received(8_000, 7_501)
+  t.true(meter.portions.wholeBytes < 50_000)
 })

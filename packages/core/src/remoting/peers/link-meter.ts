@@ -19,6 +19,8 @@ const WIDE_BYTES = 256 * 1024
 const SUSPECT_BYTES = 4 * 1024
 const SMALL_CHUNK_BYTES = SMALL_PORTIONS.pieceBytes
 const SMALL_CHUNKS: Portions = { ...LARGE_PORTIONS, pieceBytes: SMALL_CHUNK_BYTES }
+/** The smallest window holds three of these chunks, so a receipt that waits behind one of the peer does not leave the link idle. */
+const NARROW_PORTIONS: Portions = { ...SMALL_PORTIONS, pieceBytes: SMALL_CHUNK_BYTES / 2 }
 
 /** A probe without a receipt. */
 interface Probe {
@@ -90,7 +92,7 @@ export class LinkMeter {
   }
 
   get portions(): Portions {
-    if (this.#isNarrow) return SMALL_PORTIONS
+    if (this.#isNarrow) return NARROW_PORTIONS
     return this.#window < WIDE_BYTES ? SMALL_CHUNKS : LARGE_PORTIONS
   }
 
@@ -114,7 +116,7 @@ export class LinkMeter {
    * @returns whether it needs a probe
    */
   heard(nowMs: number, frameBytes: number, silentMs: number): boolean {
-    if (frameBytes >= SMALL_CHUNK_BYTES) this.#largeHeardMs = nowMs
+    if (frameBytes >= SUSPECT_BYTES) this.#largeHeardMs = nowMs
     const isSuspect = frameBytes >= SUSPECT_BYTES && silentMs > 2 * USUAL_MS
     if (isSuspect) this.#pendingTripMs = Math.max(this.#pendingTripMs, silentMs)
     if (this.isIdle) return isSuspect
@@ -193,9 +195,11 @@ export class LinkMeter {
 
   #resize(nowMs: number, aheadBytes: number, tripMs: number, queueMs: number): void {
     if (queueMs < USUAL_MS / 2) {
+      this.#queuedSinceMs = null
+      // While receipts are delayed, the bytes ahead may have arrived long before, and prove no bandwidth.
+      if (this.#isNarrow && nowMs - this.#largeHeardMs < IDLE_MS && aheadBytes / tripMs < NARROW_BYTES_PER_MS) return
       this.#windowBytes = Math.max(this.#window, 2 * aheadBytes)
       this.#isNarrow = false
-      this.#queuedSinceMs = null
       return
     }
     // Both rates are lower bounds of the bandwidth, because the link may have been idle for a part of their time.
