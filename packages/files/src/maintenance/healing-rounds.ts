@@ -1,7 +1,8 @@
 import type { Context, Ref } from '@troupe/core'
+import { carriedMsOf } from '@troupe/core/internal'
 import { type BlockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import { PUT_TIMEOUT_MS } from '../blocks/block-writer.ts'
-import type { Blocks } from '../blocks/blocks.ts'
+import type { Age, Blocks } from '../blocks/blocks.ts'
 import type { LivingStores } from '../blocks/living-stores.ts'
 import { restAfter } from '../model/background.ts'
 import { type BlockId, COPIES } from '../model/block.ts'
@@ -46,6 +47,8 @@ type Surroundings = Pick<Context<never>, 'signal' | 'clock' | 'sleep'>
 const AT_ONCE = 4
 /** The delay of a retry doubles up to this while nothing advances, in ms. */
 const RETRY_MS = 5_000
+/** A link counts as busy for this time after a lasting transfer, in ms. */
+const BUSY_MS = 1_000
 /** The least time between two blocks for a node that refuses them, in ms. */
 const PROBE_MS = 10_000
 /** After this many failed copies in a row, a round sends a node no more. */
@@ -188,7 +191,7 @@ export class HealingRounds {
     const usable = to.filter((node) => (this.#failures.get(node)?.count ?? 0) < MAX_FAILURES)
     if (usable.length === 0) throw this.#failures.get(to[0]!)!.error
     const block = await this.#store.ask('copy', id)
-    if (block === undefined) return
+    if (block === undefined || this.#mayBeInFlight(block.age, stores)) return
     const put = async (node: string): Promise<void> => {
       try {
         if (await stores.ref(node).ask('put', block, { timeoutMs: PUT_TIMEOUT_MS })) this.counts.healed++
@@ -200,6 +203,13 @@ export class HealingRounds {
     }
     for (const result of await Promise.allSettled(usable.map(put)))
       if (result.status === 'rejected') throw result.reason
+  }
+
+  /** On busy links, the replicas of an upload arrive seconds apart. A copy would send one of them twice. */
+  #mayBeInFlight(age: Age | undefined, stores: LivingStores): boolean {
+    if (age === undefined || age.idleMs < 0 || age.idleMs >= PUT_TIMEOUT_MS) return false
+    const sinceMs = this.#ctx.clock.now() - BUSY_MS
+    return stores.nodes.some((node) => carriedMsOf(stores.ref(node)) > sinceMs)
   }
 
   /** The replica stays if another node counts on it just now. */

@@ -133,6 +133,8 @@ export async function createdMsOf(names: Keyspace<NameRow>): Promise<number | nu
 
 /** The start of a node must not call it, because a restore needs an empty keyspace. @returns the creation time of the names */
 export async function markCreated(system: ActorSystem, names: Keyspace<NameRow>): Promise<number> {
+  const known = await createdMsOf(names)
+  if (known !== null) return known
   await names.put(COMPLETE, { closedMs: system.clock.wall() }, { revision: 0 }).catch((error: unknown) => {
     if (!(error instanceof RevisionConflictError)) throw error
   })
