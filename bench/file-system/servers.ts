@@ -47,6 +47,15 @@ export async function startTroupe(
   return { pids: children.map(({ pid }) => pid!), urlOf: (name) => `${url}${name}`, stop: () => killAll(children) }
 }
 
+/** Bundles the executable of the last release. @returns its path */
+export async function releasedCommand(folder: string): Promise<string> {
+  await releasedProgram(join(folder, 'packages/files/src/command.ts'), folder)
+  // As the main module, the bundle would also start the two other programs in it.
+  const command = join(folder, 'released-command.mjs')
+  await writeFile(command, "import './released.mjs'\n")
+  return command
+}
+
 export async function startSeaweed(folder: string): Promise<Server> {
   const children: ChildProcess[] = []
   const start = async (role: string, ...flags: readonly string[]): Promise<readonly number[]> => {
