@@ -35,6 +35,7 @@ export async function auditFiles(cluster: SimulatedCluster): Promise<void> {
   // A run has only one, because each wait for the collector nearly doubles it.
   const incident = pick(random, [deleteAll, purge, fillDisks, restoreOlderNames, narrowLinks])
   await incident(cluster, site, name, stored)
+  await until(cluster, 'the status is whole at the end', async () => (await site.files.get(name)!.status()).isWhole)
 }
 
 const deleteAll: Incident = async (cluster, site, name, stored) => {
