@@ -103,7 +103,8 @@ export class Collection {
     await Promise.allSettled(unbound.map(({ node }) => stores.ref(node).ask('bind', createdMs)))
     await this.#index().load()
     await this.#stepSweep(stores)
-    await this.#freeDue(stores, reports)
+    // A node of 0.3.0 cannot free blocks, and would copy them back. The records wait for its update.
+    if (reports.every(({ hasJournal }) => hasJournal)) await this.#freeDue(stores, reports)
   }
 
   #index(): References {

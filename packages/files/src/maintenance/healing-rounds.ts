@@ -1,5 +1,5 @@
 import type { Context, Ref } from '@troupe/core'
-import { carriedMsOf } from '@troupe/core/internal'
+import { carriedMsOf, patiently } from '@troupe/core/internal'
 import { type BlockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import { PUT_TIMEOUT_MS } from '../blocks/block-writer.ts'
 import type { Age, Blocks } from '../blocks/blocks.ts'
@@ -51,7 +51,7 @@ const RETRY_MS = 5_000
 const BUSY_MS = 1_000
 /** The least time between two blocks for a node that refuses them, in ms. */
 const PROBE_MS = 10_000
-/** After this many failed copies in a row, a round sends a node no more. */
+/** After this many failed copies in a row, a node gets no more before the next retry. */
 const MAX_FAILURES = 16
 
 /** Works through the {@link HealingQueue}, one batch in each round. */
@@ -194,7 +194,8 @@ export class HealingRounds {
     if (block === undefined || this.#mayBeInFlight(block.age, stores)) return
     const put = async (node: string): Promise<void> => {
       try {
-        if (await stores.ref(node).ask('put', block, { timeoutMs: PUT_TIMEOUT_MS })) this.counts.healed++
+        const store = stores.ref(node)
+        if (await patiently(store, PUT_TIMEOUT_MS, (options) => store.ask('put', block, options))) this.counts.healed++
         this.#failures.delete(node)
       } catch (error) {
         this.#failures.set(node, { error, count: (this.#failures.get(node)?.count ?? 0) + 1 })
