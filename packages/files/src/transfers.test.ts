@@ -71,6 +71,16 @@ test.serial('a backlog of uploads leaves room on the links for other requests', 
   await world.during(writes, 16_000)
 })
 
+test.serial('uploads and downloads share narrow links without a failure', async (t) => {
+  const { world, on, narrow } = await cluster()
+  const content = randomBytes(6 * MIB)
+  await world.during(on.a.write('file', content))
+  narrow(HOSTS, 100_000)
+  const writes = Array.from({ length: 30 }, (_, i) => on.app.write(`${i}`, randomBytes(100_000)))
+  const [read] = await world.during(Promise.all([bytesOf(on.app.read('file')), ...writes]), 60_000)
+  t.true(content.equals(read))
+})
+
 test.serial('an upload fails if the disks hang', async (t) => {
   const { world, on } = await cluster()
   const { write } = MemoryBlocks.prototype

@@ -43,7 +43,8 @@ test('a reused buffer changes no byte of a paused, a concurrent or a cached down
   const paused = await open('0-')
   await buffer(await open(`${10 * BLOCK_BYTES}-${12 * BLOCK_BYTES}`))
 
-  for (const start of [0, BLOCK_BYTES - 1]) t.true(content.subarray(start).equals(await buffer(await open(`${start}-`))))
+  for (const start of [0, BLOCK_BYTES - 1])
+    t.true(content.subarray(start).equals(await buffer(await open(`${start}-`))))
   t.true(content.equals(await buffer(paused)))
   t.true(content.subarray(0, BLOCK_BYTES).equals(held.value))
 })
