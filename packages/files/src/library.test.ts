@@ -265,7 +265,7 @@ test.serial('a drained node keeps its blocks if the others have other names', as
 test.serial('two storage nodes with one name are a fault', async (t) => {
   const { world } = await simulated(['a', 'b', 'c'])
   const { system } = world.nodes.get('c')
-  const options = { periodMs: 60_000, onLoss() {} }
+  const options = { system, periodMs: 60_000, health: { succeeded() {} }, onChange() {} }
   system.spawn(blockStore(new MemoryBlocks(system.clock), options), { name: actorName('blocks', 'a', '') })
   await world.advance(5_000)
 

@@ -19,7 +19,9 @@ async function cluster(count, link) {
       if (name === 'gateway') return
       const disk = new MemoryBlocks(system.clock)
       for (const block of blocks) await disk.write(blockIdOf(block), block)
-      system.spawn(blockStore(disk, { periodMs: 60_000, onLoss() {} }), { name: actorName('blocks', name, name) })
+      system.spawn(blockStore(disk, { system, periodMs: 60_000, health: { succeeded() {} }, onChange() {} }), {
+        name: actorName('blocks', name, name),
+      })
     })
   await world.start()
   await world.advance(10_000)

@@ -139,14 +139,15 @@ export class OpenLink implements Pulse {
   send(frame: Uint8Array): void {
     this.#send(frame)
     this.lastMessageFrame = this.#sentFrames
-    if (frame.length >= MEASURED_BYTES && this.meter?.isDue(this.#nowMs) === true) this.measure(frame.length)
+    // Also behind an open probe. On a link that lags, one is always open, and its receipt says nothing about later frames.
+    if (frame.length >= MEASURED_BYTES && this.meter?.isDue(this.#nowMs) === true) this.#probe(this.meter, frame.length)
   }
 
   // Measuring
 
-  /** Sends a probe, unless one is under way. @param frameBytes the size of the frame that it measures, if there is one */
-  measure(frameBytes = 0): void {
-    if (this.meter?.isIdle === true) this.#probe(this.meter, frameBytes)
+  /** Sends a probe, unless one is under way. */
+  measure(): void {
+    if (this.meter?.isIdle === true) this.#probe(this.meter, 0)
   }
 
   /** Whether another chunk may be sent. If not, the association hears of the next receipt. */
