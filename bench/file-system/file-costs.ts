@@ -1,17 +1,17 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { Agent, type IncomingMessage, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { type Bench, chosen, listOf, type Report, ratiosOf, rotated, samplesReport } from '../bench.ts'
-import { PROGRAMS, releasedServe, type Server, startSeaweed, startTroupe } from './servers.ts'
+import { agent, send } from './requests.ts'
+import { releasedCommand, type Server, startSeaweed, startTroupe } from './servers.ts'
 import { cpuMsOf, syncsDuring } from './usage.ts'
 
-const SIDES = ['troupe', 'seaweed', 'released'] as const
+/** `troupe` has a gateway without storage, as SeaweedFS has. With `hosts`, a storage node is the gateway, as in the manual. */
+const SIDES = ['troupe', 'hosts', 'seaweed', 'released'] as const
 type Side = (typeof SIDES)[number]
 
 /** The work of one round. */
@@ -26,22 +26,23 @@ const QUICK: Sizes = { files: 100, mib: 8, idleMs: 200 }
 const IN_FLIGHT = 64
 const SMALL_BYTES = 4_096
 
-const agent = new Agent({ keepAlive: true })
-
 export const fileCosts: Bench = {
   name: 'file-costs',
-  about: 'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside 0.2.0',
+  about:
+    'packages/files: CPU time and syncs for small and large files beside SeaweedFS, and while idle beside the last release',
   rounds: 5,
   extra: { only: listOf(SIDES) },
   async run({ rounds, quick, extra }): Promise<Report> {
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-costs-'))
-    const sources = fileURLToPath(new URL('../../packages/files/src/', import.meta.url))
-    const programs = await bundlePrograms(PROGRAMS.map((program) => join(sources, program)))
-    const main = programs.path('main.ts')
+    const programs = await bundlePrograms([
+      fileURLToPath(new URL('../../packages/cli/src/command.ts', import.meta.url)),
+    ])
+    const main = programs.path('command.ts')
     const starts: Record<Side, (data: string) => Promise<Server>> = {
       troupe: (data) => startTroupe(main, data),
+      hosts: (data) => startTroupe(main, data, 'hosts'),
       seaweed: startSeaweed,
-      released: async (data) => startTroupe(await releasedServe(join(dirname(main), 'released')), data),
+      released: async (data) => startTroupe(await releasedCommand(dirname(main)), data),
     }
     const servers: [Side, Server][] = []
     try {
@@ -77,8 +78,11 @@ async function measure(servers: readonly [Side, Server][], rounds: number, sizes
     add(`${side} small file, syncs`, syncs / sizes.files)
   }
   for (const [name, other] of Object.entries(samples)) {
-    const own = samples[name.replace(/^\w+/, 'troupe')]
-    if (own !== undefined && own !== other) samples[`troupe over ${name}`] = ratiosOf(own, other)
+    if (!/^(seaweed|released) /.test(name)) continue
+    for (const side of ['troupe', 'hosts']) {
+      const own = samples[name.replace(/^\w+/, side)]
+      if (own !== undefined) samples[`${side} over ${name}`] = ratiosOf(own, other)
+    }
   }
   return samplesReport(samples)
 }
@@ -104,15 +108,6 @@ async function putSmallFiles(server: Server, count: number): Promise<void> {
     while (sent < count) await send('PUT', server.urlOf(`${folder}/${sent++}`), randomBytes(SMALL_BYTES))
   }
   await Promise.all(Array.from({ length: IN_FLIGHT }, loop))
-}
-
-async function send(method: string, url: string, body?: Uint8Array): Promise<Buffer> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, { method, agent }, resolve).on('error', reject).end(body)
-  })
-  const bytes = await buffer(response)
-  if (response.statusCode! >= 300) throw new Error(`${method} ${url}: ${response.statusCode} ${bytes}`)
-  return bytes
 }
 
 async function cpuMsDuring({ pids }: Server, work: () => Promise<unknown>): Promise<number> {

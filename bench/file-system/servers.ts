@@ -1,11 +1,11 @@
-/** The clusters of the bench `file-costs`. Each has three storage processes, a gateway and a coordinator, all on loopback. */
+/** The clusters of the bench `file-costs`. Each has three storage processes and a gateway on loopback, and SeaweedFS also a master. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdir, rename } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '@troupe/test-tools/free-port'
 import { releasedProgram } from '@troupe/test-tools/released-program'
+import type { FileSystemStatus } from '../../packages/files/src/index.ts'
 import { killAll } from '../replication/processes.ts'
 
 export interface Server {
@@ -15,38 +15,45 @@ export interface Server {
   stop(): Promise<void>
 }
 
-/** The programs of `npm run serve`, from the sources of their package. */
-export const PROGRAMS: readonly string[] = ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts']
-
 const COPIES = 3
 const START_MS = 120_000
 
-/** Bundles the programs of version 0.2.0. @returns the path of the main one */
-export async function releasedServe(folder: string): Promise<string> {
-  await mkdir(folder)
-  for (const program of PROGRAMS) {
-    const bundle = await releasedProgram(join(folder, 'packages/demo/src', program), folder, '438be059')
-    await rename(bundle, join(folder, program.replace('nodes/', '').replace('.ts', '.mjs')))
-  }
-  return join(folder, 'main.mjs')
+/**
+ * Starts three storage nodes with `troupe files serve`.
+ *
+ * @param command the path of the executable
+ * @param layout whether a fourth node is the gateway, or one of the three hosts
+ */
+export async function startTroupe(
+  command: string,
+  folder: string,
+  layout: 'gateway' | 'hosts' = 'gateway',
+): Promise<Server> {
+  const url = new URL(`http://127.0.0.1:${await freePort()}`)
+  const ports = await Promise.all(Array.from({ length: layout === 'hosts' ? COPIES : COPIES + 1 }, freePort))
+  const SEEDS = ports.map((port) => `ws://127.0.0.1:${port}`).join()
+  const children = ports.map((port, i) => {
+    const env = { NAME: `n${i}`, PORT: String(port), SEEDS, DATA_FOLDER: join(folder, `n${i}`), FILES_PORT: url.port }
+    const flags = [...(i < ports.length - 1 ? ['--no-gateway'] : []), ...(i < COPIES ? [] : ['--no-storage'])]
+    return spawn(process.execPath, [command, 'files', 'serve', ...flags], {
+      env,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
+  })
+  await untilReady(children, async () => {
+    const { isWhole, nodes } = (await (await fetch(`${url}?cluster`)).json()) as FileSystemStatus
+    return isWhole && nodes.length === COPIES
+  })
+  return { pids: children.map(({ pid }) => pid!), urlOf: (name) => `${url}${name}`, stop: () => killAll(children) }
 }
 
-export async function startTroupe(main: string, folder: string): Promise<Server> {
-  const port = await freePort()
-  const args = [main, 'serve', `--data=${folder}`, `--port=${port}`, `--nodes=${COPIES}`]
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  const exited = once(child, 'exit')
-  let printed = ''
-  child.stdout.on('data', (bytes: Buffer) => (printed += bytes.toString()))
-  await untilReady([child], async () => printed.includes('with curl'))
-  return {
-    pids: [child.pid!, ...Array.from(printed.matchAll(/process (\d+)/g), ([, pid]) => Number(pid))],
-    urlOf: (name) => `http://127.0.0.1:${port}/${name}`,
-    async stop() {
-      child.kill()
-      await exited
-    },
-  }
+/** Bundles the executable of the last release. @returns its path */
+export async function releasedCommand(folder: string): Promise<string> {
+  await releasedProgram(join(folder, 'packages/files/src/command.ts'), folder)
+  // As the main module, the bundle would also start the two other programs in it.
+  const command = join(folder, 'released-command.mjs')
+  await writeFile(command, "import './released.mjs'\n")
+  return command
 }
 
 export async function startSeaweed(folder: string): Promise<Server> {

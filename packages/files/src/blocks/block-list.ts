@@ -1,7 +1,6 @@
-import type { BlockList } from '../names/deletions.ts'
-import type { Manifest } from '../names/manifest.ts'
-import { BLOCK_BYTES, type BlockId } from './block.ts'
-import { packIds, unpackIds } from './packed-ids.ts'
+import type { BlockId } from '../model/block.ts'
+import type { BlockList, Manifest } from '../model/manifest.ts'
+import { packIds, unpackIds } from '../model/packed-ids.ts'
 
 /** Ids that stand in a manifest itself. More are in blocks of their own, so that listings of folders stay small. */
 const MAX_INLINE = 256
@@ -26,19 +25,19 @@ export async function* blocksOf(
   { blocks, isIndexed }: BlockList,
   get: (id: BlockId) => Promise<Uint8Array>,
   first = 0,
-  end = Infinity,
+  end: number = Infinity,
 ): AsyncGenerator<BlockId> {
   if (isIndexed !== true) return yield* unpackIds(blocks.subarray(ID_BYTES * first, ID_BYTES * end))
   const lists = unpackIds(blocks)
   for (let i = Math.floor(first / IDS_OF_LIST); i < Math.min(lists.length, end / IDS_OF_LIST); i++) {
     const offset = i * IDS_OF_LIST
     const list = await get(lists[i]!)
-    yield* unpackIds(list.subarray(ID_BYTES * Math.max(0, first - offset), ID_BYTES * (end - offset)))
+    const ids = list.subarray(ID_BYTES * Math.max(0, first - offset), ID_BYTES * (end - offset))
+    // As strings, a whole list would take 3 MiB in each download.
+    for (let at = 0; at < ids.length; at += ID_BYTES) yield* unpackIds(ids.subarray(at, at + ID_BYTES))
   }
 }
 
 export function blockBytesOf({ blockBytes = FIRST_BLOCK_BYTES }: Manifest): number {
   return blockBytes
 }
-
-export const NEW_BLOCKS: Pick<Manifest, 'blockBytes'> = { blockBytes: BLOCK_BYTES }
