@@ -84,8 +84,9 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'server imports @troupe/core, console, data and transport-ws, aws4fetch, saxes and node: only',
   },
   files: {
-    allowed: (specifier) => !/\/internal$|^@troupe\/(cli|server)/.test(specifier),
-    wayOut: 'the file system uses only the public API, like any application, and neither cli nor server',
+    allowed: (specifier) =>
+      specifier === '@troupe/core/internal' || !/\/internal$|^@troupe\/(cli|server)/.test(specifier),
+    wayOut: 'the file system uses the public API and the timeouts of @troupe/core/internal, and neither cli nor server',
   },
   cli: {
     allowed: (specifier) =>
