@@ -1,4 +1,4 @@
-import type { Context } from '@troupe/core'
+import { type Context, DiskFailedError } from '@troupe/core'
 import { logRetry, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
@@ -302,7 +302,9 @@ async function mayHaveWrites(storage: RaftStorage): Promise<boolean> {
     const stored = await storage.load()
     await storage.close()
     return stored !== null && (stored.snapshot.index > 1 || stored.entries.some(({ data }) => data.length > 0))
-  } catch {
+  } catch (error) {
+    // The next attempt may succeed. A wrong guess would put this replica in conflict with its group.
+    if (error instanceof DiskFailedError) throw error
     // The member fails with the same error, and reports it.
     return true
   }

@@ -1,4 +1,5 @@
 // [slow]
+import { DiskFailedError } from '@troupe/core'
 import { readinessOf } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
@@ -67,6 +68,31 @@ test('a first replica that is paused while the group forms takes no write beside
 
     t.deepEqual(await site.read(first), ['late', 'early'], `${earlierMs} ms before the group has formed`)
   }
+})
+
+test('a replica without writes gives way to a new group, although a read of its log fails at its start', async (t) => {
+  let failures = 0
+  const optionsOf = (_name, { disk }) => {
+    const open = async (file, ...rest) => {
+      if (file.includes('.log.') && failures-- > 0) throw new DiskFailedError('open', file, new Error('EIO'))
+      return disk.open(file, ...rest)
+    }
+    return {
+      disk: new Proxy(disk, { get: (_, key) => (key === 'open' ? open : (disk[key]?.bind?.(disk) ?? disk[key])) }),
+    }
+  }
+  const site = await started('abc', { optionsOf, system: { membership: undefined } })
+  site.world.crash('c')
+  for (const name of 'ab') site.world.wipe(name)
+  await site.boot('a', 'b')
+  await site.write('a', 'x')
+
+  failures = 1
+  await site.boot('c')
+  await site.world.advance(5_000)
+
+  t.deepEqual(await site.read('c'), ['x'])
+  t.deepEqual(await site.current('c'), [...'abc'])
 })
 
 test('a rolling update that waits for readiness can add a group', async (t) => {
@@ -626,7 +652,7 @@ function newSite(names, { strategy, hasDisk, system, optionsOf, withoutGroup = n
       const log = (level, _path, line) => (level === 'warn' || level === 'error') && site.logs.push(line)
       await node.createSystem({ defaults: '0.4', seeds: node.others, membership: true, log, ...system })
       const machine = () => (site.machines[name] = list((item) => item === 'x' && site.rejectsX.has(name)))
-      const options = { strategy, disk: hasDisk ? node.disk : undefined, ...optionsOf?.(name) }
+      const options = { strategy, disk: hasDisk ? node.disk : undefined, ...optionsOf?.(name, node) }
       if (!withoutGroup.has(name)) site.groups[name] = replicaGroup(node.system, 'list', machine, options)
     })
   return site
