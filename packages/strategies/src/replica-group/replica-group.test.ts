@@ -74,7 +74,7 @@ test('a replica without writes gives way to a new group, although a read of its 
   let failures = 0
   const optionsOf = (_name, { disk }) => {
     const open = async (file, ...rest) => {
-      if (file.includes('.log.') && failures-- > 0) throw new DiskFailedError('open', file, new Error('EIO'))
+      if (file.includes('.log.') && failures-- > 0) throw new DiskFailedError(file, 'open', 'EIO')
       return disk.open(file, ...rest)
     }
     return {
