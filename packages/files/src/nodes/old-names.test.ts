@@ -1,7 +1,7 @@
 // [slow] [release] [real time]
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { cp, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { createSystem } from '@troupe/core'
@@ -45,6 +45,26 @@ async function writeFormat4(folder) {
   await writeFile(join(folder, 'cluster.json'), '{"format":4,"size":3}')
 }
 
+test('the names of format 2 are migrated beside a keyspace that was never initialized', async (t) => {
+  const folder = await scratch(t)
+  await writeFile(join(folder, 'cluster.json'), '{"format":3,"size":3}')
+  for (const node of NODES) await mkdir(join(folder, node, 'keyspace'), { recursive: true })
+  await t.throwsAsync(openDataFolder(folder, 3), { message: /cannot migrate/ })
+
+  const value = { blocks: '', sizeBytes: 0, sha256: '', type: 'text/plain', modifiedMs: 1 }
+  const json = JSON.stringify({ key: 'file', entry: { counter: 1, writer: 'a', value } })
+  for (const node of NODES) {
+    await mkdir(join(folder, node, 'names'))
+    await writeFile(
+      join(folder, node, 'names', 'a.json'),
+      `${json}\n${createHash('sha256').update(json).digest('hex')}`,
+    )
+  }
+  await (await openDataFolder(folder, 3)).release()
+  const cluster = await startMemoryCluster({ folder, size: 3, port: 0, log: false })
+  t.like(await filesOf(cluster.files).stat('file').finally(cluster.stop), { type: 'text/plain' })
+})
+
 test('a folder of format 4 is migrated whole or not at all, and once, wherever a crash interrupts that', async (t) => {
   const [folder, saved] = [await scratch(t), await scratch(t)]
   const layout = join(folder, 'cluster.json')
@@ -84,7 +104,11 @@ test('a folder of format 4 is migrated whole or not at all, and once, wherever a
     await files.delete('d/0')
   })
 
-  // A crash before the deletion of the old names.
+  // Old folders are copied back.
   await putBack(NODES)
+  await t.throwsAsync(openDataFolder(folder, 3), { message: /names of an earlier format/ })
+
+  // A crash before the deletion of the old names.
+  await writeFile(layout, '{"format":5,"size":3,"isCleaning":true}')
   await opened((files) => t.throwsAsync(files.stat('d/0'), { code: 'NOT_FOUND' }))
 })

@@ -8,7 +8,7 @@ import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Logger } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { exportBackup, type Keyspace, type Recovery, readFolders } from '@troupe/data'
+import { BackupError, exportBackup, type Keyspace, type Recovery, readFolders } from '@troupe/data'
 import type { RegisterEntry } from '@troupe/strategies/replication'
 import { Limit } from '../model/limit.ts'
 import type { Manifest } from '../model/manifest.ts'
@@ -51,7 +51,7 @@ export class OldNames {
   async migrate(beforeChange: () => Promise<void>): Promise<void> {
     const recovery = await this.#readKeyspace()
     await beforeChange()
-    // A store rebuilds these from its log.
+    // These files are a cache of the logs and snapshots, and the new stores use the same folder. The copy reads only `keyspace/`.
     await this.#delete('rows')
     const nodes = this.#nodes
     const cluster = await startMemoryCluster({ folder: this.#folder, size: nodes.length, nodes, port: 0 })
@@ -71,7 +71,14 @@ export class OldNames {
   async #readKeyspace(): Promise<Recovery | null> {
     const folders = this.#existing('keyspace')
     if (folders.length === 0) return null
-    const recovery = await readFolders(Object.fromEntries(folders.map((folder) => [folder, nodeDisk(folder)])))
+    const disks = Object.fromEntries(folders.map((folder) => [folder, nodeDisk(folder)]))
+    const recovery = await readFolders(disks).catch((error: unknown) => {
+      // An earlier release was stopped before it had created the keyspace, so the names of format 2 are current.
+      const hasFiles = this.#existing('names').length === this.#nodes.length
+      if (hasFiles && error instanceof BackupError && error.reason === 'mismatch') return null
+      throw error
+    })
+    if (recovery === null) return null
     if (recovery.keyspaces.every(({ lost, behind }) => lost.length + behind.length === 0)) return recovery
     throw new Error(['too few nodes have an intact replica of the names', ...recovery.warnings].join('; '))
   }
@@ -134,17 +141,17 @@ async function adoptFiles(folders: readonly string[], { files, observer }: Clust
   await markCreated(observer, files.keyspace)
 }
 
-/** A majority has the latest write of each name, so a few damaged files lose none. */
+/** A majority has the latest write of each name, so a few corrupt files lose none. */
 async function latest(file: string, folders: readonly string[], log: Logger): Promise<Saved> {
   const found: Saved[] = []
   for (const folder of folders) {
     const path = join(folder, file)
     const [json = '', hash] = (await readFile(path, 'utf8')).split('\n')
     if (hash === createHash('sha256').update(json).digest('hex')) found.push(JSON.parse(json))
-    else log.warn(`${path} is damaged; the name is taken from the other nodes`)
+    else log.warn(`${path} is corrupt; the name is taken from the other nodes`)
   }
   const [last] = found.sort((a, b) => b.entry.counter - a.entry.counter || (a.entry.writer < b.entry.writer ? 1 : -1))
   if (last !== undefined) return last
-  const wayOut = 'bring back the folder of another node, or delete this file to go on without its name'
-  throw new Error(`${file} is damaged in ${folders.join(', ')}; ${wayOut}`)
+  const wayOut = 'bring back the folder of another node, or delete this file to continue without its name'
+  throw new Error(`${file} is corrupt in ${folders.join(', ')}; ${wayOut}`)
 }
