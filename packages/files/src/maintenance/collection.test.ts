@@ -6,7 +6,9 @@ import test from 'ava'
 import { MemoryBlocks } from '../blocks/blocks.ts'
 import { FileSystem } from '../file-system.ts'
 import { filesOf } from '../library.ts'
-import { BLOCK_BYTES } from '../model/block.ts'
+import { BLOCK_BYTES, blockIdOf } from '../model/block.ts'
+import { packIds } from '../model/packed-ids.ts'
+import { deletionOf } from '../names/deletions.ts'
 import { joinStoredNames } from '../names/rows.ts'
 import { startStorage } from './storage.ts'
 
@@ -76,6 +78,70 @@ test('unknown blocks are freed after a week, or by a purge [release]', async (t)
   }
 })
 
+test('a restored deletion spares a block that was stored again seconds after it', async (t) => {
+  const site = await started()
+  const { world, files } = site
+  await world.during(files.write('deleted', contentOf(1)))
+  await world.during(files.delete('deleted'))
+  const first = await site.backUp()
+  await world.advance(20_000)
+  await world.during(files.write('again', contentOf(1)))
+  const second = await site.backUp()
+  await site.restore(first)
+  await world.advance(3 * MINUTE)
+  await site.restore(second)
+  t.deepEqual(await site.read('again'), contentOf(1))
+})
+
+test('a replica that is seconds younger than its deletion is freed, as after a late put or with clock skew [release]', async (t) => {
+  const { world, files, blocks } = await started()
+  await world.advance(1_000)
+  await world.during(files.write('file', contentOf(1)))
+  await world.during(files.delete('file'))
+  await world.advance(25_000)
+  await blocks.write(blockIdOf(contentOf(1)), contentOf(1))
+  await world.advance(3 * MINUTE)
+  t.is(blocks.ids.size, 0)
+})
+
+test('a purge is refused under other names, is cancelled by them, and logs its count [release]', async (t) => {
+  const { site, monday } = await withBackups()
+  await site.restore(monday)
+  const { world, files, blocks, logs } = site
+  const { label } = blocks
+  for (const waitMs of [0, MINUTE]) {
+    await world.during(files.purge())
+    await world.advance(waitMs)
+    await blocks.relabel({ namesCreatedMs: -1 })
+    await t.throwsAsync(world.during(files.purge()), { code: 'UNAVAILABLE' })
+    await world.advance(MINUTE)
+    await blocks.relabel(label)
+    await world.advance(4 * MINUTE)
+    t.is(blocks.ids.size, 3)
+    t.regex(logs.splice(0).join(), /purge is cancelled/)
+  }
+  await world.during(files.purge())
+  await world.advance(4 * MINUTE)
+  t.regex(logs.join(), /purge frees 2 blocks/)
+})
+
+test('the record of a large file and its list are freed a day after its blocks [release]', async (t) => {
+  const { world, files, blocks, names } = await started()
+  await world.during(files.write('file', contentOf(1)))
+  const list = packIds([blockIdOf(contentOf(2))])
+  for (const bytes of [contentOf(2), list]) await blocks.write(blockIdOf(bytes), bytes)
+  await world.advance(1_000)
+  const [record] = deletionOf(world.nodes.get('a').system, { blocks: packIds([blockIdOf(list)]), isIndexed: true })
+  await world.during(names.batch([record]))
+  await world.advance(4 * MINUTE)
+  t.is(blocks.ids.size, 2)
+  t.is((await world.during(files.status())).unknownBlocks, 0)
+  world.setClock('a', { stepMs: DAY })
+  await world.advance(MINUTE)
+  t.is(blocks.ids.size, 1)
+  t.is(await world.during(names.get(record.key)), undefined)
+})
+
 test('the names are recovered from the folder of a stopped node', async (t) => {
   const site = await started()
   await site.world.during(site.files.write('file', contentOf(1)))
@@ -128,6 +194,7 @@ async function started() {
     const system = await node.createSystem({ transport: undefined, log: (_level, _path, line) => site.logs.push(line) })
     site.store = store(system, { disk: node.disk })
     const names = joinStoredNames(system, true)
+    site.names = names
     site.blocks ??= new MemoryBlocks({ wall: () => world.nodes.get('a').system.clock.wall() })
     startStorage(system, { names, blocks: site.blocks, minCopies: 1 })
     site.files = filesOf(new FileSystem({ system, names }, 1))

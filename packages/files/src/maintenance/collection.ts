@@ -4,12 +4,13 @@
  * A replica is deleted only if all of this holds. The names record its deletion, so names that are older than the block, as after a
  * wrong restore, cannot free it. No file and no upload refers to it at one later moment. No file has let go of it in the two minutes
  * before, so no copy of such a file is under way. And it was not written since the record, nor in those two minutes, within which an
- * upload has either entered its blocks in the names or failed.
+ * upload has either entered its blocks in the names or failed. A record from the time in which the collector has followed these names
+ * cannot come from a backup. Only such a record also frees the writes of the next minute, which covers late puts and clock skew.
  *
  * 1. Read the deletions that are due: those of files after two minutes, and those of unknown blocks after a week.
  * 2. Spare each block that has references, or a later deletion.
- * 3. Delete the other blocks on all nodes.
- * 4. Delete the records, unless a node is absent: it may return with the blocks.
+ * 3. Delete the other blocks on all nodes. A node that starts, returns or has failed gets the earlier deletions too.
+ * 4. After a day, delete the records, and the blocks that list those of large files.
  *
  * A sweep finds the unknown blocks, at the start and once a day. It lists the replicas without references, and two minutes later
  * records those of which the names still have no trace.
@@ -20,7 +21,7 @@ import { BlockReader } from '../blocks/block-reader.ts'
 import type { StoreReport } from '../blocks/block-store.ts'
 import type { LivingStores } from '../blocks/living-stores.ts'
 import { paced } from '../model/background.ts'
-import { type BlockId, COPIES } from '../model/block.ts'
+import type { BlockId } from '../model/block.ts'
 import type { BlockList } from '../model/manifest.ts'
 import { PackedSet, packIds, SHELVES, unpackIds } from '../model/packed-ids.ts'
 import { type Deletion, deletionsOf, keyAt, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
@@ -32,7 +33,6 @@ import { References } from './references.ts'
 export interface CollectionOptions {
   readonly system: ActorSystem
   readonly names: Keyspace<NameRow>
-  readonly minCopies: number | undefined
   /** The time within which an upload protects its blocks, in ms. A block is deleted after twice that. */
   readonly unusedMs: number
   readonly settleMs: number
@@ -45,9 +45,17 @@ interface Due extends Deletion {
   readonly ids: readonly BlockId[]
 }
 
+interface Round {
+  readonly stores: LivingStores
+  /** By node, why it cannot delete blocks. The round continues without it. */
+  readonly failures: Map<string, Error>
+}
+
+/** Comes before the keys of all deletions of files. */
+const START = 'deleted:'
 const UNKNOWN_MS = 7 * 86_400_000
 const SWEEP_MS = 86_400_000
-/** A node that has left is expected back for this time, in ms. */
+/** A record is kept for this time, for the nodes that are absent. In ms. */
 const ABSENT_MS = 86_400_000
 /** The most blocks that one round frees. */
 const MAX_BLOCKS = 100_000
@@ -63,14 +71,17 @@ export class Collection {
   #sweep: { readonly ids: PackedSet; readonly listedMs: number; readonly isPurge: boolean } | null = null
   #wantsPurge = false
   #references: References | null = null
-  /** By node, when it has left; null while it is up. */
-  readonly #leftMs = new Map<string, number | null>()
-  /** While records wait for an absent node: the last one that these runs of the other nodes have carried out. */
-  #done: { readonly runs: string; readonly key: string } | null = null
+  /** No backup was restored since this time of the wall clock. */
+  #followedSinceMs: number
+  /** By the id of a store, the key of the last deletion that it has carried out. */
+  #cursors = new Map<string, string>()
+  /** The blocks that a node has failed to delete; null after a round without a failure. */
+  #leftovers: PackedSet | null = null
 
   constructor(options: CollectionOptions) {
     this.#options = options
     this.#reader = new BlockReader(options.system)
+    this.#followedSinceMs = options.system.clock.wall()
   }
 
   /** The next round begins a sweep that frees the unknown blocks without the week's wait. */
@@ -78,38 +89,76 @@ export class Collection {
     this.#wantsPurge = true
   }
 
-  /** Tells it the storage nodes that are up. */
-  notice(nodes: readonly string[]): void {
-    for (const [node, leftMs] of this.#leftMs) this.#leftMs.set(node, leftMs ?? this.#options.system.clock.now())
-    for (const node of nodes) this.#leftMs.set(node, null)
+  /** Returns those blocks of a node that are deleted; null if it has not been sent the recorded deletions yet. */
+  deletedAmong(stores: LivingStores, node: string, ids: readonly BlockId[]): readonly BlockId[] | null {
+    if (!stores.nodes.includes(node) || !this.#cursors.has(stores.ref(node).id)) return null
+    return ids.filter((id) => this.#leftovers?.has(id) && this.#references?.seemsUnused(id))
   }
 
-  /** Frees its memory. A later round reads the names again. */
+  /** Forgets all that it knows of the names, because a later round may find restored ones. */
   close(): void {
+    this.#cancelPurge()
+    this.#sweep = null
     this.#references?.close()
     this.#references = null
-    this.#done = null
+    this.#followedSinceMs = this.#options.system.clock.wall()
+    this.#cursors.clear()
+    this.#leftovers = null
   }
 
   async run(stores: LivingStores): Promise<void> {
+    const round: Round = { stores, failures: new Map() }
+    try {
+      await this.#runRound(round)
+    } catch (error) {
+      // The names may be lost. Without an index, no watch would tell.
+      if (this.#references === null) this.close()
+      else this.#cancelPurge()
+      throw error
+    }
+    const [failure] = round.failures.values()
+    if (failure !== undefined) throw failure
+    this.#leftovers = null
+  }
+
+  /** Only carries out the due deletions, for a node that has appeared. Other nodes may still be unknown, so it must not sweep. */
+  async catchUp(stores: LivingStores): Promise<void> {
+    const reports = await stores.reports()
+    if (this.#references?.isLost === true) this.close()
+    if (areStoredUnder(await createdMsOf(this.#options.names), reports) && canFree(reports))
+      await this.#freeDue({ stores, failures: new Map() })
+  }
+
+  async #runRound(round: Round): Promise<void> {
     const { system, names } = this.#options
+    const { stores } = round
     await deleteDetached(system, names)
-    // Names of an earlier version may still be missing. And under other names than their own, all blocks would look unknown.
     const reports = await stores.reports()
     const createdMs = await createdMsOf(names)
-    if (createdMs === null || reports.some(({ namesCreatedMs }) => (namesCreatedMs ?? createdMs) !== createdMs)) return
+    if (!areStoredUnder(createdMs, reports)) return this.close()
+    if (this.#references?.isLost === true) this.close()
     // A full disk takes no label, and needs this round most. The next one tries again.
     const unbound = reports.filter(({ namesCreatedMs }) => namesCreatedMs === null)
     await Promise.allSettled(unbound.map(({ node }) => stores.ref(node).ask('bind', createdMs)))
     await this.#index().load()
+    if (canFree(reports)) {
+      await this.#freeDue(round)
+      await this.#freeExpired(round)
+    }
     await this.#stepSweep(stores)
-    // A node of 0.3.0 cannot free blocks, and would copy them back. The records wait for its update.
-    if (reports.every(({ hasJournal }) => hasJournal)) await this.#freeDue(stores, reports)
+  }
+
+  #cancelPurge(): void {
+    if (!this.#wantsPurge && this.#sweep?.isPurge !== true) return
+    this.#wantsPurge = false
+    this.#sweep = null
+    this.#options.system.log.warn(
+      'the purge is cancelled, because the names or the storage nodes have changed or failed; check "troupe files status", and repeat it',
+    )
   }
 
   #index(): References {
     const { system, names } = this.#options
-    if (this.#references?.isLost === true) this.close()
     this.#references ??= new References(system, names, (id) => this.#reader.get(id))
     return this.#references
   }
@@ -118,18 +167,45 @@ export class Collection {
     return 2 * this.#options.unusedMs
   }
 
-  async #freeDue(stores: LivingStores, reports: readonly StoreReport[]): Promise<void> {
+  /** Nodes at different records advance separately, so one that is behind holds up no other. */
+  async #freeDue(round: Round): Promise<void> {
+    const { system, names, unusedMs } = this.#options
+    const { stores, failures } = round
+    const dueMs = system.clock.wall() - this.#graceMs
+    const cursors = new Map<string, string>()
+    for (const cursor of new Set(stores.nodes.map((node) => this.#cursorOf(stores, node)))) {
+      const due = await this.#read(deletionsOf(names, 'deleted', dueMs, cursor), stores)
+      await this.#carryOut(due.map(withoutLists), round)
+      // A late put is too young to be freed when its record becomes due, so the next rounds repeat that record.
+      const last = due.findLast(({ atMs }) => atMs < dueMs - unusedMs)?.key ?? cursor
+      for (const node of stores.nodes)
+        if (this.#cursorOf(stores, node) === cursor)
+          cursors.set(stores.ref(node).id, failures.has(node) ? cursor : last)
+    }
+    this.#cursors = cursors
+  }
+
+  #cursorOf(stores: LivingStores, node: string): string {
+    return this.#cursors.get(stores.ref(node).id) ?? START
+  }
+
+  async #freeExpired(round: Round): Promise<void> {
     const { system, names, onUnknown } = this.#options
+    const wallMs = system.clock.wall()
+    const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - ABSENT_MS), round.stores)
+    const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), round.stores)
+    const expired = [...deleted, ...unknown]
+    await this.#carryOut(expired, round)
+    await this.#forget(expired)
+    if (unknown.length > 0) onUnknown()
+  }
+
+  async #carryOut(due: readonly Due[], round: Round): Promise<void> {
+    if (due.length === 0) return
+    const { system, names } = this.#options
+    const { stores } = round
     const startMs = system.clock.now()
     const wallMs = system.clock.wall()
-    const runs = reports.map(({ run }) => run).join()
-    const isComplete = this.#isComplete(stores)
-    if (isComplete || this.#done?.runs !== runs) this.#done = null
-    const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - this.#graceMs, this.#done?.key), stores)
-    const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), stores)
-    const due = [...deleted, ...unknown]
-    if (due.length === 0) return
-
     const unused = new Set(await this.#index().unusedAmong(due.flatMap(({ ids }) => ids)))
     const recent = deletionsOf(
       names,
@@ -139,34 +215,35 @@ export class Collection {
     )
     for await (const { freed } of recent) for (const id of await this.#idsOfDeleted(freed, stores)) unused.delete(id)
 
-    await this.#free(stores, due, unused, startMs)
-
-    await this.#forget(due.filter(({ atMs }) => isComplete || atMs < wallMs - UNKNOWN_MS))
-    if (deleted.length > 0) this.#done = { runs, key: deleted.at(-1)!.key }
-    if (unknown.length > 0) onUnknown()
-  }
-
-  /** Whether these are all nodes that may have replicas. */
-  #isComplete(stores: LivingStores): boolean {
-    const { system, minCopies = COPIES } = this.#options
-    for (const [node, leftMs] of this.#leftMs)
-      if (leftMs !== null && system.clock.now() - leftMs > ABSENT_MS) this.#leftMs.delete(node)
-    return stores.size >= minCopies && [...this.#leftMs.keys()].every((node) => stores.nodes.includes(node))
+    await this.#free(round, due, unused, startMs)
   }
 
   /** @param readMs a time before the references were checked */
-  async #free(stores: LivingStores, due: readonly Due[], unused: ReadonlySet<BlockId>, readMs: number): Promise<void> {
+  async #free(
+    { stores, failures }: Round,
+    due: readonly Due[],
+    unused: ReadonlySet<BlockId>,
+    readMs: number,
+  ): Promise<void> {
     const { system, unusedMs, settleMs } = this.#options
     const groups = due.map(({ ids, atMs }) => ({ ids: packIds(ids.filter((id) => unused.has(id))), atMs }))
     const timeoutMs = FREE_MS + FREE_MS_PER_BLOCK * unused.size
-    const free = async (): Promise<boolean> => {
-      const sinceReadMs = this.#graceMs + system.clock.now() - readMs
-      // The clocks of two nodes may differ by `unusedMs`.
-      const idleMsOf = (atMs: number): number => Math.max(sinceReadMs, system.clock.wall() - atMs - unusedMs)
-      const requests = groups.flatMap(({ ids, atMs }) => (ids.length === 0 ? [] : [{ ids, idleMs: idleMsOf(atMs) }]))
-      const counts = stores.nodes.map((node) => stores.ref(node).ask('free', requests, { timeoutMs }))
-      return (await Promise.all(counts)).some((count) => count > 0)
+    const idleMsOf = (atMs: number): number => {
+      const toleranceMs = atMs >= this.#followedSinceMs ? unusedMs : 0
+      return Math.max(this.#graceMs + system.clock.now() - readMs, system.clock.wall() - atMs - toleranceMs)
     }
+    const freeOn = async (node: string): Promise<number> => {
+      const requests = groups.flatMap(({ ids, atMs }) => (ids.length === 0 ? [] : [{ ids, idleMs: idleMsOf(atMs) }]))
+      try {
+        if (!failures.has(node)) return await stores.ref(node).ask('free', requests, { timeoutMs })
+      } catch (cause) {
+        failures.set(node, new Error(`${node} cannot delete blocks: ${(cause as Error).message}`, { cause }))
+      }
+      this.#leftovers ??= new PackedSet()
+      for (const id of unused) this.#leftovers.add(id)
+      return 0
+    }
+    const free = async (): Promise<boolean> => (await Promise.all(stores.nodes.map(freeOn))).some((count) => count > 0)
     // A healer may have copied a replica back meanwhile.
     while (await free()) await new Promise<void>((resolve) => system.after(settleMs, resolve))
   }
@@ -213,8 +290,8 @@ export class Collection {
     } else if (this.#sweep !== null && clock.now() >= this.#sweep.listedMs + this.#graceMs) {
       await this.#recordUnknown(this.#sweep.ids, this.#sweep.isPurge, stores)
       onUnknown()
-      // A purge, and a node whose clock is behind, record deletions before that key.
-      this.#done = null
+      // A purge, and a node whose clock is behind, record deletions before the cursors.
+      for (const id of this.#cursors.keys()) this.#cursors.set(id, START)
       this.#sweep = null
       this.#sweepAtMs = clock.now() + SWEEP_MS
     }
@@ -227,14 +304,18 @@ export class Collection {
       const some = unpackIds(listed.packed((part * SHELVES) / of, ((part + 1) * SHELVES) / of))
       for (const id of blocksIn(await locate(stores, await this.#index().unusedAmong(some)))) ids.add(id)
     }
+    const [done = START] = stores.nodes.map((node) => this.#cursorOf(stores, node)).sort()
     const purged: Deletion[] = []
     for (const kind of ['deleted', 'unknown'] as const)
       for await (const deletion of deletionsOf(names, kind)) {
         if (isPurge && kind === 'unknown') purged.push(deletion)
+        // A block that has outlasted its deletion is unknown.
+        else if (kind === 'deleted' && deletion.key <= done) for (const id of listsOf(deletion)) ids.delete(id)
         else for (const id of await this.#idsOfDeleted(deletion.freed, stores)) ids.delete(id)
       }
     if (isPurge) {
       await recordDeletion(system, names, ids.packed(), 'deleted', system.clock.wall() - this.#graceMs - 1)
+      system.log.warn(`a purge frees ${ids.size} blocks that belong to no file`)
       return this.#forget(purged)
     }
     if (ids.size === 0) return
@@ -244,4 +325,23 @@ export class Collection {
         'restore the latest names within that time, or free them with "troupe files purge"',
     )
   }
+}
+
+/** Without a creation time, names of an earlier version may be missing. Under other names, all blocks would seem unknown. */
+export function areStoredUnder(createdMs: number | null, reports: readonly StoreReport[]): createdMs is number {
+  return createdMs !== null && reports.every(({ namesCreatedMs }) => (namesCreatedMs ?? createdMs) === createdMs)
+}
+
+/** A node of 0.3.0 cannot free blocks, and would copy them back. The records wait for its update. */
+export function canFree(reports: readonly StoreReport[]): boolean {
+  return reports.every(({ hasJournal }) => hasJournal)
+}
+
+/** The blocks that list those of a large file. Its record is useless without them. */
+function listsOf({ freed }: Deletion): readonly BlockId[] {
+  return freed.isIndexed === true ? unpackIds(freed.blocks) : []
+}
+
+function withoutLists(due: Due): Due {
+  return { ...due, ids: due.ids.slice(0, due.ids.length - listsOf(due).length) }
 }

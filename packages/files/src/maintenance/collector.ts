@@ -1,7 +1,9 @@
-import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
+import { type Actor, type ActorSystem, actor, type Protocol, protocol, type Ref } from '@troupe/core'
 import { BlockStore, nodeOf } from '../blocks/block-store.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import type { TaskHealth } from '../model/background.ts'
+import type { BlockId } from '../model/block.ts'
+import { Limit } from '../model/limit.ts'
 import { Collection, type CollectionOptions } from './collection.ts'
 
 export interface CollectorOptions extends CollectionOptions {
@@ -14,13 +16,22 @@ export interface CollectorOptions extends CollectionOptions {
 export interface Collector {
   /** Frees the unknown blocks within a few minutes. Only the first node does it. */
   purge: () => void
+  /** See {@link Collection.deletedAmong}. */
+  deletedAmong: (request: { readonly node: string; readonly ids: readonly BlockId[] }) => readonly BlockId[] | null
   $stores: (all: readonly Ref<BlockStore>[]) => void
+  $catchUp: () => void
   $round: () => void
   $done: () => void
   $failed: (error: Error) => void
 }
 
 export const Collector: Protocol<Collector> = protocol<Collector>('file-system.collector')
+
+/** The collector that works for all nodes; undefined if its node runs 0.3.0. */
+export function activeCollector(system: ActorSystem): Ref<Collector> | undefined {
+  const { first } = LivingStores.of(system)
+  return system.findAll(Collector).findLast((ref) => nodeOf(ref) === first)
+}
 
 /** Runs the rounds of the {@link Collection}. One node does so for all: the first by its name. */
 export function collector(options: CollectorOptions): Actor<Collector> {
@@ -30,14 +41,28 @@ export function collector(options: CollectorOptions): Actor<Collector> {
     ctx.signal.addEventListener('abort', () => collection.close())
     ctx.subscribe(BlockStore, '$stores')
     ctx.after(options.periodMs, '$round')
+    const turns = new Limit(1)
+    let known: ReadonlySet<string> = new Set()
+    const inTurn = (work: (stores: LivingStores) => Promise<void>): Promise<void> =>
+      turns.run(async () => {
+        const stores = LivingStores.of(options.system)
+        if (stores.first === options.node && !ctx.signal.aborted) await work(stores)
+        else collection.close()
+      })
     return {
       purge: () => collection.purge(),
-      $stores: (all) => collection.notice(all.map(nodeOf)),
+      deletedAmong: ({ node, ids }) => collection.deletedAmong(LivingStores.of(options.system), node, ids),
+      $stores: (all) => {
+        if (all.some(({ id }) => !known.has(id))) ctx.after(options.settleMs, '$catchUp')
+        known = new Set(all.map(({ id }) => id))
+      },
+      $catchUp: () => {
+        // The next round repeats this work, and reports a failure.
+        inTurn((stores) => collection.catchUp(stores)).catch((error) => ctx.log.debug('deletions are postponed', error))
+      },
       $round: () => {
-        const stores = LivingStores.of(options.system)
-        if (stores.first === options.node) return void ctx.pipe(collection.run(stores), '$done', '$failed')
-        collection.close()
-        ctx.self.tell('$done')
+        const round = inTurn((stores) => collection.run(stores))
+        ctx.pipe(round, '$done', '$failed')
       },
       $done: () => {
         options.health.succeeded()

@@ -4,14 +4,14 @@ import type { LivingStores } from '../blocks/living-stores.ts'
 import type { TaskHealth } from '../model/background.ts'
 import { type HealingOptions, type HealingOutcome, HealingRounds } from './healing-rounds.ts'
 
-/** Makes lost copies anew. One per node; all of them together do the work of each block once. */
+/** Rebuilds lost replicas. One per node; all of them together do the work of each block once. */
 export interface Healer {
   /** A node has lost replicas, or has begun or ended a drain or a refusal. */
   changed: () => void
   $stores: (all: readonly Ref<BlockStore>[]) => void
-  /** Time to look whether something is missing. */
-  look: () => void
-  looked: (outcome: HealingOutcome) => void
+  /** Time to check whether something is missing. */
+  check: () => void
+  checked: (outcome: HealingOutcome) => void
   failed: (error: Error) => void
   report: () => HealerReport
 }
@@ -20,7 +20,7 @@ export interface HealerReport {
   readonly node: string
   /** Copies made on other nodes since the start. */
   readonly healed: number
-  /** Whether the last look has found nothing to do, and nothing has changed since. */
+  /** Whether the last check has found nothing to do, and nothing has changed since. */
   readonly isSettled: boolean
   /** Copies removed here because three others had theirs. */
   readonly dropped: number
@@ -31,7 +31,7 @@ export const Healer: Protocol<Healer> = protocol<Healer>('file-system.healer')
 export interface HealerOptions extends HealingOptions {
   readonly health: TaskHealth
   readonly stores: () => LivingStores
-  /** How often to look without a cause, in ms: finds what a write left with a stand-in. */
+  /** How often to check without a cause, in ms: finds what a write left with a stand-in. */
   readonly periodMs: number
   /** How long a block with two replicas waits for the return of a node, in ms. */
   readonly absentMs: number
@@ -42,49 +42,49 @@ export function healer(options: HealerOptions): Actor<Healer> {
     ctx.register(Healer)
     ctx.subscribe(BlockStore, '$stores')
     ctx.subscribe(Draining, 'changed')
-    ctx.every(options.periodMs, 'look')
+    ctx.every(options.periodMs, 'check')
     const rounds = new HealingRounds(ctx, options)
-    let looking = false
+    let isChecking = false
     let isSettled = false
     let next: { readonly atMs: number; readonly timer: Cancellable } | null = null
     let known: ReadonlySet<string> = new Set()
     /** A restart must not cost a copy of the whole node. The start of any node ends this wait. */
     let waitsUntilMs = Number.NEGATIVE_INFINITY
 
-    const lookIn = (ms: number): void => {
+    const checkIn = (ms: number): void => {
       isSettled = false
       const atMs = ctx.clock.now() + ms
       if (next !== null && next.atMs <= atMs) return
       next?.timer.cancel()
-      next = { atMs, timer: ctx.after(ms, 'look') }
+      next = { atMs, timer: ctx.after(ms, 'check') }
     }
     return {
-      changed: () => lookIn(options.settleMs),
+      changed: () => checkIn(options.settleMs),
       $stores: (all) => {
         if (all.some(({ id }) => !known.has(id))) waitsUntilMs = Number.NEGATIVE_INFINITY
         else if (all.length < known.size) waitsUntilMs = ctx.clock.now() + options.absentMs
         known = new Set(all.map(({ id }) => id))
-        lookIn(options.settleMs)
+        checkIn(options.settleMs)
       },
-      look: () => {
+      check: () => {
         next?.timer.cancel()
         next = null
-        if (looking) return lookIn(options.settleMs)
-        looking = true
-        ctx.pipe(rounds.run(options.stores(), Math.max(0, waitsUntilMs - ctx.clock.now())), 'looked', 'failed')
+        if (isChecking) return checkIn(options.settleMs)
+        isChecking = true
+        ctx.pipe(rounds.run(options.stores(), Math.max(0, waitsUntilMs - ctx.clock.now())), 'checked', 'failed')
       },
-      looked: ({ againMs, hasStranded, error }) => {
+      checked: ({ againMs, hasStranded, error }) => {
         if (error === null) options.health.succeeded()
         else options.health.failed(error)
-        looking = false
-        if (againMs !== null) lookIn(againMs)
+        isChecking = false
+        if (againMs !== null) checkIn(againMs)
         else isSettled = next === null && !hasStranded
       },
       failed: (error) => {
         // A node went away meanwhile, most often: the next round sees who is left.
         options.health.failed(error)
-        looking = false
-        lookIn(options.settleMs)
+        isChecking = false
+        checkIn(options.settleMs)
       },
       report: () => ({ node: nodeOf(options.store), isSettled, ...rounds.counts }),
     }

@@ -1,4 +1,4 @@
-import type { Context, Ref } from '@troupe/core'
+import type { ActorSystem, Context, Ref } from '@troupe/core'
 import { carriedMsOf, patiently } from '@troupe/core/internal'
 import { type BlockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import { PUT_TIMEOUT_MS } from '../blocks/block-writer.ts'
@@ -8,11 +8,13 @@ import { restAfter } from '../model/background.ts'
 import { type BlockId, COPIES } from '../model/block.ts'
 import { Limit } from '../model/limit.ts'
 import { PackedSet } from '../model/packed-ids.ts'
+import { activeCollector } from './collector.ts'
 import { type HealingPlan, planHealing } from './healing-plan.ts'
 import { HealingQueue } from './healing-queue.ts'
 import { locate, replicasOf } from './inventory.ts'
 
 export interface HealingOptions {
+  readonly system: ActorSystem
   /** The blocks of this node. */
   readonly store: Ref<BlockStore>
   readonly blocks: Blocks
@@ -22,7 +24,7 @@ export interface HealingOptions {
 
 /** The result of a round. */
 export interface HealingOutcome {
-  /** When to look again, in ms from now; null when there is nothing left to do. */
+  /** When to check again, in ms from now; null when there is nothing left to do. */
   readonly againMs: number | null
   /** Whether blocks lack a replica that no node takes. */
   readonly hasStranded: boolean
@@ -40,7 +42,11 @@ interface Round {
   readonly isWaiting: boolean
 }
 
-type Work = Pick<HealingPlan, 'copies' | 'extras'>
+interface Work extends Pick<HealingPlan, 'copies' | 'extras'> {
+  /** The blocks to copy that no other node has. */
+  readonly sole: readonly BlockId[]
+}
+
 type Surroundings = Pick<Context<never>, 'signal' | 'clock' | 'sleep'>
 
 /** The blocks in flight take at most half of the 8 MiB that may wait for one peer. */
@@ -53,11 +59,15 @@ const BUSY_MS = 1_000
 const PROBE_MS = 10_000
 /** After this many failed copies in a row, a node gets no more before the next retry. */
 const MAX_FAILURES = 16
+/** The longest wait of a restarted node for the deletions that it has missed, in ms. */
+const CATCH_UP_MS = 10_000
 
 /** Works through the {@link HealingQueue}, one batch in each round. */
 export class HealingRounds {
   readonly counts = { healed: 0, dropped: 0 }
   readonly #ctx: Surroundings
+  readonly #system: ActorSystem
+  readonly #catchesUpUntilMs: number
   readonly #store: Ref<BlockStore>
   readonly #own: Blocks['ids']
   readonly #settleMs: number
@@ -72,8 +82,10 @@ export class HealingRounds {
   /** By node, the last error and the number of failed copies in a row, since the last retry. */
   readonly #failures = new Map<string, { readonly error: unknown; readonly count: number }>()
 
-  constructor(ctx: Surroundings, { store, blocks, settleMs }: HealingOptions) {
+  constructor(ctx: Surroundings, { system, store, blocks, settleMs }: HealingOptions) {
     this.#ctx = ctx
+    this.#system = system
+    this.#catchesUpUntilMs = ctx.clock.now() + (blocks.ids.size > 0 ? CATCH_UP_MS : 0)
     this.#store = store
     this.#own = blocks.ids
     this.#settleMs = settleMs
@@ -124,17 +136,28 @@ export class HealingRounds {
   async #check(ids: readonly BlockId[], round: Round): Promise<number> {
     try {
       const startMs = this.#ctx.clock.now()
-      const { copies, extras } = await this.#plan(ids, round)
+      const { copies, extras, sole } = await this.#plan(ids, round)
       if (copies.length + extras.length === 0) return restAfter(this.#ctx.clock.now() - startMs)
       // During a write, some nodes have the block and others not yet. So a replica must be missing twice.
-      if (copies.length > 0) await this.#ctx.sleep(this.#settleMs)
-      const suspects = [...copies, ...extras].map(({ id }) => id)
+      const settled = copies.length > 0 ? this.#ctx.sleep(this.#settleMs) : null
+      const [deleted] = await Promise.all([this.#maybeDeleted(sole), settled])
+      for (const id of deleted) this.#queue.postpone(id, 'retry')
+      const suspects = [...copies, ...extras].map(({ id }) => id).filter((id) => !deleted.has(id))
       await this.#carryOut(await this.#plan(suspects, round), round.stores)
       return 0
     } catch (error) {
       for (const id of ids) this.#queue.postpone(id, 'retry')
       throw error
     }
+  }
+
+  /** A block that only this node has may be one whose deletion it has missed. In doubt it is copied, except just after a restart. */
+  async #maybeDeleted(ids: readonly BlockId[]): Promise<ReadonlySet<BlockId>> {
+    if (ids.length === 0) return new Set()
+    const deleted = await activeCollector(this.#system)
+      ?.ask('deletedAmong', { node: nodeOf(this.#store), ids }, { timeoutMs: this.#settleMs })
+      .catch(() => null)
+    return new Set(deleted === null && this.#ctx.clock.now() < this.#catchesUpUntilMs ? ids : deleted)
   }
 
   /** Returns the work that is possible now, and postpones the rest. */
@@ -159,6 +182,7 @@ export class HealingRounds {
     for (const id of plan.waiting) this.#queue.postpone(id, isWaiting ? 'absence' : 'retry')
     return {
       copies: plan.copies.filter(({ id }) => !mayWait(id)),
+      sole: plan.copies.map(({ id }) => id).filter((id) => replicasOf(id, inventories) === 1),
       // A node with other names would collect the block as unused.
       extras: plan.extras.filter(({ owners }) => !owners.some((node) => foreign.includes(node))),
     }

@@ -147,6 +147,38 @@ test('a host that returns gets only the blocks that it has missed, and frees tho
   t.is(blocks.a.ids.size + blocks.b.ids.size + blocks.c.ids.size + blocks.d.ids.size, 3 * FILES)
 })
 
+for (const [absent, restarted] of ['da', 'ab'])
+  test(`host ${absent} returns after a restart of the collector, and frees deleted blocks without a copy [release]`, async (t) => {
+    const { world, on, blocks, writeAll } = await started('abcd')
+    await writeAll()
+    await world.during(world.stop(absent))
+    await world.advance(5_000)
+    await world.during(world.stop(restarted))
+    await world.during(world.boot(restarted))
+    await world.advance(10_000)
+    for (const i of range(FILES)) await world.during(on.c.delete(`${i}`))
+    await world.advance(200_000)
+    const writes = Object.values(blocks).map((one) => callsOf(one, 'write'))
+    await world.during(world.boot(absent))
+    await world.advance(5_000)
+    t.is(writes.flat().length, 0)
+    t.is(blocks[absent].ids.size, 0)
+  })
+
+test('a read-only disk is a fault, and the other hosts free deleted blocks [release]', async (t) => {
+  const { world, on, blocks, faults, writeAll } = await started('abc')
+  await writeAll()
+  blocks.c.discard = () => Promise.reject(new Error('EROFS'))
+  const writes = callsOf(blocks.a, 'write')
+  for (const i of range(FILES)) await world.during(on.a.delete(`${i}`))
+  await world.advance(4 * MINUTE)
+  t.deepEqual([blocks.a.ids.size, blocks.b.ids.size, writes.length], [0, 0, 0])
+  t.regex(await faults(), /c cannot delete blocks.*EROFS/)
+  delete blocks.c.discard
+  await world.advance(40_000)
+  t.is(blocks.c.ids.size, 0)
+})
+
 for (const [state, freeBytes] of [
   ['all hosts have room', 16 * MIB],
   ['one host is full', MIB],

@@ -4,7 +4,7 @@ import { type Protocol, protocol } from '@troupe/core'
 export interface Operator {
   /** Begins to move all that a node has to the others. Then it ends. */
   drain: (node: string) => Refusal | null
-  /** Adds a node, and drains another one, which may be gone for good. Answers with the name of the new one. */
+  /** Adds a node, and drains another one, which may be gone permanently. Answers with the name of the new one. */
   replace: (node: string) => string | Refusal
   $drained: (node: string) => void
   $failed: (error: Error) => void

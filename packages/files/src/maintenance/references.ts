@@ -74,7 +74,12 @@ export class References {
       } else if (state === 'unread') await this.#readList(list)
     }
     if (this.isLost) throw new Error('changes of names were missed')
-    return ids.filter((id) => !this.#ofRows.leadTo(id) && !this.#ofLists.leadTo(id))
+    return ids.filter((id) => this.seemsUnused(id))
+  }
+
+  /** The answer may be outdated, so it justifies no deletion. */
+  seemsUnused(id: BlockId): boolean {
+    return !this.#ofRows.leadTo(id) && !this.#ofLists.leadTo(id)
   }
 
   async #readList(list: BlockId): Promise<void> {

@@ -8,7 +8,8 @@ import { whileMajority } from '../names/majority.ts'
 import type { Entry } from '../names/names.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { type Audit, Auditor, NO_FINDINGS } from './auditor.ts'
-import { Collector } from './collector.ts'
+import { areStoredUnder, canFree } from './collection.ts'
+import { activeCollector } from './collector.ts'
 import { Healer } from './healer.ts'
 import { countReplicas } from './replica-count.ts'
 
@@ -118,12 +119,17 @@ async function answersOf<T>(asks: readonly Promise<T>[]): Promise<readonly T[]> 
   return (await Promise.all(answers)).filter((answer) => answer !== null)
 }
 
-/** @throws {FileSystemError} UNAVAILABLE without a storage node that can do it */
-export async function purge(system: ActorSystem): Promise<void> {
-  const { first } = LivingStores.of(system)
-  const collector = system.findAll(Collector).findLast((ref) => nodeOf(ref) === first)
-  if (collector === undefined)
+/** @throws {FileSystemError} UNAVAILABLE without a storage node that can do it, or without the names of the blocks */
+export async function purge(system: ActorSystem, names: Keyspace<NameRow>): Promise<void> {
+  const collector = activeCollector(system)
+  const reports = await LivingStores.of(system).reports()
+  if (collector === undefined || !canFree(reports))
     throw new FileSystemError('UNAVAILABLE', 'no storage node can purge', 'Start them, or complete their update.')
+  if (reports.every(({ blocks }) => blocks === 0)) return
+  if (!areStoredUnder(await createdMsOf(names), reports)) {
+    const why = 'the blocks were stored under other names than this cluster has, so none is purged'
+    throw new FileSystemError('UNAVAILABLE', why, 'Restore the names, or see "troupe status".')
+  }
   await collector.ask('purge')
 }
 
