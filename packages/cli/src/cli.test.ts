@@ -299,6 +299,11 @@ test('--version prints the version of the package', async (t) => {
   t.deepEqual([status, out], [0, JSON.parse(readFileSync('packages/cli/package.json', 'utf8')).version])
 })
 
+test('--version is a usage error after files and demo', async (t) => {
+  t.is((await called(['files', 'rm', 'x', '--version'])).status, 2)
+  t.is((await called(['demo', '--version'])).status, 2)
+})
+
 test('doctor looks at Node and at the project', async (t) => {
   const findings = JSON.parse((await called(['doctor', '--json'])).out)
   t.like(findings[0], { name: 'Node', isGood: true })

@@ -44,6 +44,8 @@ export async function run(
   for (const warning of lostVariables(terminal.env, SETTINGS))
     terminal.err(isJson ? JSON.stringify({ warning }) : warning)
   const program = rootCommand(terminal)
+  // The option would also match after these commands, whose scripts expect a usage error.
+  if (args[0] !== 'files' && args[0] !== 'demo') program.version(version(), '--version', 'print the version')
   for (const { name, about } of extras) program.command(name).description(about)
   const cli: Invocation = { program, terminal, raw, status: DONE }
   // A program may add its own command with one of these names.
@@ -67,7 +69,6 @@ export async function run(
 function rootCommand(terminal: Terminal): Command {
   return new Command('troupe')
     .description('Inspect and operate a Troupe cluster, create a project, and test it under simulated failures.')
-    .version(version(), '--version', 'print the version')
     .helpCommand(false)
     .exitOverride()
     .configureOutput({

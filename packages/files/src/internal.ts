@@ -8,7 +8,15 @@ export { BLOCK_BYTES, type BlockId, COPIES, isBlockId } from './model/block.ts'
 export { formatBytes, formatMs } from './model/format.ts'
 export { Limit } from './model/limit.ts'
 export { isFolderName } from './names/file-name.ts'
-export { type Cluster, type ClusterOptions, GATEWAY, nextName, nodeNames, untilServing } from './nodes/cluster.ts'
+export {
+  type Cluster,
+  type ClusterOptions,
+  GATEWAY,
+  nextName,
+  nodeNames,
+  SERVED_NAME_COPIES,
+  untilServing,
+} from './nodes/cluster.ts'
 export { openDataFolder } from './nodes/data-folder.ts'
 export { startMemoryCluster } from './nodes/memory-cluster.ts'
 export { operator } from './nodes/operator.ts'

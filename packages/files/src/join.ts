@@ -19,11 +19,18 @@ export interface FileSystemOptions {
   readonly minCopies?: number | undefined
 }
 
-/** Joins the file system. @param timing for tests @throws {InvalidOptionError | UnknownOptionError | FileInUseError} */
+interface Tuning {
+  /** The number of replicas of the names. Default: `copies` of the store. */
+  readonly nameCopies?: number | undefined
+  /** For tests. */
+  readonly timing?: Partial<HealingTiming> | undefined
+}
+
+/** Joins the file system. @throws {InvalidOptionError | UnknownOptionError | FileInUseError} */
 export async function joinFileSystem(
   system: ActorSystem,
   options: FileSystemOptions,
-  timing?: Partial<HealingTiming>,
+  { nameCopies, timing }: Tuning = {},
 ): Promise<FileSystem> {
   checkOptions('fileSystem', options, {
     folder: is.string,
@@ -37,7 +44,7 @@ export async function joinFileSystem(
   const isStorage = inMemory || folder !== undefined
   if (!isStorage && system.members.length === 0)
     throw new InvalidOptionError('fileSystem', 'folder', 'set outside a cluster, or "inMemory" in a test', folder)
-  const names = joinStoredNames(system, isStorage)
+  const names = joinStoredNames(system, isStorage, nameCopies)
   if (folder !== undefined && (await names.status()).storage === 'memory') {
     const expected = 'a system whose store has a disk or an engine, because the names would be lost at a restart'
     throw new InvalidOptionError('fileSystem', 'system', expected, system.name)

@@ -78,7 +78,13 @@ export function filesOf(files: FileSystem): Files {
       const { type = mediaTypeOf(name), overwrite = true, sha256 } = options
       const only = (now: Entry | undefined): boolean =>
         (overwrite || now === undefined) && (sha256 === undefined || now?.sha256 === sha256)
-      return infoOf(await files.put(name, chunksOf(content), type, { only }))
+      try {
+        return infoOf(await files.put(name, chunksOf(content), type, { only, completeBytes: sizeOf(content) }))
+      } catch (error) {
+        // The caller gets the error of the write, which came first.
+        if (content instanceof ReadableStream) content.cancel(error).catch(() => {})
+        throw error
+      }
     },
     async *read(path, options = {}) {
       checkOptions('files.read', options, { start: is.integer(0), end: is.integer(0), sha256: is.string })
@@ -144,6 +150,12 @@ function isMediaType(value: unknown): string | null {
   return isValid ? null : 'a media type, such as text/plain; charset=utf-8'
 }
 
+/** @returns undefined for a stream */
+function sizeOf(content: FileContent): number | undefined {
+  if (content instanceof Blob) return content.size
+  return typeof content === 'string' || content instanceof Uint8Array ? Buffer.byteLength(content) : undefined
+}
+
 /** A stream yields nothing the second time, so a retry would store an empty file. */
 const usedStreams = new WeakSet<object>()
 
@@ -153,7 +165,9 @@ async function* chunksOf(content: FileContent): AsyncGenerator<Uint8Array> {
   if (usedStreams.has(content as object) || (content instanceof Readable && content.readableEnded))
     throw new InvalidOptionError('files.write', 'content', 'a new stream for each attempt', 'a used stream')
   if (isStream) usedStreams.add(content as object)
-  for await (const chunk of isStream ? (content as AsyncIterable<unknown>) : [content]) {
+  // The iterator would cancel the stream without a reason.
+  const source = content instanceof ReadableStream ? content.values({ preventCancel: true }) : content
+  for await (const chunk of isStream ? (source as AsyncIterable<unknown>) : [content]) {
     if (typeof chunk === 'string') yield Buffer.from(chunk)
     else if (chunk instanceof Uint8Array) yield chunk
     else

@@ -26,13 +26,19 @@ const LOOKUP_MS = 100
 
 /** Starts storage nodes and a gateway as processes of `troupe files serve`, on loopback. `stop` kills them. */
 export async function startProcessCluster(options: ClusterOptions & { readonly log: boolean }): Promise<NodeProcesses> {
-  const { folder, port, size, nodes = nodeNames(size), isPutAlways201, log } = options
-  const env = { ...UNSET, FILES_PORT: String(port), FILES_ALWAYS_201: isPutAlways201 ? 'yes' : 'no' }
+  const { folder, port, size, nodes = nodeNames(size), nameCopies, isPutAlways201 } = options
+  const log = options.log && printUnlessBanner
+  const env = {
+    ...UNSET,
+    FILES_PORT: String(port),
+    FILES_NAME_COPIES: String(nameCopies ?? ''),
+    FILES_ALWAYS_201: isPutAlways201 ? 'yes' : 'no',
+  }
   const names = [GATEWAY, ...nodes]
   const processes = await startProcesses(PROGRAM, names.slice(0, MAX_FIRST), { folder, env, log }).catch(explainPort)
   try {
     for (const name of names.slice(MAX_FIRST)) await processes.add(name)
-    const cluster = await observe(processes, nodes, options.save)
+    const cluster = await observe(processes, nodes, options)
     await untilServing(cluster, nodes)
     cluster.observer.spawn(operator(cluster))
     return cluster
@@ -42,10 +48,15 @@ export async function startProcessCluster(options: ClusterOptions & { readonly l
   }
 }
 
+/** Each node announces its addresses and its folder. The caller prints those of the whole cluster instead. */
+function printUnlessBanner(name: string, line: string): void {
+  if (!/^(dashboard|gateway|blocks): /.test(line)) console.error('%s', `[${name}] ${line}`)
+}
+
 async function observe(
   processes: ProcessCluster,
   first: readonly string[],
-  save: ClusterOptions['save'],
+  { save, nameCopies }: ClusterOptions,
 ): Promise<NodeProcesses> {
   const url = (await processes.get(GATEWAY).waitFor(/^gateway: (\S+)\n/m))[1]!
   // The observer dials each new process, whose own seeds may all have been replaced.
@@ -64,7 +75,7 @@ async function observe(
     url,
     processes,
     observer,
-    files: await joinFileSystem(observer, {}),
+    files: await joinFileSystem(observer, {}, { nameCopies }),
     get nodes() {
       return nodes
     },

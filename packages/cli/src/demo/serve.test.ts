@@ -1,13 +1,13 @@
 // [slow] [release] [real time]
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile, rm, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { BLOCK_BYTES, startMemoryCluster } from '@troupe/files/internal'
+import { BLOCK_BYTES, nodeNames, startMemoryCluster } from '@troupe/files/internal'
 import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-programs'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
@@ -111,18 +111,53 @@ onUnix('a node is replaced, whatever settings the shell has, and the next start 
   t.true(content.equals(Buffer.from(await (await fetch(`${url}/kept`)).arrayBuffer())))
 })
 
+onUnix('five nodes start without banners, survive the loss of two disks, and can be drained', async (t) => {
+  const folder = emptyFolder(t)
+  const first = await served(t, folder, undefined, '5')
+  const body = 'the content of a small file'
+  await fetch(`${first.url}/kept`, { method: 'PUT', body })
+  const hasFile = (node: string): boolean => spawnSync('grep', ['-rq', body, join(folder, node)]).status === 0
+  await until('each disk has the file', () => nodeNames(5).every(hasFile))
+  await until('it is whole', async () =>
+    (await called(['files', 'status', '--json', '--gateway', first.url])).out.includes('"isWhole": true'),
+  )
+  first.process.kill('SIGTERM')
+  await once(first.process, 'close')
+  t.notRegex(first.errors(), /] (dashboard|gateway|blocks): /)
+
+  for (const node of ['s3', 's4']) await rm(join(folder, node), { recursive: true })
+  const { url } = await served(t, folder, undefined, '5')
+  t.is(await (await fetch(`${url}/kept`)).text(), body)
+  t.regex((await called(['files', 'drain', 's1', '--gateway', url])).out, /s1 is gone/)
+})
+
 interface Served {
   readonly process: ChildProcess
   readonly url: string
   readonly children: readonly number[]
   /** Its output so far. */
   output(): string
+  errors(): string
 }
 
-/** Starts `serve` with three nodes on a folder and a free port; gone after the test. @param shell wraps the command: `... "$@"` */
-async function served(t: ExecutionContext, folder: string, shell = 'exec "$@"'): Promise<Served> {
-  const command = [process.execPath, programs.path('main.ts'), 'serve', '--data', folder, '--port', '0', '--nodes', '3']
-  const child = spawn('sh', ['-c', shell, 'sh', ...command], { stdio: ['ignore', 'pipe', 'ignore'] })
+/** Starts `serve` on a folder and a free port; gone after the test. @param shell wraps the command: `... "$@"` */
+async function served(t: ExecutionContext, folder: string, shell = 'exec "$@"', nodes = '3'): Promise<Served> {
+  const command = [
+    process.execPath,
+    programs.path('main.ts'),
+    'serve',
+    '--data',
+    folder,
+    '--port',
+    '0',
+    '--nodes',
+    nodes,
+  ]
+  const child = spawn('sh', ['-c', shell, 'sh', ...command], { stdio: ['ignore', 'pipe', 'pipe'] })
+  let errors = ''
+  child.stderr.on('data', (chunk) => {
+    errors += chunk
+  })
   let text = ''
   child.stdout.on('data', (chunk) => {
     text += chunk
@@ -139,6 +174,7 @@ async function served(t: ExecutionContext, folder: string, shell = 'exec "$@"'):
     url,
     children: [...text.matchAll(/process (\d+)/g)].map(([, pid]) => Number(pid)),
     output: () => text,
+    errors: () => errors,
   }
 }
 

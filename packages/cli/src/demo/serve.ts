@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serveConsole } from '@troupe/console'
-import { type Cluster, GATEWAY, openDataFolder } from '@troupe/files/internal'
+import { type Cluster, GATEWAY, openDataFolder, SERVED_NAME_COPIES } from '@troupe/files/internal'
 import { explain } from '../files/failures.ts'
 import { DONE, type Terminal } from '../terminal.ts'
 import { type NodeProcesses, startProcessCluster } from './process-cluster.ts'
@@ -30,7 +30,16 @@ export async function serve({ data, port, nodes: size }: ServeOptions, terminal:
   const signal = untilSignal()
   try {
     terminal.out(`starting ${nodes.length} storage nodes and a gateway`)
-    const cluster = await startProcessCluster({ folder, port, size, nodes, save, isPutAlways201, log: true })
+    const cluster = await startProcessCluster({
+      folder,
+      port,
+      size,
+      nodes,
+      save,
+      isPutAlways201,
+      nameCopies: SERVED_NAME_COPIES,
+      log: true,
+    })
     try {
       terminal.out(usage(cluster, folder, (await serveConsole(cluster.observer)).url))
       const endSupervision = supervise(cluster, terminal)

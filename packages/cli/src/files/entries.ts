@@ -8,8 +8,7 @@ export async function ls({ client, terminal, isJson }: Session, folder = ''): Pr
   if (isJson) return void terminal.out(JSON.stringify(listing, null, 2))
   for (const { name, sizeBytes, modified } of listing.entries) {
     const size = sizeBytes === undefined ? '' : formatBytes(sizeBytes)
-    // Scripts tell a folder by its empty columns.
-    const time = size === '' || modified === undefined ? '' : modified.slice(0, 19).replace('T', ' ')
+    const time = modified === undefined ? '' : modified.slice(0, 19).replace('T', ' ')
     terminal.out(`${size.padStart(10)}  ${time.padEnd(19)}  ${name}`)
   }
 }

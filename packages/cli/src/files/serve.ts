@@ -12,6 +12,8 @@ import { DEFAULT_PORT, SETTINGS } from './settings.ts'
 
 /** A stop gives running transfers as long as `startServer` gives its requests, in ms. */
 const DRAIN_MS = 15_000
+/** The limit of a keyspace. */
+const MAX_NAME_COPIES = 9
 
 /** `--no-gateway` and `--no-storage` turn these off. */
 export interface Roles {
@@ -35,6 +37,9 @@ export async function startFilesNode(
   const database = settings.read('FILES_DATABASE_URL')
   const isAlone = !settings.has('SEEDS') && database === undefined
   const minCopies = settings.integer('FILES_MIN_COPIES', 1, COPIES) ?? (isAlone ? 1 : undefined)
+  const nameCopies = settings.integer('FILES_NAME_COPIES', 1, MAX_NAME_COPIES)
+  if (nameCopies !== undefined && database !== undefined)
+    throw settings.invalid('FILES_NAME_COPIES', 'omitted with FILES_DATABASE_URL', nameCopies)
   const folder = roles.storage ? join(settings.folder(settings.nodeEndpoint('PORT').port), 'blocks') : undefined
 
   const engine = database === undefined ? undefined : await engineAt(database)
@@ -42,7 +47,7 @@ export async function startFilesNode(
   for (const warning of settings.warningsOf('FILES_', Object.keys(SETTINGS))) system.log.warn(warning)
   const stopped = untilStopped(system)
   try {
-    const files = await joinFileSystem(system, { folder, zone: settings.zone(), minCopies })
+    const files = await joinFileSystem(system, { folder, zone: settings.zone(), minCopies }, { nameCopies })
     if (folder !== undefined) out(`blocks: ${folder}`)
     if (gateway !== null) {
       const { url, close } = await startGateway(files, gateway).catch(explainListen)

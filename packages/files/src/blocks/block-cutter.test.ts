@@ -22,6 +22,10 @@ async function simulated() {
   return { world, files, system: world.nodes.get('a').system }
 }
 
+async function* streamOf(bytes) {
+  yield bytes
+}
+
 test.serial('a stream is split into full blocks and a rest, whatever its chunks', async (t) => {
   const { system } = await simulated()
   const content = randomBytes(2 * BLOCK_BYTES + 6)
@@ -70,7 +74,8 @@ test.serial('paused uploads delay no other upload, and continue later', async (t
   const paused = Promise.all(Array.from({ length: FULL_SIZE_UPLOADS + 1 }, (_, i) => files.write(`${i}`, pausing())))
   await world.advance(1_000)
   const content = randomBytes(BLOCK_BYTES + 6)
-  await world.during(files.write('fast', content), 500)
+  await world.during(files.write('bytes', content), 500)
+  await world.during(files.write('fast', streamOf(content)), 500)
   await world.during(paused, 101_000)
 
   const chunks = []
@@ -90,10 +95,34 @@ test.serial('a failed write closes its stream', async (t) => {
   const bytes = new Uint8Array(5 * BLOCK_BYTES)
   const ofNode = new PassThrough()
   ofNode.write(bytes)
-  let isCancelled = false
-  const ofWeb = new ReadableStream({ start: (queue) => queue.enqueue(bytes), cancel: () => (isCancelled = true) })
+  let reason = null
+  const ofWeb = new ReadableStream({ start: (queue) => queue.enqueue(bytes), cancel: (error) => (reason = error) })
   for (const stream of [ofNode, ofWeb])
     await t.throwsAsync(world.during(files.write('a', stream)), { code: 'UNAVAILABLE' })
   t.true(ofNode.destroyed)
-  t.true(isCancelled)
+  t.is(reason.code, 'UNAVAILABLE')
+})
+
+test.serial('concurrent writes of equal bytes and strings share one block', async (t) => {
+  const { world, files } = await simulated()
+  const text = 'x'.repeat(SMALL_BLOCK_BYTES + 1)
+  const contents = Array(FULL_SIZE_UPLOADS)
+    .fill([text, Buffer.from(text)])
+    .flat()
+  await world.during(Promise.all(contents.map((content, i) => files.write(`${i}`, content))))
+  t.is((await world.during(files.status())).nodes[0].blocks, 1)
+})
+
+test.serial('complete content is not read before its turn', async (t) => {
+  const { world, system } = await simulated()
+  let started = 0
+  const store = () => {
+    started++
+    return world.sleep(1_000)
+  }
+  const cut = () => new BlockCutter(system, store).cutInTurn([new Uint8Array(1)], BLOCK_BYTES)
+  const cuts = Promise.all(Array.from({ length: FULL_SIZE_UPLOADS + 1 }, cut))
+  await world.advance(500)
+  t.is(started, FULL_SIZE_UPLOADS)
+  await world.during(cuts)
 })

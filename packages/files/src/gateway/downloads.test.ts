@@ -2,10 +2,11 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { get } from 'node:http'
+import { get, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { store } from '@troupe/data'
@@ -31,7 +32,7 @@ async function host(t, content) {
     const [response] = await once(get(`${gateway.url}/file`, { headers: { range: `bytes=${range}` } }), 'response')
     return response
   }
-  return { folder, files, entry, open }
+  return { folder, files, entry, open, gateway }
 }
 
 test('a reused buffer changes no byte of a paused, a concurrent or a cached download', async (t) => {
@@ -60,4 +61,21 @@ test('a download from the local disk ends before a corrupt block', async (t) => 
   })
   const received = Buffer.concat(chunks)
   t.true(content.subarray(0, received.length).equals(received))
+})
+
+test('a closing gateway ends a paused download, and waits for a slow upload', async (t) => {
+  const { open, gateway } = await host(t, Buffer.alloc(24 * BLOCK_BYTES))
+  const paused = await open('0-')
+  const upload = request(`${gateway.url}/slow`, { method: 'PUT', headers: { expect: '100-continue' } })
+  await once(upload, 'continue')
+  const startMs = performance.now()
+  const closed = gateway.close(60_000)
+  while (performance.now() < startMs + 2_500) {
+    upload.write('x')
+    await sleep(100)
+  }
+  t.like(await once(upload.end(), 'response'), [{ statusCode: 201 }])
+  await closed
+  t.true(performance.now() < startMs + 30_000)
+  await t.throwsAsync(buffer(paused), { code: 'ECONNRESET' })
 })

@@ -18,8 +18,10 @@ export interface EntryJson {
   readonly name: string
   readonly path: string
   readonly kind: 'file' | 'folder'
-  readonly modified?: string
+  /** The time of a folder. Clients of 0.3.0 expect `modified` only for files. */
+  readonly folderModified?: string
   /** The rest of files only. */
+  readonly modified?: string
   readonly sizeBytes?: number
   readonly sha256?: string
   readonly type?: string
@@ -39,7 +41,7 @@ export function entriesOf(folder: string, { folders, files }: Listing): EntryJso
         name: short(name),
         path: pathOfName(name),
         kind: 'folder',
-        modified: new Date(modifiedMs).toISOString(),
+        folderModified: new Date(modifiedMs).toISOString(),
       }),
     ),
     ...files.map(({ name, sizeBytes, sha256, modifiedMs, type }): EntryJson => {

@@ -99,7 +99,7 @@ async function pageOf({ files, name: folder, query }: Exchange): Promise<Page> {
 
 /** Folders have no size, and always come first. */
 function by(column: Column, isDescending: boolean): (a: EntryJson, b: EntryJson) => number {
-  const keyOf = ({ sizeBytes = 0, modified = '' }: EntryJson): number | string =>
+  const keyOf = ({ sizeBytes = 0, folderModified = '', modified = folderModified }: EntryJson): number | string =>
     column === 'size' ? sizeBytes : modified
   return (a, b) => {
     if (a.kind !== b.kind) return a.kind === 'folder' ? -1 : 1
@@ -142,7 +142,7 @@ ${entries.map(row).join('\n')}
 
 const ACTIONS = '<td class="actions"><button value="MOVE">Rename</button><button value="DELETE">Delete</button></td>'
 
-function row({ name, path, kind, sizeBytes, modified }: EntryJson): string {
+function row({ name, path, kind, sizeBytes, folderModified, modified = folderModified }: EntryJson): string {
   const size = sizeBytes === undefined ? '' : formatBytes(sizeBytes)
   const time =
     modified === undefined ? '' : `<time datetime="${modified}">${modified.slice(0, 16).replace('T', ' ')}</time>`

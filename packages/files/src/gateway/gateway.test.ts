@@ -66,7 +66,7 @@ test('a file and a folder keep the time that a client sets, with any of the usua
 
     const { entries } = JSON.parse((await ask('GET', `/${name}/?json`)).body)
     t.deepEqual(
-      entries.map(({ modified }) => new Date(modified).toUTCString()),
+      entries.map((entry) => new Date(entry.kind === 'file' ? entry.modified : entry.folderModified).toUTCString()),
       [ANCIENT, ANCIENT],
       name,
     )

@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
-import { type AddressInfo, isIPv4 } from 'node:net'
+import { type AddressInfo, isIPv4, type Socket } from 'node:net'
 import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
 import { visible } from '../model/format.ts'
@@ -20,7 +20,7 @@ import { errorXml, XML_TYPE } from './webdav/xml.ts'
 export interface Gateway {
   /** As `http://127.0.0.1:4480`. */
   readonly url: string
-  /** Ends when the requests under way are answered, or after `graceMs`. */
+  /** Ends when the requests under way are answered, or after `graceMs`. It does not wait for paused transfers. */
   close(graceMs?: number): Promise<void>
 }
 
@@ -41,6 +41,9 @@ export interface GatewayOptions {
 
 /** Room for the longest name, percent-encoded, in the target and in the headers Destination and If. */
 const MAX_HEADER_BYTES = 64 * 1024
+
+/** A closing gateway ends a connection that moves no bytes for this time, in ms. Node may wait twice for a partial write. */
+const PAUSE_MS = 2_000
 
 /** @throws without a required password, and what `listen` says: EADDRINUSE, EACCES, ... */
 export async function startGateway(files: FileSystem, options: GatewayOptions): Promise<Gateway> {
@@ -64,6 +67,11 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
   }
   const limits = { maxHeaderSize: MAX_HEADER_BYTES }
   const server = tls === undefined ? createServer(limits, listener) : createTlsServer({ ...limits, ...tls }, listener)
+  const sockets = new Set<Socket>()
+  server.on(tls === undefined ? 'connection' : 'secureConnection', (socket: Socket) => {
+    sockets.add(socket)
+    socket.once('close', () => sockets.delete(socket))
+  })
   // Each upload is judged before its client is told to send it.
   server.on('checkContinue', listener)
   // An upload takes as long as it takes; slow headers are cut off all the same, after a minute.
@@ -74,7 +82,7 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
   })
   const { address, port: chosen, family } = server.address() as AddressInfo
   const url = `${tls === undefined ? 'http' : 'https'}://${family === 'IPv6' ? `[${address}]` : address}:${chosen}`
-  return { url, close: (graceMs = 2_000) => close(server, open, graceMs) }
+  return { url, close: (graceMs = 2_000) => close(server, open, sockets, graceMs) }
 }
 
 function isLoopback(host: string): boolean {
@@ -177,11 +185,17 @@ function answerListing(exchange: Exchange): Promise<void> {
   return isPage ? answerFolderPage(exchange) : answerFolderJson(exchange)
 }
 
-async function close(server: Server, open: ReadonlySet<ServerResponse>, graceMs: number): Promise<void> {
+async function close(
+  server: Server,
+  open: ReadonlySet<ServerResponse>,
+  sockets: ReadonlySet<Socket>,
+  graceMs: number,
+): Promise<void> {
   // Otherwise a client sends further requests, until one is cut off.
   for (const response of open) if (!response.headersSent) response.setHeader('Connection', 'close')
   const closed = new Promise<void>((resolve) => server.close(() => resolve()))
   server.closeIdleConnections()
+  for (const socket of sockets) socket.setTimeout(PAUSE_MS, () => socket.destroy())
   const deadline = setTimeout(() => server.closeAllConnections(), graceMs)
   await closed
   clearTimeout(deadline)

@@ -58,8 +58,9 @@ class QuorumWatch {
   }
 }
 
+/** It counts only the offline holders, because an online one may be a replacement that has no data yet. */
 function tooFew(holders: readonly { readonly name: string | null }[]): FileSystemError {
-  const living = holders.filter(({ name }) => name !== null).length
-  const message = `only ${living} of the ${holders.length} storage nodes that hold the names are up`
-  return new FileSystemError('UNAVAILABLE', message, 'Start the others. Nothing stored before is lost.')
+  const offline = holders.filter(({ name }) => name === null).length
+  const message = `the names have no quorum, with ${offline} of their replicas offline`
+  return new FileSystemError('UNAVAILABLE', message, 'Start all storage nodes with their data folders.')
 }

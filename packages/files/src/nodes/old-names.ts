@@ -13,7 +13,7 @@ import type { RegisterEntry } from '@troupe/strategies/replication'
 import { Limit } from '../model/limit.ts'
 import type { Manifest } from '../model/manifest.ts'
 import { COMPLETE, markCreated, type NameRow } from '../names/rows.ts'
-import type { Cluster } from './cluster.ts'
+import { type Cluster, SERVED_NAME_COPIES } from './cluster.ts'
 import { startMemoryCluster } from './memory-cluster.ts'
 
 /** An entry as it stands in its file: JSON, with the block ids in hex, and the SHA-256 of that in the next line. */
@@ -54,7 +54,13 @@ export class OldNames {
     // These files are a cache of the logs and snapshots, and the new stores use the same folder. The copy reads only `keyspace/`.
     await this.#delete('rows')
     const nodes = this.#nodes
-    const cluster = await startMemoryCluster({ folder: this.#folder, size: nodes.length, nodes, port: 0 })
+    const cluster = await startMemoryCluster({
+      folder: this.#folder,
+      size: nodes.length,
+      nodes,
+      port: 0,
+      nameCopies: SERVED_NAME_COPIES,
+    })
     try {
       const { keyspace } = cluster.files
       if (recovery !== null) await copyRows(recovery, keyspace)

@@ -27,8 +27,8 @@ export interface ProcessOptions {
   readonly execArgv?: readonly string[]
   /** The parent of the data folders, which is kept. Default: a temporary folder, which is deleted. */
   readonly folder?: string | undefined
-  /** Whether to print the output of the processes, and the log of `connect`, to the standard error. Default true. */
-  readonly log?: boolean
+  /** Whether to print the output of the processes, and the log of `connect`, to the standard error. A function gets the output instead. Default true. */
+  readonly log?: boolean | ((name: string, line: string) => void)
   /** Called when a process has failed by itself after its start, with the error that `crashes` gets. It may restart that process. */
   readonly onCrash?: (error: ProcessError) => void
   /** How long a process may take to start, to end, or to print what `waitFor` expects, in ms. Default 90,000. */
@@ -95,7 +95,7 @@ export async function startProcesses(
     env: is.object,
     execArgv: strings,
     folder: is.string,
-    log: is.boolean,
+    log: typeof options?.log === 'function' ? is.function : is.boolean,
     onCrash: is.function,
     timeoutMs: is.integer(1, 2 ** 31 - 1),
   })
@@ -130,10 +130,13 @@ class Cluster implements ProcessCluster {
     this.#temporary = folder === undefined ? new TemporaryFolder() : null
     this.folder = this.#temporary?.path ?? resolve(folder!)
     mkdirSync(this.folder, { recursive: true })
-    this.#isLogging = log
-    const print = (name: string, line: string): void => console.error('%s', `[${name}] ${line}`)
+    this.#isLogging = log !== false
+    const print = (name: string, line: string): void => {
+      if (typeof log === 'function') log(name, line)
+      else if (log) console.error('%s', `[${name}] ${line}`)
+    }
     const ended = (): readonly string[] => this.#processes.filter(({ pid }) => pid === null).map(({ name }) => name)
-    this.#program = { module, args, execArgv, timeoutMs, log: log ? print : () => {}, ended, onCrash: options.onCrash }
+    this.#program = { module, args, execArgv, timeoutMs, log: print, ended, onCrash: options.onCrash }
     const inherited = Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name))
     this.#env = { ...Object.fromEntries(inherited), ...env }
     process.once('exit', this.#abandon)
