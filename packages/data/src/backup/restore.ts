@@ -245,7 +245,8 @@ class Restoration {
 function hasData({ keyspace }: Target): BackupError {
   const advice =
     'restore into a new cluster with empty folders and without BACKUP_TO, before the application writes to it'
-  return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${advice}`)
+  const caution = 'if the nodes store files, keep each folder "blocks"'
+  return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${advice}; ${caution}`)
 }
 
 /** Rejects only when all calls have settled, so that none outlives the restore. */
