@@ -131,6 +131,16 @@ test('bad paths, contents and options are refused, and store nothing', async (t)
   await t.throwsAsync(fileSystem(system, { folder: 'never-created' }), { message: /names would be lost/ })
 })
 
+test('a request on a node that has stopped fails as UNAVAILABLE', async (t) => {
+  const system = await createSystem({ name: 'stopped', log: false })
+  const files = await fileSystem(system, { inMemory: true })
+  await files.write('a', 'first')
+  await system.stop()
+
+  await t.throwsAsync(files.write('a', 'second'), { code: 'UNAVAILABLE' })
+  await t.throwsAsync(files.stat('a'), { code: 'UNAVAILABLE' })
+})
+
 /** Simulated nodes, whose zone is the first letter of their name. A crash loses their blocks. */
 async function simulated(names, { seed = 1, hasEngine = false, minCopies } = {}) {
   const world = new World({ seed })
