@@ -1,6 +1,7 @@
 // `troupe files serve`: one node of a file system that spans hosts.
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
 import type { ActorSystem } from '@troupe/core'
 import type { Engine } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
@@ -23,9 +24,16 @@ export interface Roles {
 
 /** Serves until a signal stops the node. @returns the exit status */
 export async function serve(roles: Roles, terminal: Terminal): Promise<number> {
+  collectLessOften()
   const { stopped } = await startFilesNode(roles, terminal)
   await stopped
   return Number(process.exitCode ?? 0)
+}
+
+/** Lets the heap triple between full collections, which saves CPU time for small files (`npm run bench -- file-costs`). */
+function collectLessOften(): void {
+  if (process.execArgv.some((option) => /^--heap[-_]growing[-_]percent/.test(option))) return
+  setFlagsFromString('--heap-growing-percent=200')
 }
 
 export async function startFilesNode(
