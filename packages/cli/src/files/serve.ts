@@ -32,6 +32,8 @@ export async function serve(roles: Roles, terminal: Terminal): Promise<number> {
 
 /** Lets the heap triple between full collections, which saves CPU time for small files (`npm run bench -- file-costs`). */
 function collectLessOften(): void {
+  // Bun has no V8.
+  if ('bun' in process.versions) return
   if (process.execArgv.some((option) => /^--heap[-_]growing[-_]percent/.test(option))) return
   setFlagsFromString('--heap-growing-percent=200')
 }
