@@ -96,3 +96,10 @@ test.serial('reads do not wait for each other when no host answers', async (t) =
   t.true(errors.every(({ message }) => message.includes('too few storage nodes answer')))
   t.true(tookMs < 20_200)
 })
+
+test.serial('a read tries each host again after all of them have failed', async (t) => {
+  const { world, readAll } = await cluster(1, { delayMs: 1 })
+  for (const host of HOSTS) world.crash(host)
+  await readAll()
+  t.like(await readAll(), { errors: [{ code: 'UNAVAILABLE' }] })
+})
