@@ -104,6 +104,19 @@ test('a replica that is seconds younger than its deletion is freed, as after a l
   t.is(blocks.ids.size, 0)
 })
 
+test('a purge frees a block that a recent deletion has spared [release]', async (t) => {
+  const site = await started()
+  const { world } = site
+  await world.during(site.files.write('file', contentOf(1)))
+  await world.during(site.files.delete('file'))
+  await site.restore(await site.backUp())
+  await world.advance(5_000)
+  await site.blocks.write(blockIdOf(contentOf(1)), contentOf(1))
+  await world.during(site.files.purge())
+  await world.advance(4 * MINUTE)
+  t.is(site.blocks.ids.size, 0)
+})
+
 test('a purge is refused under other names, is cancelled by them, and logs its count [release]', async (t) => {
   const { site, monday } = await withBackups()
   await site.restore(monday)

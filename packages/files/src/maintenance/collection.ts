@@ -304,7 +304,9 @@ export class Collection {
       const some = unpackIds(listed.packed((part * SHELVES) / of, ((part + 1) * SHELVES) / of))
       for (const id of blocksIn(await locate(stores, await this.#index().unusedAmong(some)))) ids.add(id)
     }
-    const [done = START] = stores.nodes.map((node) => this.#cursorOf(stores, node)).sort()
+    const [cursor = START] = stores.nodes.map((node) => this.#cursorOf(stores, node)).sort()
+    // The due records after the cursor are still repeated, but may never free a block that was written after them.
+    const done = isPurge ? keyAt('deleted', system.clock.wall() - this.#graceMs) : cursor
     const purged: Deletion[] = []
     for (const kind of ['deleted', 'unknown'] as const)
       for await (const deletion of deletionsOf(names, kind)) {
