@@ -1,5 +1,6 @@
 /** The clusters of the bench `file-costs`. Each has three storage processes and a gateway on loopback, and SeaweedFS also a master. */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -64,6 +65,8 @@ export async function startSeaweed(folder: string): Promise<Server> {
     await mkdir(cwd, { recursive: true })
     const address = ['-ip=127.0.0.1', `-port=${ports[0]}`, `-port.grpc=${ports[1]}`]
     children.push(spawn('weed', ['-logdir=.', role, ...address, ...flags], { cwd, stdio: 'ignore' }))
+    // Without `weed`, this rejects, and the other clusters are stopped.
+    await once(children.at(-1)!, 'spawn')
     return ports
   }
   const ports = await start(
