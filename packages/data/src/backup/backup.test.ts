@@ -28,7 +28,7 @@ import { BackupAgent, backupNode } from '../local/backup-agent.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { localData } from '../local/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
-import { writeBackup } from './format.ts'
+import { BackupReader, writeBackup } from './format.ts'
 
 const ASK = { timeoutMs: 60_000 }
 
@@ -280,9 +280,19 @@ slowTest('a restore and an export have the rows of entities, without those that 
   const ask = ({ nodes, during }, key, ...request) => during(nodes.a.rooms.get(key).ask(...request))
   const old = await cluster(1, rooms(1))
   await ask(old, 'tea', 'say', Array(12_000).fill('deleted'))
+  const before = new BackupReader(await old.backup())
   await ask(old, 'tea', 'forget')
   await ask(old, 'tea', 'say', ['hello'])
-  const chunks = await old.backup()
+  const after = new BackupReader(await old.backup())
+  await before.head()
+  // A backup of 0.3.0, or one from folders, also has the rows that wait for their sweep.
+  async function* pages() {
+    const saved = new Map()
+    for (const reader of [before, after])
+      for await (const { rows } of reader.pages()) for (const row of rows) saved.set(row.key, row)
+    yield* pagesOf('room', saved)
+  }
+  const chunks = await all(writeBackup(await after.head(), pages()))
   t.true(chunks.reduce((sum, { length }) => sum + length, 0) > 50_000, 'deleted rows are still stored')
   const lines = (await exported(chunks)).map(({ revision, ...line }) => line)
   t.deepEqual(lines, [{ entity: 'room', key: 'tea', collection: 'lines', row: 1, value: 'hello' }])
