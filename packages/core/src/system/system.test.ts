@@ -264,7 +264,7 @@ test('system.stop ends after five times stopTimeoutMs at the latest, and later a
   t.throws(() => system.spawn(echo), { instanceOf: SystemStoppedError })
 })
 
-test('system.stop stops an actor at any depth below /user', async (t) => {
+test.serial('system.stop stops an actor at any depth below /user [real time]', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   const ended: string[] = []
   const leaf = actor('leaf', (context) => {

@@ -223,13 +223,17 @@ test('a backup that needs compacted entries gets a snapshot and then the rest', 
 })
 
 test('$status returns the position of a replica without its last operation', async (t) => {
-  const system = await createSystem({ name: 'one', askTimeoutMs: 60_000, log: false })
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'one', runtime, log: false })
   const copies = [1, 2].map(() => system.spawn(replica(new Synchronous(), () => new List())))
-  const { primary } = await appoint(copies, 1, { timeoutMs: 60_000 })
-  await primary.ask('write', 'a')
+  const { primary } = await within(runtime, appoint(copies, 1))
+  await within(runtime, primary.ask('write', 'a'))
 
-  for (const ref of copies) t.deepEqual((await ref.ask('$status')).position, { sequence: 1, epoch: 1 })
-  await system.stop()
+  for (const ref of copies) {
+    const { position } = await within(runtime, ref.ask('$status'))
+    t.deepEqual(position, { sequence: 1, epoch: 1 })
+  }
+  await within(runtime, system.stop())
 })
 
 slowTest('a backup catches up with operations that do not fit into one message', async (t) => {
