@@ -1,11 +1,9 @@
 // [slow]
 import { execFile, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { freePort } from '@troupe/test-tools/free-port'
@@ -181,6 +179,22 @@ test('the changelog starts with the version of the packages, or with the next on
   const versions = readFileSync(join(root, 'CHANGELOG.md'), 'utf8').match(/(?<=^## )\S+/gm)!
   const isPending = readdirSync(join(root, '.changeset')).some((name) => name.endsWith('.md'))
   t.true(versions.slice(0, isPending ? 2 : 1).includes(version))
+})
+
+test('each cell of the table of speed in README.md has one figure, from the section that its row links', (t) => {
+  const sections = readFileSync(join(manual, 'performance.md'), 'utf8').split(/^## /m)
+  const table = /^## Speed$.*?^\| ---.*?\n(.+?)\n\n/ms.exec(readFileSync(join(root, 'README.md'), 'utf8'))![1]!
+
+  for (const row of table.split('\n')) {
+    const [, work, , ...cells] = row.split('|').map((cell) => cell.trim())
+    const section = sections.find((text) => work!.endsWith(`performance.md#${anchorOf(text.split('\n')[0]!)})`))
+    const figures: string[] = section?.match(/\d+(?:[.,]\d+)*/g) ?? []
+    t.deepEqual(
+      cells.filter((cell) => cell !== '' && !figures.includes(cell)),
+      [],
+      work,
+    )
+  }
 })
 
 for (const [page, project] of QUOTING_PAGES) {
@@ -419,64 +433,6 @@ function startsOf(t: ExecutionContext, page: string, edited: (code: string) => s
     return node
   }
 }
-
-/** The page tells its reader to wait for the third replica before a kill. */
-const PRINT_REPLICATED = `setInterval(async () => {
-  const { isReady, nodes, missing, moving } = await store(system).status()
-  if (isReady && nodes.length === 3 && missing + moving === 0) console.log('replicated')
-}, 1_000)`
-
-slowTest(
-  'the count of docs/getting-started.md survives kill -9 of its node, and of all nodes [real time] [release]',
-  async (t) => {
-    t.timeout(170_000)
-    const ports = await Promise.all([1, 2, 3].map(freePort))
-    const folder = dataFolder(t)
-    const start = startsOf(
-      t,
-      'docs/getting-started.md',
-      (code) => withDataIn(folder, code).replace('7001, 7002, 7003', ports.join(', ')) + PRINT_REPLICATED,
-    )
-    let isReplicated = false
-    const counts: number[] = []
-    const run = (port: number) => {
-      const child = start(port)
-      const node = { child, ended: once(child, 'close'), countedBy: 0 }
-      createInterface(child.stdout!).on('line', (line) => {
-        isReplicated ||= line === 'replicated'
-        const [, count, by] = /^(\d+), counted by node (\d+),/.exec(line) ?? []
-        if (count === undefined) return
-        counts.push(Number(count))
-        node.countedBy = Number(by)
-      })
-      return node
-    }
-    // After a timeout of the test, an endless wait would keep this file from ending.
-    const ended = new AbortController()
-    t.teardown(() => ended.abort())
-    const until = async (holds: () => boolean): Promise<void> => {
-      while (!holds()) await sleep(20, undefined, { signal: ended.signal })
-    }
-
-    let nodes = ports.map(run)
-    await until(() => nodes.every(({ countedBy }) => countedBy !== 0) && counts.length >= 9 && isReplicated)
-    const first = nodes[0]!.countedBy
-    const [killed] = nodes.splice(ports.indexOf(first), 1)
-    killed!.child.kill('SIGKILL')
-    await until(() => nodes.every(({ countedBy }) => countedBy !== first))
-
-    for (const { child } of nodes) child.kill('SIGKILL')
-    await Promise.all([killed!, ...nodes].map(({ ended }) => ended))
-    const before = counts.length
-    nodes = ports.map(run)
-    await until(() => nodes.every(({ countedBy }) => countedBy !== 0))
-    for (const { child } of nodes) child.kill('SIGKILL')
-    await Promise.all(nodes.map(({ ended }) => ended))
-
-    t.is(new Set(counts).size, counts.length)
-    t.true(Math.min(...counts.slice(before)) > Math.max(...counts.slice(0, before)))
-  },
-)
 
 for (const place of ['in memory', 'on disks'])
   slowTest(

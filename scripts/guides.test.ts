@@ -1,26 +1,22 @@
 // [slow] [real time] [release]
-// Runs the code of the tutorial and the guides. docs.test.ts checks its types, and examples/guides.browser.ts runs the React page.
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
+// Runs the code of the guides. docs.test.ts checks its types, and examples/guides.browser.ts runs the React page.
+import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { freePort } from '@troupe/test-tools/free-port'
-import { nodeOptions } from '@troupe/test-tools/node-options'
 import { codeOf, type Files, projectOf, TEACHING_PAGES } from '@troupe/test-tools/page-code'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { printed } from '@troupe/test-tools/printed'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import type { ClusterView } from '../packages/console/src/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const run = promisify(execFile)
 
 const pages = new Map(TEACHING_PAGES.map((page) => [page, codeOf(page)]))
-const tutorial = pages.get('docs/tutorial.md')!
+/** Its programs need servers, so tutorial.test.ts runs them. */
+const FIRST_TUTORIAL = 'docs/tutorial.md'
 const AVA_GUIDES = ['docs/guides/ava.md', 'docs/guides/custom-transport.md', 'docs/guides/drills.md']
 const CONTRACT_GUIDES = ['docs/guides/custom-strategy.md', 'docs/guides/eviction.md']
 const BROWSER_GUIDE = 'docs/guides/react.md'
@@ -29,6 +25,7 @@ const POSTGRES_GUIDE = 'docs/guides/transactions.md'
 const CAPACITY_GUIDE = 'docs/guides/capacity.md'
 
 for (const [page, { programs }] of pages) {
+  if (page === FIRST_TUTORIAL) continue
   for (const [i, files] of programs.entries()) {
     const mark = page === CAPACITY_GUIDE ? ' [release]' : ''
     const title = `program ${i + 1} of ${page} prints what it says it prints${mark}`
@@ -99,61 +96,3 @@ slowTest('the AVA tests of the guides pass with the configuration of the guide',
 
   t.regex(stdout, /^# pass 3\d\n# fail 0$/m)
 })
-
-slowTest('the crash test of the tutorial passes, and fails without disks [release]', async (t) => {
-  const withoutDisks = tutorial.files['seat.test.ts']!.replace('store(system, { disk: node.disk })', '')
-  const cwd = projectOf(t, { ...tutorial.files, 'diskless.test.ts': withoutDisks })
-  const imports = "await import('./seat.test.ts'); await import('./diskless.test.ts')"
-  const args = [...nodeOptions, '--test-reporter=tap', '--input-type=module', '--eval', imports]
-
-  // The second test fails on purpose, so the process exits with 1. The error has its output.
-  const { stdout } = await run(process.execPath, args, { cwd }).catch((failure) => failure)
-
-  t.regex(stdout, /^ok 1 .*^not ok 2 .*true !== false/ms)
-})
-
-slowTest('the three nodes of the tutorial answer its requests while one is killed [release]', async (t) => {
-  t.timeout(170_000)
-  const cwd = projectOf(t, tutorial.files)
-  const section = tutorial.text.slice(tutorial.text.indexOf('## Run three nodes'))
-  const ports = new Map<string, number>()
-  for (const port of new Set(section.match(/\b(?:700|808)\d\b/g))) ports.set(port, await freePort())
-  const commands = section.replace(/\b(?:700|808)\d\b/g, (port) => String(ports.get(port)))
-  const SEEDS = /^export SEEDS=(\S+)$/m.exec(commands)![1]
-
-  const nodes = [...commands.matchAll(/^PORT=(\d+) NODE_PORT=(\d+) node main\.ts &$/gm)].map(([, PORT, NODE_PORT]) => {
-    const env = { ...process.env, SEEDS, PORT, NODE_PORT }
-    const node = spawn(process.execPath, [...nodeOptions, 'main.ts'], { cwd, env, stdio: ['ignore', 'pipe', 'ignore'] })
-    const ended = once(node, 'close')
-    t.teardown(async () => {
-      node.kill('SIGKILL')
-      await ended
-    })
-    return node
-  })
-  const banners = await Promise.all(nodes.map(({ stdout }) => once(stdout, 'data')))
-  // Two nodes form the cluster, so the third may get its replicas a moment later. A reader types more slowly than that.
-  await untilReplicated(/^dashboard: (\S+)$/m.exec(String(banners[0]))![1]!, nodes.length)
-
-  t.plan(3)
-  for (const [line, url, answer] of commands.matchAll(/^curl -X POST localhost(\S+) +# (.+)$|^kill -9 %1$/gm)) {
-    if (line.startsWith('kill')) nodes[0]!.kill('SIGKILL')
-    else t.is(await (await fetch(`http://127.0.0.1${url}`, { method: 'POST' })).text(), `${answer}\n`)
-  }
-})
-
-/** Resolves when each shard has that many complete replicas. */
-async function untilReplicated(dashboard: string, replicas: number): Promise<void> {
-  for (;;) {
-    const { nodes } = (await (await fetch(`${dashboard}/statusz`)).json()) as ClusterView
-    const statuses = nodes.flatMap(({ parts }) =>
-      parts.flatMap((part) => (part.kind === 'keyspace' ? [part.status] : [])),
-    )
-    const isComplete = statuses.every(
-      ({ shards, missing }) =>
-        missing === 0 && shards.length > 0 && shards.every(({ copies }) => copies.length === replicas),
-    )
-    if (statuses.length === replicas && isComplete) return
-    await sleep(100)
-  }
-}

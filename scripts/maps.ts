@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import type { Source } from './source-scan.ts'
 
 /**
- * Compares the maps of ARCHITECTURE.md with the code. A map is a block of `text` whose first line is a folder. Each later line has names
+ * Compares the maps of a page with the code. A map is a block of `text` whose first line is a folder. Each later line has names
  * that are two spaces apart, and then their description. A name is inside the closest folder above it that is indented less.
  */
 

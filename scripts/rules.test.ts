@@ -63,6 +63,17 @@ test('the maps of ARCHITECTURE.md name what exists, omit no neighbour, and keep 
   )
 })
 
+for (const name of ['core', 'strategies', 'transport-memory', 'transport-ws'])
+  test(`the README of ${name} has a map that agrees with its sources`, (t) => {
+    const page = readFileSync(join(root, 'packages', name, 'README.md'), 'utf8').replaceAll('\r\n', '\n')
+
+    t.true(page.includes(`\`\`\`text\npackages/${name}/src/\n`))
+    clean(
+      t,
+      mapFaults(page, sources, (path) => existsSync(join(root, path))),
+    )
+  })
+
 test('test files that also run on pages take createSystem from testing/world.ts', (t) => {
   const read = (file: string): string => readFileSync(join(root, 'packages/core/src', file), 'utf8')
   const files = [...read('client/client.test.ts').matchAll(/^import '\.\.\/(.+\.test\.ts)'/gm)].map(([, file]) => file!)

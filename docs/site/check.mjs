@@ -22,6 +22,8 @@ const SEARCHES = {
 /** Former addresses, each with its successor. */
 const REDIRECTS = {
   '/#entity-guides': '/contents.html#entity-guides',
+  '/tutorial.html#add-an-alarm': '/tutorial-entities.html#add-an-alarm',
+  '/getting-started.html#two-nodes': '/tutorial.html#add-a-second-process',
   '/operations.html#changing-a-cluster': '/operate/nodes.html',
   '/api/modules/troupe_data.html': '/api/troupe/data.html',
   '/api/functions/troupe.createSystem.html': '/api/troupe.html#createsystem',

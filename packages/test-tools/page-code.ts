@@ -1,5 +1,5 @@
 // The code of a teaching page. A block whose first line is a file name, as in `// cart.ts`, is a file that later blocks can import.
-// A later block of the same name replaces it. Any other `ts` block is a program.
+// A later block of the same name replaces it. Any other `ts` block is a program, and so is each `try.ts`.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -17,6 +17,7 @@ export const QUOTING_PAGES: ReadonlyMap<string, string> = new Map([
 /** Pages whose blocks are whole files and programs. */
 export const TEACHING_PAGES: readonly string[] = [
   'docs/tutorial.md',
+  'docs/tutorial-entities.md',
   ...readdirSync(join(root, 'docs', 'guides')).map((name) => `docs/guides/${name}`),
 ].filter((page) => !QUOTING_PAGES.has(page) && !readFileSync(join(root, page), 'utf8').startsWith('# Moved'))
 
@@ -38,7 +39,7 @@ export function codeOf(page: string): PageCode {
   const files: Record<string, string> = {}
   for (const [, code = ''] of text.matchAll(/^```(?:tsx?|js)\n(.*?)^```$/gms)) {
     const name = /^\/\/ ([\w.-]+\.(?:tsx?|js))\n/.exec(code)?.[1]
-    if (name === undefined) programs.push({ ...files, 'program.ts': code })
+    if (name === undefined || name === 'try.ts') programs.push({ ...files, 'program.ts': code })
     else files[name] = code
   }
   return { text, programs, files }

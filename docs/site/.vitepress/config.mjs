@@ -10,7 +10,7 @@ const startOf = (title) => linkTo(sections.find((section) => section.title === t
 
 export default defineConfig({
   title: 'Troupe',
-  description: 'An actor runtime for TypeScript, with durable entities, workflows and queues',
+  description: 'An actor runtime for TypeScript, with strategies for balancing, caching and replication',
   srcDir: 'pages',
   outDir: 'dist',
   // Otherwise each page repeats the sidebars and the hashes of all pages.
@@ -30,7 +30,7 @@ export default defineConfig({
   themeConfig: {
     nav: [
       { text: 'Tutorial', link: startOf('Start') },
-      { text: 'Guides', link: startOf('Entity guides'), activeMatch: '^/guides/' },
+      { text: 'Guides', link: startOf('Actor guides'), activeMatch: '^/guides/' },
       { text: 'Operations', link: startOf('Operations'), activeMatch: '^/operate/' },
       { text: 'Concepts', link: startOf('Concepts'), activeMatch: '^/concepts/' },
       { text: 'Reference', link: startOf('Reference') },

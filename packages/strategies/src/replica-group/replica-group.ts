@@ -34,7 +34,8 @@ export function replicaGroup(
   checkSystem('replicaGroup', system)
   const settings = settingsOf(name, machine, options, system.address === '')
   if (internalsOf(system).isOutsider) {
-    const expected = 'a node that listens; for a client, register the ref of the group on a node, and expose it'
+    const expected =
+      'a node that listens, so give its transport a port; for a client, register the ref of the group on a node, and expose it'
     throw new InvalidOptionError('replicaGroup', 'system', expected, system.name)
   }
   const isInMemory = settings.holdsCopies && settings.disk === null
