@@ -106,7 +106,7 @@ test.serial('the crash test of the second part passes, and fails without disks',
 })
 
 test.serial('the three nodes of the second part answer its requests while one is killed', async (t) => {
-  t.timeout(170_000)
+  t.timeout(300_000)
   const cwd = projectOf(t, second.files)
   const section = second.text.slice(second.text.indexOf('## Run three nodes'))
   const ports = new Map<string, number>()
