@@ -7,31 +7,53 @@ import test from 'ava'
 import { queue, workflow, workflows } from './index.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
+const PLACES = ['setup', 'handler', 'job', 'alarm', 'step', 'parallel step', 'worker', 'hook']
+const NAMES = Array.from({ length: 20 }, (_, i) => `tenant ${i}`)
 
-test('no handler, job, step or worker sees the AsyncLocalStorage value of a request [real time]', async (t) => {
-  const tenant = new AsyncLocalStorage()
-  const system = await createSystem({ name: 'a', log: false })
-  t.teardown(() => system.stop())
-  const seen = []
-  let allSeen = () => {}
-  const done = new Promise((resolve) => (allSeen = resolve))
-  const look = () => void (seen.push(tenant.getStore()) === 16 && allSeen())
-  const desk = entity(protocol('desk'), (ctx) => ({ start: () => look() ?? ctx.job('work'), work: job(look) }))
-  const desks = entities(system, desk, { shards: 1 })
-  const runs = workflows(
-    system,
-    workflow(protocol('flow'), (ctx) => ctx.step('look', look)),
-    { shards: 1 },
-  )
-  const jobs = queue(system, 'jobs', { shards: 1, attempts: 1 })
-  tenant.run('starter', () => jobs.work(look))
-  const request = (name) =>
-    Promise.all([desks.get(name).ask('start', undefined, PATIENT), runs.run(name, 0, PATIENT), jobs.add(0)])
-  await Promise.all(['ada', 'bob', 'cy', 'di'].map((name) => tenant.run(name, () => request(name))))
-  await done
+for (const [how, within] of [
+  ['run', (storage, name, task) => storage.run(name, task)],
+  ['enterWith', (storage, name, task) => Promise.resolve().then(() => storage.enterWith(name) ?? task())],
+]) {
+  test(`no handler, job, step or hook sees the values of a request or of another one, after ${how} [real time]`, async (t) => {
+    const tenant = new AsyncLocalStorage()
+    const system = await within(tenant, 'starter', () => createSystem({ name: 'a', log: false }))
+    t.teardown(() => system.stop())
+    const seen = []
+    let allSeen = () => {}
+    const done = new Promise((resolve) => (allSeen = resolve))
+    const look = (place) => () => {
+      if (seen.push(`${place}: ${tenant.getStore()}`) === NAMES.length * PLACES.length) allSeen()
+      tenant.enterWith(place)
+    }
+    const desk = entity(protocol('desk'), (ctx) => {
+      look('setup')()
+      return {
+        start() {
+          look('handler')()
+          ctx.job('work')
+          ctx.alarm('ring', { afterMs: 1 })
+        },
+        work: job(look('job')),
+        ring: look('alarm'),
+      }
+    })
+    const flow = workflow(protocol('flow'), (ctx) =>
+      Promise.all([ctx.step('one', look('step')), ctx.step('two', look('parallel step'))]),
+    )
+    const [desks, runs, jobs] = await within(tenant, 'joiner', () => {
+      const jobs = queue(system, 'jobs', { shards: 1, attempts: 1 })
+      jobs.work(look('worker'), { concurrency: NAMES.length, onCompleted: look('hook') })
+      return [entities(system, desk, { shards: 1 }), workflows(system, flow, { shards: 1 }), jobs]
+    })
+    const request = (name) =>
+      Promise.all([desks.get(name).ask('start', undefined, PATIENT), runs.run(name, 0, PATIENT), jobs.add(0)])
 
-  t.deepEqual(new Set(seen), new Set([undefined]))
-})
+    await Promise.all(NAMES.map((name) => within(tenant, name, () => request(name))))
+    await done
+
+    t.deepEqual([...new Set(seen)].sort(), PLACES.map((place) => `${place}: undefined`).sort())
+  })
+}
 
 test('each attempt of a step and of a job has a span [real time]', async (t) => {
   const system = await createSystem({ name: 'a', log: false })

@@ -1,9 +1,9 @@
+import { asyncContext, runIsolated } from './isolation.ts'
 import { CROWD, type Entry, type Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Random } from './random.ts'
 import { Ring } from './ring.ts'
 import type { Clock, Scheduler } from './runtime.ts'
-import { currentScope, runInScope } from './scope.ts'
 import type { TimerQueue } from './timer-queue.ts'
 
 /** An actor handles at most so many messages before every other ready actor has had a turn. */
@@ -138,8 +138,7 @@ export class Dispatcher {
     this.#timers = timers
     this.#options = options
     this.lanes = new Lanes(clock, scheduler, {
-      serve: (lane) =>
-        currentScope() === undefined ? this.#tryServe(lane) : runInScope(undefined, () => this.#tryServe(lane)),
+      serve: (lane) => runIsolated(() => this.#tryServe(lane)),
       lookSoon: () => this.lookSoon(),
       switched: (hasLanes) => {
         this.hasLanes = hasLanes
@@ -149,14 +148,16 @@ export class Dispatcher {
     const { strategy } = options
     this.#quantum =
       strategy === undefined ? TURN_MESSAGES : Math.min(TURN_MESSAGES, Math.max(1, Math.trunc(strategy.quantum)))
-    this.#drain = () => this.#tryWork()
+    const work = (): void => this.#tryWork()
+    // A drain serves many senders, so it must not run in the context of the first one.
+    this.#drain = () => runIsolated(work)
     this.#endSlice = () => {
       this.#inSlice = false
       this.startLazyTimeouts()
     }
     this.#resume = () => {
       this.#inSlice = false
-      this.#tryWork()
+      this.#drain()
     }
   }
 
@@ -262,14 +263,11 @@ export class Dispatcher {
 
   #wake(): void {
     this.#awake = true
-    // A drain serves many senders, so it must not run in the context of the first one.
-    if (this.#scheduler.detach === undefined) this.#scheduler.defer(this.#drain)
-    else this.#scheduler.detach(this.#drain)
+    this.#scheduler.defer(this.#drain)
   }
 
   /** Throws what a bug of the runtime throws, and continues with the next entry. */
   #tryWork(): void {
-    if (currentScope() !== undefined) return void runInScope(undefined, this.#drain)
     let done = false
     try {
       if (this.#around === null) this.#work()
@@ -349,7 +347,7 @@ export class Dispatcher {
       this.running = cell
       this.switches++
     }
-    cell.receive(head, payload)
+    receive(cell, head, payload)
   }
 
   /** Gives the next urgent actor a turn. @returns whether there is time for another */
@@ -363,7 +361,7 @@ export class Dispatcher {
     }
     this.running = cell!
     this.switches++
-    cell!.receive(EARLY_VISIT, undefined)
+    receive(cell!, EARLY_VISIT, undefined)
     return this.#clock.now() - this.#sliceStartMs < SLICE_MS / 2
   }
 
@@ -372,7 +370,9 @@ export class Dispatcher {
     const cell = this.#signals.shift() as Runnable
     this.running = cell
     this.beginStep()
-    cell.obey(this.#signals.shift())
+    const signal = this.#signals.shift()
+    if (asyncContext.isChanged === false) cell.obey(signal)
+    else obeyIsolated(cell, signal)
   }
 
   /** Frees the memory of the last message, and of a large empty ring. */
@@ -448,7 +448,7 @@ export class Dispatcher {
       cell = actor as Runnable
       this.stretch = 1
       this.running = cell
-      cell.receive(head, payload)
+      receive(cell, head, payload)
     } else if (lane.tasks.size > 0) {
       this.running = null
       this.beginStep()
@@ -548,6 +548,21 @@ export class Dispatcher {
     this.switches = 0
     this.#looks++
   }
+}
+
+function receive(cell: Runnable, head: unknown, payload: unknown): void {
+  if (asyncContext.isChanged === false) cell.receive(head, payload)
+  else receiveIsolated(cell, head, payload)
+}
+
+// Functions of their own, because V8 allocates the variables of a closure at each call, also if it does not create the closure.
+
+function receiveIsolated(cell: Runnable, head: unknown, payload: unknown): void {
+  runIsolated(() => cell.receive(head, payload))
+}
+
+function obeyIsolated(cell: Runnable, signal: unknown): void {
+  runIsolated(() => cell.obey(signal))
 }
 
 /**

@@ -1,5 +1,6 @@
 import { AcceptGate } from './accept-gate.ts'
 import { idOf, nanoidFrom } from './ids.ts'
+import { runIsolated } from './isolation.ts'
 import { hostMemory } from './memory.ts'
 import { drawBelow, hash32, type Random, SeededRandom } from './random.ts'
 import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
@@ -66,8 +67,6 @@ class HostScheduler implements Scheduler {
   /** A fake `setImmediate` of Vitest or Jest, installed before this module was loaded, has a `clock`. It would hold frames forever. */
   readonly afterCallbacks = this.#turns === null && !('clock' in setImmediate) ? atEndOfIteration : undefined
   readonly #gate = gateOfProcess()
-  #detached: (() => void)[] = []
-  #startDetached = this.#prepareDetached()
 
   defer(task: () => void): void {
     // The reaction of a settled promise costs 52 ns, queueMicrotask 158.
@@ -75,23 +74,7 @@ class HostScheduler implements Scheduler {
   }
 
   detach(task: () => void): void {
-    if (this.#detached.push(task) === 1) this.#startDetached()
-  }
-
-  /** A promise reaction runs in the asynchronous context in which it was added, whoever resolves the promise. */
-  #prepareDetached(): () => void {
-    let start!: () => void
-    const started = new Promise<void>((resolve) => {
-      start = resolve
-    })
-    void started.then(() => {
-      const tasks = this.#detached
-      this.#detached = []
-      this.#startDetached = this.#prepareDetached()
-      for (let i = 1; i < tasks.length; i++) this.defer(tasks[i]!)
-      tasks[0]!()
-    })
-    return start
+    this.defer(() => runIsolated(task))
   }
 
   yield(task: () => void): void {

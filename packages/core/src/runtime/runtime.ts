@@ -50,10 +50,7 @@ export interface Cancellable {
 export interface Scheduler {
   /** Runs `task` after the current JavaScript turn, before timers and I/O. It must not throw. */
   defer(task: () => void): void
-  /**
-   * Like `defer`, but `task` sees the `AsyncLocalStorage` values that the creator of the scheduler saw, and not those of the caller.
-   * Optional: without it a handler may see the values of another request.
-   */
+  /** Like `defer`, but `task` sees no `AsyncLocalStorage` values. Optional: without it, such a task runs immediately. */
   detach?(task: () => void): void
   /**
    * Runs `task` when all promise reactions are done, however long their chains are, and before timers and I/O. Call it from a promise

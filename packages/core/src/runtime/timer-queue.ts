@@ -1,5 +1,4 @@
 import { type Cancellable, type Clock, runDue, type Scheduler } from './runtime.ts'
-import { currentScope, runInScope } from './scope.ts'
 
 /** Shorter delays, in ms, start at the next look at the clock, and not at the end of the slice. */
 const SHORT_MS = 50
@@ -74,7 +73,7 @@ export class TimerQueue {
   #toldMs = 0
   #armed: Cancellable | null = null
   #armedFor = Number.POSITIVE_INFINITY
-  /** Runs what is due, unless it is null. */
+  /** Runs each deadline that is due, unless it is null. */
   around: ((expire: () => void) => void) | null = null
 
   constructor(clock: Clock, scheduler: Scheduler) {
@@ -190,15 +189,13 @@ export class TimerQueue {
   }
 
   #fire(): void {
-    if (currentScope() !== undefined) return void runInScope(undefined, () => this.#fire())
     const nowMs = this.#clock.now()
     const lateMs = nowMs - this.#armedFor
     this.#armed = null
     // `#expire` arms it again, also for deadlines that are added until then.
     this.#armedFor = Number.NEGATIVE_INFINITY
     const timed = { clock: this.#clock, scheduler: this.#scheduler }
-    const expire = (): void => this.#expire(Math.floor(nowMs))
-    const waiting = runDue(timed, lateMs, () => (this.around === null ? expire() : this.around(expire)))
+    const waiting = runDue(timed, lateMs, () => this.#expire(Math.floor(nowMs)))
     if (waiting !== null) this.#armed = waiting
   }
 
@@ -208,10 +205,8 @@ export class TimerQueue {
     this.#armedFor = Number.POSITIVE_INFINITY
     // Timers added from here on wait for the next call: one of 0 ms that renews itself must not loop for ever.
     const end = this.#sequence
-    for (let next = this.#heap[0]; next !== undefined && next.due <= now && next.sequence < end; next = this.#heap[0]) {
-      this.remove(next)
-      next.expire()
-    }
+    for (let next = this.#heap[0]; next !== undefined && next.due <= now && next.sequence < end; next = this.#heap[0])
+      expireNow(next)
     this.#arm(this.#heap[0]?.due ?? Number.POSITIVE_INFINITY)
   }
 
@@ -260,7 +255,7 @@ export class TimerQueue {
   }
 }
 
-/** Expires a deadline before the host's timer fires, unless it has expired or is cancelled. Pages do not load this function. */
+/** Expires a deadline, also before it is due, unless it has expired or is cancelled. */
 export function expireNow(deadline: Deadline): void {
   const { queue } = deadline
   if (queue === null) return

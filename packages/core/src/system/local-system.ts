@@ -33,6 +33,7 @@ import { RequestAdmission, type RequestSettings } from '../remoting/clients/requ
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
+import { runIsolated } from '../runtime/isolation.ts'
 import type { Task } from '../runtime/lane.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
@@ -184,6 +185,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.cbor = new Cbor()
     const { clock, scheduler } = this.runtime
     this.timers = new TimerQueue(clock, scheduler)
+    this.timers.around = (expire) => runIsolated(this.tracing === null ? expire : () => this.tracing!.outside(expire))
     this.dispatcher = new Dispatcher(clock, scheduler, this.timers, {
       slowTurnMs: settings.slowTurnMs,
       onSlowTurn: (path, tookMs, exact) => this.report({ type: 'slow-turn', path, tookMs, exact }),
@@ -569,8 +571,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const tracing = tracers.length === 0 ? null : new Tracing(tracers, onError)
     this.#tracers = tracers
     this.tracing = tracing
-    this.timers.around = tracing?.outside ?? null
-    this.dispatcher.wrapDrains(this.timers.around)
+    this.dispatcher.wrapDrains(tracing?.outside ?? null)
   }
 
   stats(): SystemStats {

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ActorSystem, checkOptions, InvalidOptionError } from '@troupe/core'
-import { checkSystem, internalsOf } from '@troupe/core/internal'
+import { checkSystem, internalsOf, runContained } from '@troupe/core/internal'
+import type { Exchange } from './exchange.ts'
 import { type FetchClient, FetchExchange, type HonoRequest } from './fetch-exchange.ts'
 import { type FastifyReply, type FastifyRequest, NodeExchange, urlOf } from './node-exchange.ts'
 import { originOf } from './origins.ts'
@@ -62,12 +63,13 @@ export function httpHandler(system: ActorSystem, options: HttpHandlerOptions = {
   const path = (options.path ?? DEFAULT_PATH).replace(/\/$/, '')
   const origins = new Set((options.origins ?? defaultOrigins.get(system))?.map((origin) => originOf(origin)!))
   const service = new HttpService(system, requests, path, origins)
+  // Before Node 24, the requests of one connection share a context, in which `admit` may call `enterWith`.
+  const serve = (exchange: Exchange): void => void runContained(() => service.serve(exchange))
   return {
-    fetch: (request, client) =>
-      new Promise((resolve) => void service.serve(new FetchExchange(request, client, resolve))),
+    fetch: (request, client) => new Promise((resolve) => serve(new FetchExchange(request, client, resolve))),
     node: (request, response, next) => {
       if (next !== undefined && !isOwnPath(path, urlOf(request))) next()
-      else void service.serve(new NodeExchange(request, response))
+      else serve(new NodeExchange(request, response))
     },
   }
 }

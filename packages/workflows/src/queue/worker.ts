@@ -1,5 +1,13 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
-import { internalsOf, logRetry, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
+import {
+  internalsOf,
+  logRetry,
+  renewed,
+  runDetached,
+  runIsolated,
+  type WorkSpan,
+  warnLimited,
+} from '@troupe/core/internal'
 import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
 import { outsideOfShards } from '@troupe/data/internal'
 import { codec, encodeData } from '../codec.ts'
@@ -496,7 +504,7 @@ export class Worker {
     let hasFailed = false
     this.#prefetch.started(sinceMs)
     try {
-      value = await (tracing?.span(spanOf(name, job), perform) ?? perform())
+      value = await runIsolated(() => tracing?.span(spanOf(name, job), perform) ?? perform())
     } catch (thrown) {
       value = thrown
       hasFailed = true
@@ -560,7 +568,7 @@ export class Worker {
   async #callHook(hook: () => unknown): Promise<void> {
     const { system, name } = this.#queue
     try {
-      await hook()
+      await runIsolated(hook)
     } catch (error) {
       warnLimited(system, `onCompleted or onFailed of a worker of queue "${name}" threw an error`, error)
     }

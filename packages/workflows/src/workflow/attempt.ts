@@ -1,5 +1,13 @@
 import { type ActorSystem, NotSerializableError, type Random } from '@troupe/core'
-import { type Attempt, internalsOf, lostClassIn, toError, type WorkSpan, warnLimited } from '@troupe/core/internal'
+import {
+  type Attempt,
+  internalsOf,
+  lostClassIn,
+  runIsolated,
+  toError,
+  type WorkSpan,
+  warnLimited,
+} from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
 import { withoutFunctions } from '../codec.ts'
@@ -67,7 +75,7 @@ export async function runStep(
   let result: unknown
   try {
     const perform = (): Promise<unknown> => attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
-    result = await (internalsOf(system).tracing?.span(spanOf(host, entry), perform) ?? perform())
+    result = await runIsolated(() => internalsOf(system).tracing?.span(spanOf(host, entry), perform) ?? perform())
   } catch (thrown) {
     const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} ${THREW} ${failures + 1}: `, name)

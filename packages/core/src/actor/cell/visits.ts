@@ -1,6 +1,7 @@
 // The slow path of `Cell.receive`. A visit is an entry of the ring that handles the messages in the actor's own queues.
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import { EARLY_VISIT } from '../../runtime/dispatcher.ts'
+import { asyncContext, runIsolated } from '../../runtime/isolation.ts'
 import { RESTARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { type Head, nameOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
@@ -79,11 +80,17 @@ function visit(cell: Cell): void {
     const { head, payload } = queue
     // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
     if (waiting.offers !== null && waiting.outlet === null) admitOffers(waiting, waiting.offers)
-    cell.handle(head as Head, payload)
+    // A visit in a slot has one message, which must stay in the scope of that slot.
+    if (asyncContext.isChanged === false || waiting.slots !== null) cell.handle(head as Head, payload)
+    else handleIsolated(cell, head as Head, payload)
     if (cell.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
   }
   if (waiting.outlet !== null) outletChanged(cell)
   cell.schedule()
+}
+
+function handleIsolated(cell: Cell, head: Head, payload: unknown): void {
+  runIsolated(() => cell.handle(head, payload))
 }
 
 /** Posts a visit if a queued message can be handled. If the queues are empty, the actor returns to DIRECT. */

@@ -1,6 +1,7 @@
 import { Attempt } from '../../actor/ask/attempt.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
+import { runIsolated } from '../../runtime/isolation.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { RemotingHost } from '../context.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
@@ -115,7 +116,7 @@ export class Session {
   /** Applies the rules to a message. @param decided is called in the order of the client's messages */
   screen(target: LocalTarget, relay: Relay | null, sent: Call, decided: (verdict: Verdict) => void): void {
     const waiting = this.#enqueue()
-    const check: Check = () => this.#remoting.node.access.check(this.caller, target, relay, sent)
+    const check: Check = () => runIsolated(() => this.#remoting.node.access.check(this.caller, target, relay, sent))
     decide(this.#remoting.node, check, (verdict) => {
       waiting.run = () => decided(this.#isRevoked ? revokedVerdict() : verdict)
       this.#drain()
@@ -131,7 +132,13 @@ export class Session {
   /** Makes `allow` decide again on each value for a follower, because the caller may have lost access while it waited. */
   guard(reply: RemoteReply, target: LocalTarget, relay: Relay, sent: Call): void {
     const check = this.#remoting.node.access.recheck(this.caller, target, relay, sent)
-    if (check !== null) reply.guard = (decided) => decide(this.#remoting.node, check, ({ error }) => decided(error))
+    if (check !== null)
+      reply.guard = (decided) =>
+        decide(
+          this.#remoting.node,
+          () => runIsolated(check),
+          ({ error }) => decided(error),
+        )
   }
 
   /** Tells the client why a tell was rejected. */

@@ -6,6 +6,7 @@ import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../errors.ts'
+import { runIsolated } from '../../runtime/isolation.ts'
 import type { Session } from '../clients/session.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
@@ -56,9 +57,9 @@ export class Receiver {
     const { link } = this.#association
     if (link === null) return
     const { tracing } = this.#remoting.node
-    // The socket may have been opened within a trace.
-    if (tracing === null) this.#receive(frame, link)
-    else tracing.outside(() => this.#receive(frame, link))
+    const receive = (): void => this.#receive(frame, link)
+    // The socket may have been opened within a request or a trace.
+    runIsolated(tracing === null ? receive : () => tracing.outside(receive))
     if (this.#association.link === link) this.#association.weigh()
   }
 
