@@ -289,6 +289,7 @@ slowTest('a key is free again only if its request changed nothing, and only then
     tell: ({ ctx, bank }) => ctx.tell(bank, 'charge'),
     ask: ({ ctx, bank }) => ctx.ask(bank, 'charge'),
     directAsk: ({ bank }) => bank.ask('charge'),
+    directAskThenThrow: ({ bank }) => bank.ask('check').then(() => Promise.reject(new Error('down'))),
     directTell: ({ bank }) => void bank.tell('charge'),
     askAndThrow: ({ ctx, bank }) => ctx.ask(bank, 'charge').then(() => Promise.reject(busy())),
     forward: ({ ctx, bank }) => ctx.forward(bank, 'decline'),
@@ -345,6 +346,7 @@ slowTest('a key is free again only if its request changed nothing, and only then
     t.is(runs, way in harmless ? 2 : 1, way)
   }
   t.regex(logged.join(), /writeGroup keeps its failure.* has asked "write" of \/.*idempotent: true/)
+  t.regex(logged.join('\n'), /directAskThenThrow keeps its failure.* has asked "check" of \/.*idempotent: true/)
 })
 
 for (const owner of ['a', 'b']) {

@@ -128,7 +128,7 @@ export abstract class Inbound implements Handled {
     return null
   }
 
-  /** Called when a `ctx.ask` of its handler has counted as a change. */
+  /** Called when an ask of its handler has counted as a change. */
   asked(_target: object, _name: string): void {}
 
   /** Called when an ask of its handler was not sent or has only read, although `Activation.changes` has counted it. */

@@ -39,8 +39,8 @@ export class Request extends Inbound implements RequestReceipt {
   #isAdmitted = false
   /** The part of `Activation.changes` that is not its own. Any change before a deferred reply may be. */
   #otherChanges = 0
-  /** The asks that may have used up its key, for the log. Null without any. */
-  #asks: Set<string> | null = null
+  /** The asks that may have used up its key: the message name by the text for the log. Null without any. */
+  #asks: Map<string, string> | null = null
   /** Whether it has waited for a request with the same key, which has used the key up. */
   #repeatsSpentKey = false
   /** Whether its answer tells the sender that it has only read. */
@@ -178,8 +178,8 @@ export class Request extends Inbound implements RequestReceipt {
 
   override asked({ path = 'a ref' }: { readonly path?: string }, name: string): void {
     if (this.id?.isKey !== true) return
-    this.#asks ??= new Set()
-    if (this.#asks.size < MAX_NAMED_ASKS) this.#asks.add(`"${name}" of ${path}`)
+    this.#asks ??= new Map()
+    if (this.#asks.size < MAX_NAMED_ASKS) this.#asks.set(`"${name}" of ${path}`, name)
   }
 
   override discountAsk(): void {
@@ -231,10 +231,10 @@ export class Request extends Inbound implements RequestReceipt {
     if (isReplied(outcome.cause) && !invitesRetry(outcome)) return
     const { type, path } = this.activation
     const what = `the Idempotency-Key of "${this.name}" to ${path} keeps its failure`
-    const wayOut = 'pass { idempotent: true } to each ctx.ask that only reads'
+    const wayOut = 'send each ask that only reads with ctx.ask and { idempotent: true }'
     type.warn(
-      `${what}, because the handler may have changed something: it has asked ${[...this.#asks].join(', ')}; ${wayOut}`,
-      `key ${this.name}`,
+      `${what}, because the handler may have changed something: it has asked ${[...this.#asks.keys()].join(', ')}; ${wayOut}`,
+      `key ${this.name} ${[...new Set(this.#asks.values())]}`,
     )
   }
 

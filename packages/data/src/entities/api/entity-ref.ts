@@ -105,7 +105,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     const answer: Promise<Reply<P, K>> = this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
       this.carry(name, copy, ask.actFor(callerIn(all)), { id: all?.id, onRead: this.#sender?.onRead }),
     )
-    if (all?.id === undefined) this.#sender?.countSent(answer)
+    if (all?.id === undefined) this.#sender?.countAsk(this, name, answer)
     return answer
   }
 
@@ -241,5 +241,6 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 /** Counts the messages that would take effect again if their handler ran again. */
 interface Sender {
   readonly onRead: (() => void) | undefined
-  countSent(answer: Promise<unknown> | null): void
+  countSent(answer: null): void
+  countAsk(target: object, name: string, answer: Promise<unknown>): void
 }

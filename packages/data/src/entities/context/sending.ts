@@ -83,9 +83,7 @@ export function ask(
   const isIdempotent = options?.idempotent ?? spawnedActor.onlyReads(ref, name)
   const isRepeatable = isIdempotent === true || (ref instanceof EntityRef && options?.id !== undefined)
   const answer = startAsk(life, ref, name, payload, optionsForTarget(options), isRepeatable ? undefined : life.onRead)
-  if (isRepeatable) return answer
-  life.countSent(answer)
-  life.message?.asked(ref, name)
+  if (!isRepeatable) life.countAsk(ref, name, answer)
   return answer
 }
 

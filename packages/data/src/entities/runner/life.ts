@@ -379,6 +379,12 @@ export class Life {
     return this.#turn
   }
 
+  /** Counts an ask of the current handler like `countSent`, and remembers it for the log. */
+  countAsk(target: object, name: string, answer: Promise<unknown>): void {
+    this.countSent(answer)
+    this.message?.asked(target, name)
+  }
+
   /**
    * Counts a message that leaves outside of a commit as a change, unless it is an ask that ends as `not-sent`.
    *
