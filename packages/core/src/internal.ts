@@ -14,7 +14,7 @@ export { asDeclined, asReplied, isDeclined, isReplied, markReplied } from './act
 export { askTimeoutOf, relay } from './actor/cell/incarnation.ts'
 export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
 export { abortSignalOf } from './actor/cell/resources.ts'
-export { isInternal, type TracedMessage, type WorkSpan } from './actor/cell/tracing.ts'
+export { isInternal, resumeTrace, type TracedMessage, type WorkSpan } from './actor/cell/tracing.ts'
 export { ClusterRef } from './actor/cluster-ref.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { isRestarting, overloadOf } from './actor/queued-for.ts'

@@ -77,6 +77,8 @@ export interface OpenSpan {
  * linked to it, and lasts until the handler returns or its promise settles. `NAME` is the message name, and the attribute
  * `messaging.destination.name` is the actor's path. A span adds 30 bytes plus its `tracestate` to each remote message.
  *
+ * Jobs and the steps of a workflow continue the trace that has added or started them, through that propagator too.
+ *
  * Traces do not propagate through timers, internal messages, producers or clients. An `offer` does not propagate the trace if it
  * is remote or must wait. A trace ends at a node that runs an older Troupe version.
  *
@@ -144,10 +146,22 @@ class OpenTelemetryTracer implements Tracer {
     context.with(trace.setSpan(scope, span), () => call((error) => end(span, error)))
   }
 
+  save(): string | null {
+    const carrier = injected(this.#api)
+    return Object.keys(carrier).length === 0 ? null : JSON.stringify(carrier)
+  }
+
+  resume(saved: string, task: () => void): void {
+    this.#api.context.with(extracted(this.#api, saved), task)
+  }
+
   span<T>({ name, attributes }: WorkSpan, work: () => Promise<T>): Promise<T> {
-    const { context, trace, ROOT_CONTEXT } = this.#api
-    const span = trace.getTracer('troupe').startSpan(name, { kind: CONSUMER, attributes }, ROOT_CONTEXT)
-    return context.with(trace.setSpan(ROOT_CONTEXT, span), work).then(
+    const { context, trace } = this.#api
+    const scope = context.active()
+    const parent = trace.getSpanContext(scope)
+    if (parent !== undefined && (parent.traceFlags & SAMPLED) === 0) return work()
+    const span = trace.getTracer('troupe').startSpan(name, { kind: CONSUMER, attributes }, scope)
+    return context.with(trace.setSpan(scope, span), work).then(
       (result) => {
         end(span, null)
         return result
@@ -215,20 +229,16 @@ class HeaderTracer implements Tracer {
   }
 
   sent(message: TracedMessage): Uint8Array | null {
-    const { context, propagation, ROOT_CONTEXT } = this.#api
-    const scope = context.active()
-    if (scope === ROOT_CONTEXT || isInternal(message.to.path)) return null
-    const carrier: Record<string, string> = {}
-    propagation?.inject(scope, carrier)
-    const { traceparent: _parent, tracestate: _state, ...headers } = carrier
+    const { context, ROOT_CONTEXT } = this.#api
+    if (context.active() === ROOT_CONTEXT || isInternal(message.to.path)) return null
+    const { traceparent: _parent, tracestate: _state, ...headers } = injected(this.#api)
     return Object.keys(headers).length === 0 ? null : bytesOf(JSON.stringify(headers))
   }
 
   handle(message: TracedMessage, bytes: Uint8Array, call: (onEnd: () => void) => void): void {
-    const { context, propagation, ROOT_CONTEXT } = this.#api
-    const scope = propagation?.extract(ROOT_CONTEXT, JSON.parse(textOf(bytes))) ?? ROOT_CONTEXT
+    const scope = extracted(this.#api, textOf(bytes))
     this.#scopes.set(message, scope)
-    context.with(scope, () => call(() => {}))
+    this.#api.context.with(scope, () => call(() => {}))
   }
 
   // `OpenTelemetryTracer` leaves and binds the context for both.
@@ -240,6 +250,19 @@ class HeaderTracer implements Tracer {
   bound(task: () => void): () => void {
     return task
   }
+}
+
+/** The headers of the global propagator for the active context. */
+function injected({ context, propagation, ROOT_CONTEXT }: OpenTelemetryApi): Record<string, string> {
+  const carrier: Record<string, string> = {}
+  const scope = context.active()
+  if (scope !== ROOT_CONTEXT) propagation?.inject(scope, carrier)
+  return carrier
+}
+
+/** @param headers as JSON */
+function extracted({ propagation, ROOT_CONTEXT }: OpenTelemetryApi, headers: string): SpanScope {
+  return propagation?.extract(ROOT_CONTEXT, JSON.parse(headers)) ?? ROOT_CONTEXT
 }
 
 function end(span: OpenSpan, error: Error | null): void {

@@ -22,7 +22,7 @@ type Value = Parcel<RefAddress>
 export type ToThread =
   | readonly ['start', args: Value, askTimeoutMs: number, stopTimeoutMs: number, defaults: string | undefined]
   /** `dueMs` is on the link's clock, and null for a tell. */
-  | readonly ['request', id: number, name: string, payload: Value, dueMs: number | null]
+  | readonly ['request', id: number, name: string, payload: Value, dueMs: number | null, trace: string | undefined]
   /** Nobody waits for this request. The thread answers with `done` when its actor has handled all earlier messages. */
   | readonly ['cancel', id: number]
   /** The thread exits when its actor has stopped. */
@@ -57,6 +57,7 @@ export type Call = readonly [
   payload: Value,
   /** Null for a tell, and for an offer without a deadline. */
   timeoutMs: number | null,
+  trace: string | undefined,
 ]
 
 /** The end of an ask, in either direction. */

@@ -100,7 +100,8 @@ export class OutsideRefs {
   /** @returns the id of the call */
   #call(kind: Call[0], to: RefAddress, name: string, payload: unknown, timeoutMs: number | null): number {
     const id = ++this.#lastId
-    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), timeoutMs], movedWith(payload))
+    const trace = this.#host.tracing?.save()
+    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), timeoutMs, trace], movedWith(payload))
     return id
   }
 }

@@ -82,7 +82,8 @@ export class PoolQueue implements SharedQueue {
 
   add(name: string, payload: unknown): void {
     const origin = this.#cell.takeOrigin()
-    const task = { name, payload, origin, sequence: this.#sequence++, patienceMs: PATIENCE_MS, onEnd: null }
+    const trace = this.#cell.host.tracing?.save()
+    const task = { name, payload, origin, trace, sequence: this.#sequence++, patienceMs: PATIENCE_MS, onEnd: null }
     if (this.#cannotStart && isAsk(task)) return void reject(this.#cell, task, 'stopped', this.#startError!)
     if (this.room <= 0 && this.#sweptAt !== endedEarly) {
       this.#sweptAt = endedEarly

@@ -3,6 +3,7 @@ import type { Cell } from '../actor/cell/cell.ts'
 import { kill } from '../actor/cell/lifecycle.ts'
 import type { LocalRef } from '../actor/cell/local-ref.ts'
 import { isHandlers } from '../actor/cell/promise-of.ts'
+import { resumeTrace } from '../actor/cell/tracing.ts'
 import type { Actor, AnyActor } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
@@ -10,6 +11,7 @@ import type { AnyRef } from '../actor/ref.ts'
 import { NoHandlersError, toError } from '../errors.ts'
 import type { DefaultsRelease } from '../system/defaults.ts'
 import { LocalSystem } from '../system/local-system.ts'
+import { type OpenTelemetryApi, traceWith } from '../system/open-telemetry.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import type { ParentLink, Receiver } from './link.ts'
 import { errorFields, type FromThread, type Outcome, PortOrigin, type RefAddress, type ToThread } from './messages.ts'
@@ -28,6 +30,7 @@ export class Server implements Receiver<ToThread> {
   readonly link: ParentLink
   readonly progress: Progress
   readonly #definition: AnyActor
+  readonly #api: OpenTelemetryApi | undefined
   /** The requests that the proxy still holds, by id. */
   readonly #open = new Map<number, Request>()
   /** Null before the message `start`. */
@@ -35,7 +38,8 @@ export class Server implements Receiver<ToThread> {
   #received = 0
   #posted = 0
 
-  constructor(definition: AnyActor, link: ParentLink) {
+  constructor(definition: AnyActor, api: OpenTelemetryApi | undefined, link: ParentLink) {
+    this.#api = api
     this.#definition = definition
     this.link = link
     this.progress = new Progress(link.progress)
@@ -47,10 +51,10 @@ export class Server implements Receiver<ToThread> {
     const { system, ref, outside } = this.#running!
     switch (message[0]) {
       case 'request': {
-        const [, id, name, payload, dueMs] = message
+        const [, id, name, payload, dueMs, trace] = message
         const request = new Request(this, id, name, dueMs)
         this.#open.set(id, request)
-        ref.deliver(name, unpack(payload, outside.refTo), request)
+        resumeTrace(system.tracing, trace, () => ref.deliver(name, unpack(payload, outside.refTo), request))
         return void ref.deliver(PROBE, undefined, new Probe(() => request.handled()))
       }
       case 'cancel': {
@@ -104,6 +108,7 @@ export class Server implements Receiver<ToThread> {
       ...(runtime !== null && { runtime }),
     })
     const system = new LocalSystem(settings)
+    if (this.#api !== undefined) traceWith(system, this.#api)
     const outside = new OutsideRefs(
       system,
       (call, moved) => this.#notify(call, moved),

@@ -1,13 +1,14 @@
 import type { Cell } from '../actor/cell/cell.ts'
 import type { AnyActor } from '../actor/context.ts'
 import { Ring } from '../runtime/ring.ts'
+import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
 import type { StartLink } from './link.ts'
 import type { FromThread } from './messages.ts'
 import type { Moved } from './payloads.ts'
 import { Server } from './server.ts'
 
 /** Runs the thread's side in this thread, on the runtime of the proxy `cell`. */
-export function simulatedLink(cell: Cell, definition: AnyActor): StartLink {
+export function simulatedLink(cell: Cell, definition: AnyActor, api: OpenTelemetryApi | undefined): StartLink {
   const { clock, scheduler, ids } = cell.host.runtime
   const random = cell.host.runtime.random.stream(`${cell.place}/thread#${cell.restarts}`)
   const nowMs = (): number => clock.now()
@@ -19,7 +20,7 @@ export function simulatedLink(cell: Cell, definition: AnyActor): StartLink {
       listener.received(inbox.shift()!)
       return true
     }
-    const server = new Server(definition, {
+    const server = new Server(definition, api, {
       progress,
       runtime: { clock, scheduler, ids, random },
       nowMs,

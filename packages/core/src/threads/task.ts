@@ -8,6 +8,8 @@ export interface Task {
   readonly name: string
   readonly payload: unknown
   readonly origin: Origin | null
+  /** See `Tracing.save`. */
+  readonly trace?: string | undefined
 }
 
 /** A task that any thread of a pool may take. */

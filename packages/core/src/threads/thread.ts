@@ -1,5 +1,6 @@
 import { PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
+import { resumeTrace } from '../actor/cell/tracing.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { HandlerOverdueError, toError } from '../errors.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
@@ -167,7 +168,8 @@ export class Thread implements LinkListener {
     const dueMs = sentMs + (leftMs ?? Infinity)
     this.#progress.reset(id)
     try {
-      this.#post(['request', id, name, pack(payload, addressOf), leftMs === null ? null : dueMs], movedWith(payload))
+      const parcel = pack(payload, addressOf)
+      this.#post(['request', id, name, parcel, leftMs === null ? null : dueMs, task.trace], movedWith(payload))
     } catch (error) {
       this.#freeIds.push(id)
       return void reject(this.#cell, task, 'not-serializable', toError(error))
@@ -325,9 +327,11 @@ export class Thread implements LinkListener {
   }
 
   #call(call: Call): void {
+    const [, , , , , , trace] = call
     this.#releaseNotice()
     try {
-      makeCall(call, this.#refTo, this.#offers, (answer, moved) => this.#post(answer, moved))
+      const make = (): void => makeCall(call, this.#refTo, this.#offers, (answer, moved) => this.#post(answer, moved))
+      resumeTrace(this.#cell.host.tracing, trace, make)
     } catch (error) {
       this.#warn('cannot send a message of its thread', toError(error))
     }

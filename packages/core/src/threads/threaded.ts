@@ -13,6 +13,7 @@ import type { Threading } from '../actor/threading.ts'
 import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
+import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
 import type { StartLink } from './link.ts'
 import { PoolQueue } from './pool-queue.ts'
 import { ProxyRef, RouterRef } from './proxy-ref.ts'
@@ -32,6 +33,8 @@ export interface ThreadOptions {
   readonly maxBlockedMs?: number
   /** Node's limits for a worker, such as `{ maxOldGenerationSizeMb: 512 }`. A thread that exceeds them is restarted. */
   readonly resourceLimits?: ResourceLimits
+  /** The module `@opentelemetry/api`, to continue traces in the thread as `traceWith` does. The thread must start an SDK of its own. */
+  readonly traceWith?: OpenTelemetryApi
 }
 
 /**
@@ -56,6 +59,7 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
     maxQueued: is.integer(1, 1_000_000),
     maxBlockedMs: is.number(1, Infinity),
     resourceLimits: is.object,
+    traceWith: is.object,
   })
   const { id } = definition
   const { overdueHandlerMs, interleave } = hosted(definition).options!
@@ -63,7 +67,7 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
   const settings = { maxQueued, maxBlockedMs, interleave, overdueHandlerMs: overdueHandlerMs! }
   const own = ownThread?.module === module && ownThread.id === id ? ownThread : null
   if (own?.serve !== undefined) throw new InvalidOptionError('threaded', 'actor', EXPECTED_ACTOR, id)
-  if (own !== null) own.serve = () => serve(definition, own)
+  if (own !== null) own.serve = () => serve(definition, own, options.traceWith)
   const warnedSystems = new WeakSet<object>()
   const setUp = (ctx: Context<object>): Handlers<object> => {
     // Each new thread would start another one.
@@ -74,7 +78,7 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
     warnedSystems.add(host)
     const link = host.runtime.hasThreads
       ? workerLink(module, id, resourceLimits)
-      : simulatedLink(proxy.cell, definition)
+      : simulatedLink(proxy.cell, definition, options.traceWith)
     return proxyHandlers(ctx, proxy, settings, link)
   }
   return { ...actor<object>({ id }, setUp, { supervise: alwaysRestart }), threading: threadingWith(settings) }
@@ -153,7 +157,7 @@ function proxyHandlers(
   cell.incarnation!.atEnd(() => proxy.thread?.end())
   return {
     unhandled(name, payload) {
-      running().send({ name, payload, origin: cell.takeOrigin() })
+      running().send({ name, payload, origin: cell.takeOrigin(), trace: cell.host.tracing?.save() })
       proxy.changed()
       return Forwarded.instance
     },

@@ -8,6 +8,7 @@ import {
 } from 'node:worker_threads'
 import type { AnyActor } from '../actor/context.ts'
 import { toError } from '../errors.ts'
+import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
 import type { Receiver, StartLink } from './link.ts'
 import { Server } from './server.ts'
 import { loaderFor, moduleUrl } from './typescript.ts'
@@ -75,8 +76,8 @@ export function workerLink(module: string, id: string, resourceLimits: ResourceL
 }
 
 /** Runs the actor in this worker thread. */
-export function serve(definition: AnyActor, { port, progress }: ThreadData): void {
-  const server = new Server(definition, {
+export function serve(definition: AnyActor, { port, progress }: ThreadData, api: OpenTelemetryApi | undefined): void {
+  const server = new Server(definition, api, {
     progress,
     runtime: null,
     nowMs,

@@ -1,4 +1,5 @@
 /** Lets clients use the runs of a workflow. The client's server translates their messages, so a run may be on an older node. */
+
 import {
   type ActorSystem,
   type Caller,
@@ -25,6 +26,7 @@ import { AUTOMATIC_PREFIX } from '@troupe/data/internal'
 import { type RunError, WorkflowError } from '../workflow/errors.ts'
 import { decode, encode } from '../workflow/history.ts'
 import type { OutputRow, RunInfo, RunMessages } from '../workflow/messages.ts'
+import { traced } from '../workflow/messages.ts'
 import type { Input, SignalName, WorkflowShape } from '../workflow/workflow.ts'
 import { WorkflowRun } from '../workflow/workflows.ts'
 import { type ClientOutputRow, SIGNAL_PREFIX } from './messages.ts'
@@ -129,7 +131,10 @@ async function ask(request: FacadeRequest & Source): Promise<unknown> {
     await entity.askRequested('$info', undefined, { id: clientUid(`${name} ${id}`), fingerprint, timeoutMs })
   // A repeated start or cancel has no effect anyway, but its answer would be false.
   const once = isAutomatic ? { timeoutMs, id: AUTOMATIC_PREFIX + id } : { timeoutMs }
-  if (name === 'start') return entity.ask('$start', { input: encode('the input', payload), parent: null }, once)
+  if (name === 'start') {
+    const trace = traced(internalsOf(system).tracing?.save())
+    return entity.ask('$start', { input: encode('the input', payload), parent: null, ...trace }, once)
+  }
   if (name === 'cancel') return run.cancel(undefined, once)
   if (name === 'status') return shownInfo(await run.status({ timeoutMs }), request)
   if (name === 'result') return resultOf(run, request)

@@ -62,6 +62,7 @@ interface Extras {
   readonly cancelled?: string
   /** It outlasts the completion of the job. */
   readonly request?: JobRequest
+  readonly trace?: string
 }
 
 /** The stored form of a job. The names of its fields would be half of the row. */
@@ -88,12 +89,13 @@ export type JobRow = readonly [
 
 /** A job without a payload, which is not saved yet. */
 export function newJob(added: NewJob & Extras): StoredJob {
-  const { id, isNamed, group, priority, retries, sinceMs, request, keptOrder } = added
+  const { id, isNamed, group, priority, retries, sinceMs, request, keptOrder, trace } = added
   const job = jobOf([id, isNamed, group, priority, null, 0, null, 0, 0, 0, 0, 0, null])
   job.retries = retries ?? null
   if (sinceMs !== undefined) job.extras = { sinceMs }
   if (request !== undefined) job.extras = { ...job.extras, request }
   if (keptOrder !== undefined) job.extras = { ...job.extras, keptOrder }
+  if (trace !== undefined) job.extras = { ...job.extras, trace }
   return job
 }
 

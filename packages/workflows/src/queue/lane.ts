@@ -129,9 +129,10 @@ export class Lane {
 /** Whether the jobs may start immediately, and are small enough for a claim. */
 function areClaimable(jobs: readonly NewJob[]): boolean {
   let bytes = 0
-  for (const { id, isNamed, group, payload, delayMs, replaces } of jobs) {
+  for (const { id, isNamed, group, payload, delayMs, replaces, trace } of jobs) {
     if (delayMs > 0 || replaces) return false
     bytes += LEASE_BYTES + payload.length + (isNamed ? 3 : 1) * id.length + 3 * (group?.length ?? 0)
+    bytes += trace?.length ?? 0
   }
   return bytes <= CLAIMED_BYTES
 }

@@ -80,6 +80,8 @@ export interface NewJob extends JobName {
   /** Limits the delay of a job that replaces others, counted from the first of them. */
   readonly maxWaitMs?: number
   readonly request?: JobRequest
+  /** The trace context of its `add`. */
+  readonly trace?: string
   /** Only on the first job of a request. */
   readonly claim?: Claim
 }
@@ -191,6 +193,7 @@ export interface LeasedJob extends JobName {
   readonly isLast?: boolean
   /** Present if its outcome should have the result. */
   readonly keepsResult?: true
+  readonly trace?: string
 }
 
 /** The tokens of a worker's suspects: the one that runs alone, and those that have not started. */

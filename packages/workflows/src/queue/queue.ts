@@ -279,6 +279,8 @@ export class Queue<T> {
   }
 
   async #add(job: NewJob): ReturnType<Queue<T>['add']> {
+    const trace = internalsOf(this.#local.system).tracing?.save()
+    if (trace !== undefined) job = { ...job, trace }
     if (this.#isUnreachable) await this.#checkWorker('add')
     this.#local.options.use()
     let added = await this.#send(job)

@@ -3,6 +3,7 @@ import {
   internalsOf,
   logRetry,
   renewed,
+  resumeTrace,
   runDetached,
   runIsolated,
   type WorkSpan,
@@ -504,7 +505,7 @@ export class Worker {
     let hasFailed = false
     this.#prefetch.started(sinceMs)
     try {
-      value = await runIsolated(() => tracing?.span(spanOf(name, job), perform) ?? perform())
+      value = await runIsolated(() => tracing?.span(spanOf(name, job), job.trace, perform) ?? perform())
     } catch (thrown) {
       value = thrown
       hasFailed = true
@@ -516,7 +517,7 @@ export class Worker {
     link.restarts.leave(token)
     attempts[hasFailed ? 'failed' : 'completed']++
     attempts.sumMs += endMs - sinceMs
-    if (hasFailed) link.ended.push(this.#failed(job, value))
+    if (hasFailed) link.ended.push(this.#inTraceOf(job, () => this.#failed(job, value)))
     else if (postponedMs === null) link.ended.push(this.#completed(job, value))
     else link.ended.push({ outcome: { token, kind: 'postponed', delayMs: postponedMs }, unblocks: NO_JOB })
     this.#dispatchSoon()
@@ -524,7 +525,7 @@ export class Worker {
 
   #completed(job: LeasedJob, value: unknown): Ended {
     const { onCompleted } = this.#options
-    const onSaved = onCompleted && (() => onCompleted(shown(job)))
+    const onSaved = onCompleted && (() => this.#inTraceOf(job, () => onCompleted(shown(job))))
     const result = job.keepsResult ? this.#resultOf(job, value) : null
     return { outcome: { token: job.token, kind: 'completed', result }, unblocks: priorityInGroup(job), onSaved }
   }
@@ -556,8 +557,12 @@ export class Worker {
     return {
       outcome: { token: job.token, kind: 'failed', error: text, isFinal, cause: savedError(thrown) },
       unblocks: isDead ? priorityInGroup(job) : NO_JOB,
-      onSaved: onFailed && (() => onFailed({ ...shown(job), error, isDead })),
+      onSaved: onFailed && (() => this.#inTraceOf(job, () => onFailed({ ...shown(job), error, isDead }))),
     }
+  }
+
+  #inTraceOf<T>({ trace }: LeasedJob, task: () => T): T {
+    return resumeTrace(internalsOf(this.#queue.system).tracing, trace, task)
   }
 
   #startHook(hook: () => unknown): void {

@@ -3,6 +3,7 @@ import {
   type Attempt,
   internalsOf,
   lostClassIn,
+  resumeTrace,
   runIsolated,
   toError,
   type WorkSpan,
@@ -49,6 +50,7 @@ export interface StepHost {
   /** Names the run in the log. */
   readonly label: string
   readonly blockOnErrors: boolean
+  readonly trace: string | undefined
   readonly random: () => Random
   readonly publish: (value: unknown, job: JobContext) => Promise<void>
 }
@@ -67,6 +69,7 @@ export async function runStep(
   job: JobContext,
 ): Promise<Attempted> {
   const { system, label: run } = host
+  const { tracing } = internalsOf(system)
   const { kind, name, id, failures } = entry
   const { timeoutMs = TIMEOUT_MS } = options
   const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
@@ -75,12 +78,12 @@ export async function runStep(
   let result: unknown
   try {
     const perform = (): Promise<unknown> => attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
-    result = await runIsolated(() => internalsOf(system).tracing?.span(spanOf(host, entry), perform) ?? perform())
+    result = await runIsolated(() => tracing?.span(spanOf(host, entry), host.trace, perform) ?? perform())
   } catch (thrown) {
     const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} ${THREW} ${failures + 1}: `, name)
     if (attempt.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
-      warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
+      resumeTrace(tracing, host.trace, () => warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject))
     return failureOf(host, entry, options, thrown, error)
   }
   try {

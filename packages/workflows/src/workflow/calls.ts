@@ -5,7 +5,7 @@ import { hasThrown } from './attempt.ts'
 import { thrownError, WorkflowError } from './errors.ts'
 import { awaits, type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
-import { ancestorsOf, type Outcome, type RunMessages, type RunState } from './messages.ts'
+import { ancestorsOf, type Outcome, type RunMessages, type RunState, traced } from './messages.ts'
 import { type Call, isTimer, type Replay } from './replay.ts'
 import { semaphoreOf } from './semaphore.ts'
 import { SharedJob } from './shared-job.ts'
@@ -205,7 +205,8 @@ export class Calls {
       this.shared ??= new SharedJob(ctx)
       this.shared.add(entry.number)
     } else if (kind === 'step') this.schedule(entry)
-    if (child !== null) ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!) })
+    if (child !== null)
+      ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!), ...traced(this.#state.trace) })
     return entry
   }
 

@@ -106,11 +106,13 @@ export interface RunState
   /** The semaphores that the run has asked for a slot. While it waits for a slot, it holds all but the last. */
   slots?: { readonly ticket: string; readonly keys: string[]; yields?: number }
   /** A start with `replace` that follows this run. Its input is a row. */
-  next?: Pick<PlannedStart, 'plan'> & { readonly sinceMs: number }
+  next?: Pick<PlannedStart, 'plan' | 'trace'> & { readonly sinceMs: number }
   /** A `retry({ from })` of an open run is undoing these entries, and then discards them. */
   rewinding?: { readonly from: string; readonly numbers: readonly number[] }
   /** Whether an operator has retried a child whose failure the function had caught. */
   hasRetriedChildren?: true
+  /** The trace context of the start, which the steps and children continue. */
+  trace?: string
 }
 
 interface Parent {
@@ -137,6 +139,8 @@ export interface YieldedChild {
 export interface Start {
   readonly input: Uint8Array
   readonly parent: Parent | null
+  /** The trace context of the start. */
+  readonly trace?: string
 }
 
 /** The checked options of a start. */
@@ -152,6 +156,8 @@ export interface StartPlan {
 export interface PlannedStart {
   readonly input: Uint8Array
   readonly plan: StartPlan
+  /** The trace context of the start. */
+  readonly trace?: string
 }
 
 export interface Started {
@@ -232,6 +238,11 @@ export interface RunMessages {
   /** For the retention. */
   $checkRetention: () => void
   $applyRetention: () => void
+}
+
+/** The field `trace` of a start. It is absent outside of traces, where it would only take space. */
+export function traced(trace: string | undefined): Pick<Start, 'trace'> {
+  return trace === undefined ? {} : { trace }
 }
 
 export function newRunState(): RunState {

@@ -469,6 +469,8 @@ export class Run {
       generationStart: history.lastNumber + 1,
       rewind: { lastNumber: history.lastNumber, obsolete: state.rewind?.obsolete ?? [] },
     })
+    // The trace of an endless run would never end.
+    delete state.trace
     await this.calls.reload()
     this.calls.continueSoon()
     return null

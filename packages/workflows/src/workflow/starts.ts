@@ -9,6 +9,7 @@ import {
   type Start,
   type Started,
   type StartPlan,
+  traced,
 } from './messages.ts'
 import { clearOutput } from './output.ts'
 import type { Run } from './run.ts'
@@ -27,11 +28,11 @@ export class Starts {
     this.#state = run.state
   }
 
-  async start({ input, parent }: Start): Promise<boolean> {
+  async start({ input, parent, trace }: Start): Promise<boolean> {
     const state = this.#state
     if (state.status !== null && parent === null) return false
     state.parent = parent
-    return state.status === null ? this.#create({ input, plan: {} }) : this.#run.retries.rejoin()
+    return state.status === null ? this.#create({ input, plan: {}, ...traced(trace) }) : this.#run.retries.rejoin()
   }
 
   async startPlanned(start: PlannedStart): Promise<Started> {
@@ -46,7 +47,7 @@ export class Starts {
     const { next, endedMs } = this.#state
     if (next === undefined || endedMs === null) return
     const input = (await this.#ctx.rows<Uint8Array, string>('next').get('input'))!
-    await this.#renew({ input, plan: next.plan }, next.sinceMs)
+    await this.#renew({ input, plan: next.plan, ...traced(next.trace) }, next.sinceMs)
   }
 
   /** Discards the start that waits for the end of the run. @returns whether there was one */
@@ -85,10 +86,11 @@ export class Starts {
     return this.#begin(start, sinceMs)
   }
 
-  #begin({ input, plan }: PlannedStart, startedMs: number): Promise<boolean> {
+  #begin({ input, plan, trace }: PlannedStart, startedMs: number): Promise<boolean> {
     const { host } = this.#run
     host.counts.started++
     Object.assign(this.#state, { status: 'running', uid: host.newUid(), version: host.settings.version, startedMs })
+    Object.assign(this.#state, traced(trace))
     this.#setAttributes(input)
     this.#apply(plan)
     return this.#run.turn()
@@ -109,7 +111,11 @@ export class Starts {
     }
     const sinceMs = next?.sinceMs ?? nowMs
     const { group, deadlineMs } = plan
-    state.next = { sinceMs, plan: { group, deadlineMs, at: this.#dueMsOf(plan, sinceMs) ?? undefined } }
+    state.next = {
+      sinceMs,
+      plan: { group, deadlineMs, at: this.#dueMsOf(plan, sinceMs) ?? undefined },
+      ...traced(start.trace),
+    }
     this.#ctx.rows('next').put('input', input)
     return next === undefined
   }
@@ -137,8 +143,10 @@ export class Starts {
   }
 
   /** A run that waits for a slot keeps its place, unless the new options need another one. */
-  #replaceWaiting({ input, plan }: PlannedStart, history: History): void {
+  #replaceWaiting({ input, plan, trace }: PlannedStart, history: History): void {
     const state = this.#state
+    delete state.trace
+    Object.assign(state, traced(trace))
     history.update(history.entries.get(1)!, { value: input })
     this.#setAttributes(input)
     const isDue = (this.#dueMsOf(plan, state.startedMs) ?? 0) <= this.#ctx.clock.wall()

@@ -38,6 +38,7 @@ export class Steps {
       key: this.#ctx.key,
       label: this.#run.label,
       blockOnErrors: this.#calls.blockOnErrors,
+      trace: this.#run.state.trace,
       random: () => this.#ctx.random,
       publish: (value, job) => {
         const bytes = encodePublished(value)

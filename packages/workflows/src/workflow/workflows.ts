@@ -43,6 +43,7 @@ import {
   type RunStatus,
   SCHEDULE_PREFIX,
   type StartPlan,
+  traced,
 } from './messages.ts'
 import { workflowsPart } from './operations.ts'
 import { isName, type Program } from './replay.ts'
@@ -200,9 +201,10 @@ export class Workflows<P extends WorkflowShape> {
     const { plan, waiting } = planOf(options as StartOptions | undefined)
     const run = this.#runs.get(id)
     const bytes = encode('the input', input)
+    const trace = traced(internalsOf(this.#host.system).tracing?.save())
     if (plan === null && this.#host.settings.runConcurrency === Number.POSITIVE_INFINITY)
-      return run.ask('$start', { input: bytes, parent: null }, waiting)
-    const started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {} }, waiting)
+      return run.ask('$start', { input: bytes, parent: null, ...trace }, waiting)
+    const started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {}, ...trace }, waiting)
     // The run has sent the same request, but that of the caller's next run could overtake it.
     if (started.slot !== null)
       await this.#runs

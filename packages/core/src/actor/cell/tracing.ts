@@ -38,7 +38,11 @@ export interface Tracer {
   handle(message: TracedMessage, context: Uint8Array, call: (onEnd: (error: Error | null) => void) => void): void
   /** A message with a context never reaches a handler. */
   lost?(message: TracedMessage, context: Uint8Array, reason: DeadLetterReason): void
-  /** Calls `work` in a new context, which lasts until its promise settles. */
+  /** The present context for a job or a thread, in a form that may be stored. Null for none. */
+  save?(): string | null
+  /** Runs `task` in a context that `save` has returned, perhaps in another process. */
+  resume?(saved: string, task: () => void): void
+  /** Calls `work` in a span below the present context, which lasts until its promise settles. */
   span?<T>(span: WorkSpan, work: () => Promise<T>): Promise<T>
   /** Runs a task of the runtime, which serves many messages, outside of all contexts. */
   outside(task: () => void): void
@@ -58,25 +62,40 @@ interface Context {
 export class Tracing {
   readonly #tracers: readonly Tracer[]
   readonly #onError: (step: string, thrown: unknown) => void
+  /** The saved contexts of the handlers that have thrown these errors. */
+  readonly #failures = new WeakMap<Error, string | undefined>()
 
   constructor(tracers: readonly Tracer[], onError: (step: string, thrown: unknown) => void) {
     this.#tracers = tracers
     this.#onError = onError
   }
 
-  /** Calls `work` in a span of the first tracer that has spans. */
-  span<T>(span: WorkSpan, work: () => Promise<T>): Promise<T> {
+  /** The present context of the first tracer that saves contexts. */
+  save(): string | undefined {
+    try {
+      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.() ?? null
+      return saved === null || saved.length > MAX_BYTES ? undefined : saved
+    } catch (error) {
+      return void this.#onError('save', error)
+    }
+  }
+
+  /** Calls `task` in a context that `save` has returned, or else outside of all. @throws what the task throws */
+  resume<T>(saved: string | undefined, task: () => T): T {
+    const call = new HandlerCall(task)
+    const run = (): void => call.run()
+    const tracer = this.#tracers.find(({ resume }) => resume !== undefined)
+    this.#attempt('resume', () => (saved === undefined ? this.outside(run) : tracer?.resume?.(saved, run)))
+    return call.result() as T
+  }
+
+  /** Calls `work` in a span of the first tracer that has spans. @param saved the context of its parent */
+  span<T>(span: WorkSpan, saved: string | undefined, work: () => Promise<T>): Promise<T> {
     let started: Promise<T> | undefined
     const once = (): Promise<T> => (started ??= work())
-    try {
-      // The caller gets the rejection of the work from `once`.
-      this.#tracers
-        .find((tracer) => tracer.span !== undefined)
-        ?.span?.(span, once)
-        .catch(() => {})
-    } catch (error) {
-      this.#onError('span', error)
-    }
+    const tracer = this.#tracers.find((one) => one.span !== undefined)
+    // The caller gets the rejection of the work from `once`.
+    this.#attempt('span', () => this.resume(saved, () => void tracer?.span?.(span, once).catch(() => {})))
     return once()
   }
 
@@ -120,6 +139,7 @@ export class Tracing {
   /** Calls a handler in the contexts of its message. @throws what the handler throws */
   call(message: TracedMessage, contexts: readonly Context[], handler: () => unknown): unknown {
     const handled = new HandlerCall(handler)
+    handled.onEnd((error) => void (error !== null && this.#failures.set(error, this.save())))
     const call = contexts.reduce<() => void>(
       (inner, { tracer, bytes }) =>
         () =>
@@ -134,6 +154,13 @@ export class Tracing {
     call()
     // A tracer that has failed may not have called it.
     return handled.result()
+  }
+
+  /** The saved context of the handler that has just thrown `error`. It is returned once, because an error can be thrown again. */
+  takeContextOf(error: Error): string | undefined {
+    const saved = this.#failures.get(error)
+    this.#failures.delete(error)
+    return saved
   }
 
   lost(message: TracedMessage, contexts: readonly Context[], reason: DeadLetterReason): void {
@@ -295,6 +322,11 @@ export class TracedHead implements Origin {
   remainingMs(): number | null {
     return originOf(this.#head)?.remainingMs() ?? null
   }
+}
+
+/** Calls `task` in a saved context, if there is one and the node has tracers. */
+export function resumeTrace<T>(tracing: Tracing | null, saved: string | undefined, task: () => T): T {
+  return tracing === null || saved === undefined ? task() : tracing.resume(saved, task)
 }
 
 /** Whether an actor is part of the runtime itself: its messages belong to no trace. */

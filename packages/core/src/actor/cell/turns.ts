@@ -12,7 +12,7 @@ import { callHandler } from './handler-table.ts'
 import * as lifecycle from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
 import { countExpiredInHandler } from './refusals.ts'
-import type { TracedHead } from './tracing.ts'
+import { resumeTrace, type TracedHead } from './tracing.ts'
 
 /** Calls the handler of a message in its trace context. */
 export function handleTraced(cell: Cell, traced: TracedHead, payload: unknown): void {
@@ -47,6 +47,8 @@ export function turnFailed(
   error: Error,
   handled: unknown = head,
 ): void {
+  const { tracing } = cell.host
+  const trace = tracing?.takeContextOf(error)
   const interruption = interruptionOf(error, origin, cell.incarnation?.ownSignal ?? null)
   if (origin !== null) {
     if (interruption === 'timeout' || origin.remainingMs() === 0) countExpiredInHandler(cell, origin)
@@ -58,7 +60,9 @@ export function turnFailed(
   const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
   const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
   const failed = head ?? (handled as Head | null | undefined)
-  lifecycle.failed(cell, error, failed == null ? circumstances : { ...circumstances, message: nameOf(failed) })
+  const named = failed == null ? circumstances : { ...circumstances, message: nameOf(failed) }
+  // Loggers and error trackers read the request from the context.
+  resumeTrace(tracing, trace, () => lifecycle.failed(cell, error, named))
   if (origin === null && cell.state === RUNNING) cell.incarnation?.failReplyTo(head, error)
 }
 

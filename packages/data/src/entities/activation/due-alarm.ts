@@ -145,7 +145,7 @@ export function addFailure(turn: Turn, { type, key, path }: Activation, alarm: A
   if (failures < attempts) {
     const delayMs = backoffMs(minMs, maxMs, failures - 1)
     turn.setAlarm(slotOf(alarm), { ...alarm, atMs: timeAfter(clock.latestWall(), delayMs), failures, isRunning: false })
-    type.warn(`${subject} failed (attempt ${failures}); retrying in ${delayMs} ms: ${text}`, `attempt ${name}`)
+    type.warn(`${subject} failed (attempt ${failures}); retrying in ${delayMs} ms: ${text}`, `attempt ${name}`, error)
     return
   }
   turn.setAlarm(slotOf(alarm), nextOccurrence(alarm, clock.wall()))
@@ -153,11 +153,11 @@ export function addFailure(turn: Turn, { type, key, path }: Activation, alarm: A
   const line = `${subject} failed (attempt ${failures}); giving up: ${text}`
   if (onGiveUp === null) {
     // Report before the save, so that a crash repeats the report instead of losing it.
-    type.system.log.warn(line)
+    type.system.log.warn(line, error)
     type.carrier.deadLetter({ reason: 'rejected', target: path, message: name, payload })
     return
   }
-  type.warn(line, `given up ${name}`)
+  type.warn(line, `given up ${name}`, error)
   const givenUp: GivenUp = { name, id, payload, error: text }
   turn.send({ type: type.name, key, name: onGiveUp, payload: codec.encode(givenUp, onGiveUp), trace: undefined })
 }

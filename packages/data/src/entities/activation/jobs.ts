@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, internalsOf, onAbort, runDetached, runIsolated, toError } from '@troupe/core/internal'
+import { Attempt, internalsOf, onAbort, resumeTrace, runDetached, runIsolated, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
 import { holdMs, PROVEN_MS, RESUMED } from '../crashes/poison.ts'
 import { type Alarm, DEFAULT_RETRY, slotOf } from '../format/alarm.ts'
@@ -133,7 +133,7 @@ export class Jobs {
       if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
       const { busy } = activation.shard
       const isTimed = busy.start()
-      const ended = runIsolated(() => this.#run(run, handler))
+      const ended = runIsolated(() => resumeTrace(system.tracing, run.alarm.trace, () => this.#run(run, handler)))
       if (isTimed) busy.returned(activation.key, ended)
       return ended
     }
@@ -165,7 +165,8 @@ export class Jobs {
       const result = await attempt.run(work, limit)
       lastTurn = typeof result === 'function' ? (result as () => unknown) : () => {}
     } catch (error) {
-      lastTurn = () => addFailure(this.#currentTurn(), activation, alarm, toError(error))
+      const fail = (): void => addFailure(this.#currentTurn(), activation, alarm, toError(error))
+      lastTurn = () => resumeTrace(internalsOf(activation.type.system).tracing, alarm.trace, fail)
     }
     if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
   }

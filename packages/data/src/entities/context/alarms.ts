@@ -1,5 +1,7 @@
 /** Validates the alarms and jobs that an entity sets. */
+
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { AlarmTime, PendingAlarm } from '../api/entity.ts'
 import { exposureOf } from '../api/exposure.ts'
@@ -22,6 +24,7 @@ export function alarmOf(
   value: unknown,
 ): Alarm {
   const { atMs, repetition } = dueTime(time, type.clock)
+  const trace = call === 'ctx.job' ? internalsOf(type.system).tracing?.save() : undefined
   return {
     name,
     atMs,
@@ -31,6 +34,7 @@ export function alarmOf(
     retry: retryOf(call, time),
     failures: 0,
     isRunning: call === 'ctx.job',
+    ...(trace !== undefined && { trace }),
   }
 }
 

@@ -16,6 +16,8 @@ export interface Alarm {
   readonly failures: number
   /** Whether it is a job that starts with each incarnation, whatever its time. */
   readonly isRunning: boolean
+  /** The trace context of `ctx.job`. It is not stored, like that of a durable message. */
+  readonly trace?: string
 }
 
 /** The schedule of a repeating alarm. */

@@ -120,8 +120,8 @@ export class HostedType {
   }
 
   /** Logs only the 1st, 2nd, 4th consecutive line of a kind, and so on. */
-  warn(line: string, kind: string): void {
-    warnLimited(this.system, line, undefined, `${this.name} ${kind}`)
+  warn(line: string, kind: string, error?: Error): void {
+    warnLimited(this.system, line, error, `${this.name} ${kind}`)
   }
 
   /** Repeats work on the storage or on another node. @param what follows "could not" @returns null once `isOver` */

@@ -108,6 +108,7 @@ async function leasedJob({ jobs, settings }: Parts, { token, job }: Lease): Prom
   const payload = job.payload ?? (await jobs.payloadOf(job))
   let leased: LeasedJob = { token, id, group, priority, attempt, starts, isLast, payload }
   if (settings.keepMs !== undefined) leased = { ...leased, keepsResult: true }
+  if (job.extras?.trace !== undefined) leased = { ...leased, trace: job.extras.trace }
   if (stalls === 0) return leased
   const crashes = { count: stalls, alone }
   const isDecisive = isPoison(crashed(crashes, true), settings.maxStalls)

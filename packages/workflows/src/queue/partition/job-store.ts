@@ -97,10 +97,12 @@ export class JobStore {
   }
 
   /** Gives a job that is not leased the payload and the retries of another one. It keeps its position. */
-  overwrite(job: StoredJob, { payload, retries }: NewJob): void {
+  overwrite(job: StoredJob, { payload, retries, trace }: NewJob): void {
     this.#dropPayload(job)
     this.#putPayload(job, payload)
     job.retries = retries ?? null
+    if (trace === undefined) dropExtra(job, 'trace')
+    else job.extras = { ...job.extras, trace }
     this.save(job)
     if (job.phase === 'ready') this.#mirror?.set(positionOf(job.priority, job.order), job)
   }

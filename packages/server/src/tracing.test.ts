@@ -1,0 +1,159 @@
+// [slow] [own thread] OpenTelemetry is global.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import * as api from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
+import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
+import { actor, createSystem, protocol, traceWith } from '@troupe/core'
+import { threaded } from '@troupe/core/threads'
+import { entities, entitiesOf, entity, job } from '@troupe/data'
+import { manualRuntime, within } from '@troupe/testkit'
+import { queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
+import test from 'ava'
+import { httpHandler } from './index.ts'
+
+api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+api.trace.setGlobalTracerProvider(new BasicTracerProvider())
+api.propagation.setGlobalPropagator(
+  new CompositePropagator({ propagators: [new W3CTraceContextPropagator(), new W3CBaggagePropagator()] }),
+)
+
+const Desk = protocol('desk')
+const Flow = protocol('flow')
+const Child = protocol('child')
+/** The trace id, the sampling decision and the baggage of each request. */
+const REQUESTS = [`${'a'.repeat(32)} 1 ada`, `${'b'.repeat(32)} 0 bob`]
+
+function current(): string {
+  const { traceId, traceFlags } = api.trace.getActiveSpan()?.spanContext() ?? {}
+  return `${traceId} ${traceFlags} ${api.propagation.getActiveBaggage()?.getEntry('user')?.value}`
+}
+
+/** Does what the instrumentation of an HTTP server does. */
+function inRequest(request, task) {
+  const [traceId, flags, user] = request.split(' ')
+  const headers = { traceparent: `00-${traceId}-${'1'.repeat(16)}-0${flags}`, baggage: `user=${user}` }
+  return api.context.with(api.propagation.extract(api.ROOT_CONTEXT, headers), task)
+}
+
+async function start(t, options = {}) {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', defaults: '0.3', runtime, log: false, ...options })
+  traceWith(system, api)
+  t.teardown(() => within(runtime, system.stop(), 60_000))
+  const post = (path, body) =>
+    httpHandler(system).fetch(
+      new Request(`http://localhost/troupe/${path}`, {
+        method: 'POST',
+        headers: { authorization: 'Bearer ada', 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      }),
+    )
+  /** Makes all requests concurrently, and lets their work end. */
+  async function each(send) {
+    await within(runtime, Promise.all(REQUESTS.map((one, i) => inRequest(one, () => send(one, i)))), 60_000)
+    await runtime.advance(5_000)
+  }
+  return { system, runtime, post, each }
+}
+
+for (const way of ['a call', 'HTTP']) {
+  test(`the trace and baggage of ${way} reach entities, jobs, steps and threads`, async (t) => {
+    const expose = [
+      entitiesOf(Desk, { messages: ['open'] }),
+      workflowsOf(Flow, { start: true }),
+      queueOf('mails', { add: true }),
+    ]
+    const { system, post, each } = await start(t, { admit: () => ({ id: 'ada' }), expose })
+    const seen = []
+    const look = (place) => (request) => void seen.push(current() === request ? place : `${place} has ${current()}`)
+    const plain = system.spawn(actor('plain', () => ({ look: look('actor') })))
+    const inThread = actor('thread', () => ({
+      pass: ({ request, to }) => look('thread')(request) ?? to.ask('look', request),
+    }))
+    const thread = system.spawn(threaded(import.meta.url, inThread, { traceWith: api }))
+    const desk = entity(Desk, (ctx) => ({
+      async open(request) {
+        look('entity')(request)
+        ctx.job('work', request)
+        await thread.ask('pass', { request, to: plain })
+      },
+      work: job(look('entity job')),
+    }))
+    const child = workflow(Child, (ctx, request) => ctx.step('look', () => look('step of a child')(request)))
+    const flow = workflow(Flow, async (ctx, request) => {
+      await ctx.sleep('pause', 1_000)
+      await ctx.step('look', () => look('step')(request))
+      await ctx.child('child', Child, request)
+    })
+    workflows(system, child)
+    const [desks, runs, mails] = [entities(system, desk), workflows(system, flow), queue(system, 'mails')]
+    mails.work(look('queue job'))
+
+    await each(async (request, i) => {
+      if (way !== 'HTTP')
+        return Promise.all([desks.get(`${i}`).ask('open', request), runs.start(`${i}`, request), mails.add(request)])
+      for (const path of [`entities/desk/${i}/open`, `workflows/flow/${i}`, 'queues/mails']) {
+        const response = await post(path, request)
+        t.true(response.ok, await response.text())
+      }
+    })
+
+    const places = ['actor', 'entity', 'entity job', 'queue job', 'step', 'step of a child', 'thread']
+    t.deepEqual(seen.sort(), [...places, ...places].sort())
+  })
+}
+
+test('a failure is logged in the context of its request', async (t) => {
+  const logged = []
+  const log = (_level, _path, _line, error) => error instanceof Error && logged.push([error.message, current()])
+  const { system, each } = await start(t, { log })
+  const fail = (place) => (request) => {
+    throw new Error(`${place} of ${request}`)
+  }
+  const failLater = (place) => async (request) => fail(place)(await request)
+  const plain = actor('plain', () => ({ now: fail('handler'), later: failLater('async handler') }))
+  const desks = entities(
+    system,
+    entity(Desk, (ctx) => ({
+      later: failLater('entity'),
+      start: (request) => ctx.job('work', request, { attempts: 1 }),
+      work: job(fail('entity job')),
+    })),
+  )
+  const runs = workflows(
+    system,
+    workflow(Flow, (ctx, request) => ctx.step('fail', () => fail('step')(request), { attempts: 1 })),
+  )
+  const mails = queue(system, 'mails', { attempts: 1 })
+  mails.work(fail('queue job'))
+
+  await each((request, i) =>
+    Promise.allSettled([
+      system.spawn(plain).ask('now', request),
+      system.spawn(plain).ask('later', request),
+      desks.get(`failing ${i}`).ask('later', request),
+      desks.get(`working ${i}`).ask('start', request),
+      runs.start(`${i}`, request),
+      mails.add(request),
+    ]),
+  )
+
+  const places = ['async handler', 'entity', 'entity job', 'handler', 'queue job', 'step']
+  for (const request of REQUESTS) {
+    const own = logged.filter(([, context]) => context === request).map(([message]) => message)
+    t.deepEqual(own.sort(), places.map((place) => `${place} of ${request}`).sort())
+  }
+})
+
+test('admit sees the values of its HTTP request, and its enterWith does not reach the connection', async (t) => {
+  const storage = new AsyncLocalStorage()
+  const seen = []
+  const admit = () => seen.push(storage.getStore()) && (storage.enterWith('ada') ?? null)
+  const { runtime, post } = await start(t, { admit })
+
+  const both = storage.run('connection', () => Promise.all([post('queues/mails', 1), post('queues/mails', 2)]))
+  await within(runtime, both, 60_000)
+
+  t.deepEqual(seen, ['connection', 'connection'])
+})
