@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
-import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from '@troupe/test-tools/page-code'
+import { codeOf, projectOf, QUOTING_PAGES, SENTRY_GUIDE, TEACHING_PAGES } from '@troupe/test-tools/page-code'
 import { printed } from '@troupe/test-tools/printed'
 import { RELEASE } from '@troupe/test-tools/released-program'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
@@ -527,7 +527,7 @@ slowTest('the code of these pages and of the guides passes the type checker [rea
   const files = new Map(programs.map(({ code }, i) => [`docs/block-${i + 1}.ts`, code]))
   const deployed = /^```typescript\n(.*?)^```$/ms.exec(readFileSync(join(manual, 'operate', 'deploy.md'), 'utf8'))
   files.set('docs/deploy.ts', deployed![1]!)
-  for (const page of TEACHING_PAGES) {
+  for (const page of TEACHING_PAGES.filter((one) => one !== SENTRY_GUIDE)) {
     const code = codeOf(page)
     for (const [i, project] of [...code.programs, code.files].entries())
       for (const [name, text] of Object.entries(project)) files.set(`${page}-${i + 1}/${name}`, text)

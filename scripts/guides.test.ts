@@ -1,6 +1,6 @@
 // [slow] [real time] [release]
 // Runs the code of the tutorial and the guides. docs.test.ts checks its types, and examples/guides.browser.ts runs the React page.
-import { execFile, spawn } from 'node:child_process'
+import { exec, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,11 +9,11 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
-import { codeOf, type Files, projectOf, TEACHING_PAGES } from '@troupe/test-tools/page-code'
+import { codeOf, type Files, projectOf, SENTRY_GUIDE, TEACHING_PAGES } from '@troupe/test-tools/page-code'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { printed } from '@troupe/test-tools/printed'
 import { slowTest } from '@troupe/test-tools/slow-suite'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import type { ClusterView } from '../packages/console/src/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -44,11 +44,26 @@ for (const [page, { programs }] of pages) {
       }
       const promised = [...files['program.ts']!.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => text)
 
-      const text = await printed(join(projectOf(t, files), 'program.ts'))
+      const text = await (page === SENTRY_GUIDE
+        ? printedWithSentry(t, files)
+        : printed(join(projectOf(t, files), 'program.ts')))
 
       t.deepEqual(text.trimEnd().split('\n'), promised)
     })
   }
+}
+
+/** Installs Sentry into the project, checks its types, and runs its program in a process. */
+async function printedWithSentry(t: ExecutionContext, files: Files): Promise<string> {
+  t.timeout(600_000)
+  const config = { extends: '../../tsconfig.check.json', include: ['*.ts'], exclude: [] }
+  const cwd = projectOf(t, { ...files, 'tsconfig.json': JSON.stringify(config) })
+  await promisify(exec)('npm install --prefix . --ignore-scripts --no-audit --prefer-offline @sentry/node@11.27.0', {
+    cwd,
+  })
+  await run(process.execPath, [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-p', cwd])
+  const { stdout } = await run(process.execPath, [...nodeOptions, 'program.ts'], { cwd })
+  return stdout
 }
 
 test('every guide has a program, or a test of its own', (t) => {

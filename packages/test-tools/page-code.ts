@@ -20,6 +20,9 @@ export const TEACHING_PAGES: readonly string[] = [
   ...readdirSync(join(root, 'docs', 'guides')).map((name) => `docs/guides/${name}`),
 ].filter((page) => !QUOTING_PAGES.has(page) && !readFileSync(join(root, page), 'utf8').startsWith('# Moved'))
 
+/** This guide imports Sentry, which has 86 MB. Only its own test installs that package, and checks its types. */
+export const SENTRY_GUIDE = 'docs/guides/logs.md'
+
 /** Source texts by file name. */
 export type Files = Readonly<Record<string, string>>
 
