@@ -11,11 +11,13 @@ export interface HonoRequest {
   arrayBuffer(): Promise<ArrayBuffer>
 }
 
-/** The things that a server of the Fetch API knows besides the request. Both go to `admit`. */
+/** The things that a server of the Fetch API knows besides the request. `address` and `context` go to `admit`. */
 export interface FetchClient {
   readonly address?: string | undefined
   /** Any value, such as the user that middleware has found. */
   readonly context?: unknown
+  /** Ignored. Hono's `serve({ fetch })` passes it, and compiles only if this type has one of its fields. */
+  readonly incoming?: unknown
 }
 
 /** A `Request` of the Fetch API. */

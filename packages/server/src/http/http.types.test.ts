@@ -1,3 +1,4 @@
+import { IncomingMessage, type ServerResponse } from 'node:http'
 import { protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import type { WORK_OPTIONS } from '@troupe/core/internal'
@@ -61,6 +62,9 @@ export async function calls(info: RunInfo): Promise<void> {
 
 // Wrappers that were written for 0.1.0 and for 0.2.0.
 declare const handler: HttpHandler
+declare const hono: HonoRequest
+declare const fastify: FastifyRequest
+declare const reply: FastifyReply
 export const wrappers: readonly HttpHandler[] = [
   {
     fetch: (request, client) => handler.fetch(request.headers.has('a') ? request : new Request(request), client),
@@ -68,11 +72,29 @@ export const wrappers: readonly HttpHandler[] = [
   },
   { fetch: (request: Request) => handler.fetch(request), node: (...all) => handler.node(...all) },
   { ...handler, fetch: (request) => handler.fetch('raw' in request ? request.raw : request) },
+  {
+    fetch: (request) => handler.fetch(request instanceof Request ? request : request.raw),
+    node: (request, response) => handler.node(request instanceof IncomingMessage ? request : request.raw, response),
+  },
+  // @ts-expect-error: no such field
+  { ...handler, fetch: (request) => handler.fetch(request.body.raw) },
 ]
 handler.fetch satisfies (request: Request | HonoRequest) => unknown
 handler.node satisfies (request: FastifyRequest, reply: FastifyReply) => void
 // @ts-expect-error: no request
 void handler.fetch({})
+// @ts-expect-error: no response
+handler.node(fastify, {})
+
+// Wrappers that take their types from `Parameters` accept both kinds of request, and may use the plain kind.
+const fetchLogged = (...all: Parameters<HttpHandler['fetch']>) => handler.fetch(...all)
+const nodeLogged = (...all: Parameters<HttpHandler['node']>) => handler.node(...all)
+void fetchLogged(hono)
+void handler.fetch.call(null, hono)
+nodeLogged(fastify, reply)
+export const copied = (request: Parameters<HttpHandler['fetch']>[0]) => new Request(request.url, request)
+export const plain = (...[, response]: Parameters<HttpHandler['node']>): ServerResponse => response
+handler.fetch satisfies (request: Request, bindings: { incoming: IncomingMessage }) => unknown
 
 // A new option of a start or an add must join the list, so that clients and the outbox refuse it until they pass it on.
 declare const option: Exclude<keyof StartOptions | keyof AddOptions, keyof HttpRequestOptions>
