@@ -277,6 +277,19 @@ test('an offer waits while a pool that has shrunk works off its excess', async (
   t.is(starts.length, 10)
 })
 
+test('a stop lets a running task finish after drainTimeoutMs, and begins no other', async (t) => {
+  for (const isThreaded of [true, false])
+    for (const drain of [true, false]) {
+      const { runtime, system, poolOf } = await stage({ isThreaded })
+      const ref = system.spawn(poolOf({ size: 1 }))
+      const endings = [4_900, 10].map((ms, id) => ending(ref.ask('work', { id, ms })))
+      await runtime.advance(1)
+      void system.stop(ref, { drain })
+      await runtime.advance(10_000)
+      t.deepEqual(await Promise.all(endings), [0, 'not-sent stopped'], `threaded: ${isThreaded}, drain: ${drain}`)
+    }
+})
+
 test('a stop logs the work that it cuts short', async (t) => {
   const { runtime, system, lines, poolOf } = await stage()
   const ref = system.spawn(poolOf())
