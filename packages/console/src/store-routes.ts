@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { type FileHandle, open, rm, writeFile } from 'node:fs/promises'
+import { type FileHandle, open, rm } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -40,11 +40,16 @@ export async function receiveBackup(request: IncomingMessage, restore: StoreActi
   try {
     // Without a name the file ends with this process, however that ends.
     await rm(path)
-    await writeFile(file, request.iterator({ destroyOnReturn: false })).catch(failed)
+    await writeAll(file, request.iterator({ destroyOnReturn: false })).catch(failed)
     return await restore(() => chunksOf(file))
   } finally {
     await file.close()
   }
+}
+
+/** Under Yarn's Plug'n'Play, `writeFile` takes no iterable. */
+async function writeAll(file: FileHandle, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  for await (const chunk of chunks) await file.writeFile(chunk)
 }
 
 async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array, void, undefined> {

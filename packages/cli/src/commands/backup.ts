@@ -1,7 +1,8 @@
-import { createReadStream, existsSync, type Stats } from 'node:fs'
+import { createReadStream, existsSync, fsync, type Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
+import { promisify } from 'node:util'
 import { FileInUseError, TroupeError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import {
@@ -252,7 +253,8 @@ async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<B
   try {
     const summary = await checkBackup(copied(chunks, (chunk) => handle.writeFile(chunk)))
     if (isDirect) return summary
-    await handle.sync()
+    // The handles of Yarn's Plug'n'Play cannot sync.
+    await promisify(fsync)(handle.fd)
     await rename(partial, path)
     await nodeDisk(dirname(path)).sync()
     return summary

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash, randomUUID } from 'node:crypto'
 import type { Stats } from 'node:fs'
-import { type FileHandle, lstat, mkdir, open, readdir, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { type FileHandle, lstat, mkdir, open, readdir, rename, rm, stat, utimes } from 'node:fs/promises'
 import type { IncomingHttpHeaders } from 'node:http'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { pipeline } from 'node:stream/promises'
@@ -183,15 +183,17 @@ async function fetchFile(client: GatewayClient, { name, path }: Item, progress: 
   // The file's own name may have no room for a suffix.
   const part = join(dirname(path), `.${randomUUID()}.part`)
   const hash = createHash('sha256')
-  async function* hashed(): AsyncGenerator<Uint8Array> {
+  async function writeTo(file: FileHandle): Promise<void> {
+    // Under Yarn's Plug'n'Play, `writeFile` takes no iterable.
     for await (const bytes of response) {
       hash.update(bytes)
       progress.add(bytes.length)
-      yield bytes
+      await file.writeFile(bytes)
     }
   }
   try {
-    await writeFile(part, hashed())
+    const file = await open(part, 'w')
+    await writeTo(file).finally(() => file.close())
     if (response.headers.etag !== `"${hash.digest('hex')}"`) throw new Error('it came damaged; fetch it again')
     await setTime(part, response.headers)
     const { size } = await stat(part)

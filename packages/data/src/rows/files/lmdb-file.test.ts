@@ -270,6 +270,28 @@ for (const code of ['EMFILE', 'ENFILE', 'ENOMEM', 'EACCES'])
     },
   )
 
+test.serial("a row file is synced by its descriptor under Yarn's Plug'n'Play", async (t) => {
+  const path = mkdtempSync(join(root, 'node-'))
+  const log = { info: () => {}, warn: () => {} }
+  const tables = new FileRows({ folder: new LmdbFolder(path), budget: new MemoryBudget(2 ** 30), log }).tables('k/a')
+  const failures: Error[] = []
+  tables.onFailure = (error) => failures.push(error)
+  const { fsync } = fs
+  process.versions.pnp = '3'
+  t.teardown(() => {
+    delete process.versions.pnp
+    fs.fsync = fsync
+  })
+  t.true(await tables.checkpoint(NOTE, false))
+  tables.rows.set('a', { value: NOTE, revision: 1 })
+  fs.fsync = (_, done) => done(new Error('EIO: i/o error, fsync'))
+
+  t.false(await tables.checkpoint(NOTE, false))
+
+  t.regex(failures.join(), /EIO/)
+  await tables.close(false)
+})
+
 test.serial('a row file whose sync has failed is discarded, although the next sync would succeed', async (t) => {
   const path = mkdtempSync(join(root, 'node-'))
   const log = { info: () => {}, warn: () => {} }

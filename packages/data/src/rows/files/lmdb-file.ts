@@ -164,7 +164,7 @@ export class LmdbFile implements RowFile {
 
   async unseal(): Promise<void> {
     if (!this.#isSealed) return
-    await withFile(`${this.name}-seal`, 'w', (seal) => seal.sync())
+    await withFile(`${this.name}-seal`, 'w', syncFile)
     this.#isSealed = false
   }
 
@@ -245,7 +245,7 @@ export class LmdbFile implements RowFile {
   async sync(): Promise<void> {
     this.#checkPath()
     await withFile(this.name, 'r+', (file) =>
-      file.sync().catch((cause: Error) => {
+      syncFile(file).catch((cause: Error) => {
         throw new CorruptFileError(`a sync has failed: ${cause.message}`, { cause })
       }),
     )
@@ -302,11 +302,15 @@ function takeStep(
   return { changes, isLast: false }
 }
 
-async function withFile(
-  path: string,
-  flags: string,
-  work: (file: import('node:fs/promises').FileHandle) => Promise<void>,
-): Promise<void> {
+type FileHandle = import('node:fs/promises').FileHandle
+
+/** The handles of Yarn's Plug'n'Play cannot sync, but their descriptors are real. */
+function syncFile(file: FileHandle): Promise<void> {
+  if (process.versions.pnp === undefined) return file.sync()
+  return new Promise((resolve, reject) => fs().fsync(file.fd, (error) => (error ? reject(error) : resolve())))
+}
+
+async function withFile(path: string, flags: string, work: (file: FileHandle) => Promise<void>): Promise<void> {
   const file = await fs().promises.open(path, flags)
   try {
     await work(file)
