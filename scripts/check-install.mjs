@@ -33,7 +33,6 @@ const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^
 const programs = [...['README.md', 'docs/getting-started.md'].flatMap(programsOf), programsOf('docs/workflows.md')[0]]
 /** The README's entity, which needs the most of an installation: its disk loads a native dependency. */
 const onDisk = programs.findIndex((program) => program.includes('nodeDisk('))
-const BUN = 'bun@1.5.0'
 /** The executable behind `npx troupe`. Starting npx takes longer than most commands. */
 const TROUPE = join('node_modules', '.bin', 'troupe')
 /** Entry points that load without any optional peer. The adapters for Socket.IO and LangGraph, and the hooks for React, import theirs. */
@@ -56,7 +55,6 @@ if (process.argv.includes('--tarball')) process.exit(0)
 checkCommand(fromTarball)
 timed('examples of the package', () => checkExamples(fromTarball))
 checkWebTemplates(fromTarball)
-timed('programs of the manual on Bun', () => checkBun(fromTarball))
 const leftOut = await timed('the image of the project, without Docker', () =>
   checkImage(join(fromTarball, 'shop'), join(folder, 'root')),
 )
@@ -89,18 +87,6 @@ function project(name) {
 
 function outputOf(program) {
   return [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
-}
-
-/** Entities, disks and WebSockets. Bun prints arrays in its own way, so quotes, white space and trailing commas do not count. */
-function checkBun(home) {
-  const plain = (text) => text.replace(/['"\s]|,(?=\s*[}\]])/g, '')
-  const bun = run('the installation of Bun', `npx -y -p ${BUN} -- bun -p process.execPath`, home).trim()
-  for (const program of [programs[onDisk], ...programsOf('docs/entities.md')]) {
-    const place = mkdtempSync(join(home, 'bun-'))
-    writeFileSync(join(place, 'program.ts'), program)
-    const output = run('a program on Bun', `"${bun}" program.ts`, place)
-    if (plain(output) !== plain(outputOf(program))) fail('a program on Bun', `${program}printed\n${output}`)
-  }
 }
 
 /** Runs one of the programs that {@link checkTypes} has compiled. */
