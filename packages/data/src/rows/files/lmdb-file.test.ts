@@ -284,7 +284,8 @@ test.serial("a row file is synced by its descriptor under Yarn's Plug'n'Play", a
   })
   t.true(await tables.checkpoint(NOTE, false))
   tables.rows.set('a', { value: NOTE, revision: 1 })
-  fs.fsync = (_, done) => done(new Error('EIO: i/o error, fsync'))
+  // The seal is empty when it is synced.
+  fs.fsync = (fd, done) => done(fs.fstatSync(fd).size === 0 ? null : new Error('EIO: i/o error, fsync'))
 
   t.false(await tables.checkpoint(NOTE, false))
 
