@@ -154,10 +154,13 @@ async function storeFile(client: GatewayClient, { name, path }: Item, progress: 
   }
 }
 
+/** Under Yarn's Plug'n'Play, a stream and its handle would both close the descriptor. */
 async function* counted(file: FileHandle, progress: Progress): AsyncGenerator<Uint8Array> {
-  for await (const bytes of file.createReadStream({ highWaterMark: 256 * 1024 })) {
-    progress.add(bytes.length)
-    yield bytes
+  for (;;) {
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(256 * 1024) })
+    if (bytesRead === 0) return
+    progress.add(bytesRead)
+    yield buffer.subarray(0, bytesRead)
   }
 }
 
