@@ -51,6 +51,7 @@ assert.ok(selected.length > 0, `no row has such a name; the rows are: ${Object.k
 
 const folder = mkdtempSync(join(tmpdir(), 'troupe-tools-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
 const tarball = values.tarball === undefined ? packRoot(folder) : resolve(values.tarball)
 let npmProject = null
 

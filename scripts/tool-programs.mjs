@@ -12,7 +12,7 @@ const cart = entity(Cart, (ctx) => {
   return { add: (tea) => state.teas.push(tea) }
 })
 async function addAndStop(): Promise<number> {
-  const system = await createSystem({ name: 'shop' })
+  const system = await createSystem({ name: 'shop', askTimeoutMs: 60_000 })
   store(system, { disk: nodeDisk('data') })
   const count = await entities(system, cart).get('ada').ask('add', 'oolong')
   await system.stop()
@@ -42,7 +42,7 @@ const counter = entity(protocol('counter'), (ctx) => {
   return { add: () => ++state.count }
 })
 async function start(name) {
-  const system = await createSystem({ name, log: false })
+  const system = await createSystem({ name, log: false, askTimeoutMs: 60_000 })
   store(system, { disk: nodeDisk(name) })
   const ref = entities(system, counter).get('a')
   return { system, ref, url: (await serveConsole(system, { allowActions: true })).url }
