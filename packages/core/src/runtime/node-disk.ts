@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process'
-import { constants, type Dirent } from 'node:fs'
+import { constants, type Dirent, fdatasync, fsync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { InvalidOptionError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import {
@@ -332,7 +333,7 @@ class NodeFile implements DiskFile {
   sync(): Promise<void> {
     return this.#call('sync', true, async () => {
       if (this.#isSynced && this.#syncing) return
-      await attempt('sync', this.name, () => this.#handle.datasync()).catch((failure: Error) => {
+      await attempt('sync', this.name, () => syncHandle(this.#handle, 'datasync')).catch((failure: Error) => {
         this.#broken = failure
         throw failure
       })
@@ -424,10 +425,16 @@ async function isFolder(path: string): Promise<boolean> {
 async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder, constants.O_RDONLY)
   try {
-    await handle.sync()
+    await syncHandle(handle, 'sync')
   } finally {
     await handle.close()
   }
+}
+
+/** The handles of Yarn's Plug'n'Play cannot sync, but their descriptors are real. */
+function syncHandle(handle: FileHandle, kind: 'sync' | 'datasync'): Promise<void> {
+  if (process.versions.pnp === undefined) return handle[kind]()
+  return promisify(kind === 'sync' ? fsync : fdatasync)(handle.fd)
 }
 
 function isFileName(name: string): boolean {
