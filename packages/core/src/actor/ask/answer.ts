@@ -26,7 +26,7 @@ export function describeUnawaited({ message, target, error }: UnawaitedAsk): str
 
 /**
  * The promise of an answer. It knows whether anybody awaits it. That needs a `Promise` subclass, for which V8 has no fast paths:
- * docs/performance.md has the cost.
+ * it costs about 80 ns of each ask.
  */
 export class Answer extends Promise<unknown> {
   #isAwaited = false
