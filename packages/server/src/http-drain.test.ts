@@ -45,3 +45,16 @@ test.serial('a stop answers the first request of a new connection, and outlasts 
   t.regex(await answer, /served$/)
   await stopped
 })
+
+test.serial('a stop ends although fake timers have frozen the clock after a request', async (t) => {
+  const { system, server, dial } = await serve()
+  const socket = dial()
+  socket.write(REQUEST)
+  await text(socket)
+  performance.now = () => 0
+  t.teardown(() => delete performance.now)
+
+  await system.stop()
+
+  t.false(server.listening)
+})

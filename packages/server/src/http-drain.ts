@@ -85,11 +85,13 @@ export function drainPortOnStop(system: ActorSystem, port: number, timeoutMs: nu
  */
 class Listener {
   readonly #server: Server
+  #accepted = 0
   #acceptedMs = Number.NEGATIVE_INFINITY
 
   constructor(server: Server) {
     this.#server = server
     server.on('connection', () => {
+      this.#accepted++
       this.#acceptedMs = performance.now()
     })
   }
@@ -111,8 +113,9 @@ class Listener {
     await nextIteration()
     const endMs = performance.now() + MAX_ACCEPT_MS
     for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+      const accepted = this.#accepted
       await nextIteration()
-      if (this.#acceptedMs <= startMs && performance.now() - startMs < SHORT_ITERATION_MS) return
+      if (this.#accepted === accepted && performance.now() - startMs < SHORT_ITERATION_MS) return
     }
   }
 }

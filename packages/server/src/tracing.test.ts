@@ -104,6 +104,40 @@ for (const way of ['a call', 'HTTP']) {
   })
 }
 
+test('a job that adds its successor ends the trace, and one that adds to another queue continues it', async (t) => {
+  const { system, each } = await start(t)
+  const [polls, mails] = [queue(system, 'polls'), queue(system, 'mails')]
+  const seen = []
+  const look = (place, request) => void seen.push(`${place} ${current().startsWith(request.slice(0, 32))}`)
+  polls.work(async ({ request, isFirst }) => {
+    look(isFirst ? 'first' : 'successor', request)
+    if (isFirst) await Promise.all([polls.add({ request }), mails.add(request)])
+  })
+  mails.work((request) => look('mail', request))
+
+  await each((request) => polls.add({ request, isFirst: true }))
+
+  t.deepEqual([...new Set(seen)].sort(), ['first true', 'mail true', 'successor false'])
+})
+
+test('a job keeps the trace of a request with large baggage, and the log says that it drops the baggage', async (t) => {
+  const lines = []
+  const { system, runtime } = await start(t, { log: (_level, _path, line) => lines.push(line) })
+  const mails = queue(system, 'mails')
+  const seen = []
+  mails.work(() => void seen.push(current()))
+
+  await within(
+    runtime,
+    inRequest(REQUESTS[0] + 'x'.repeat(500), () => mails.add(0)),
+    60_000,
+  )
+  await runtime.advance(5_000)
+
+  t.deepEqual(seen, [`${'a'.repeat(32)} 1 undefined`])
+  t.regex(lines.join(), /"process mails" gets no baggage/)
+})
+
 test('a failure is logged in the context of its request', async (t) => {
   const logged = []
   const log = (_level, _path, _line, error) => error instanceof Error && logged.push([error.message, current()])

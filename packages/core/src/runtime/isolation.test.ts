@@ -79,3 +79,17 @@ test('runIsolated has no values if a request has imported it', async (t) => {
     undefined,
   )
 })
+
+test.serial('runIsolated works on a host whose getBuiltinModule throws', async (t) => {
+  const { getBuiltinModule } = process
+  process.getBuiltinModule = () => {
+    throw new Error('not supported')
+  }
+  t.teardown(() => Object.assign(process, { getBuiltinModule }))
+  const { runIsolated } = await import(`./isolation.ts?${'edge'}`)
+
+  t.is(
+    runIsolated(() => 7),
+    7,
+  )
+})

@@ -27,7 +27,7 @@ interface Host {
 /** All copies of this module share one watch. Jest loads a copy for each file of tests. */
 const WATCH: unique symbol = /* @__PURE__ */ Symbol.for('troupe.enterWith')
 
-const hooks = /* @__PURE__ */ (() => (globalThis as Host).process?.getBuiltinModule?.('node:async_hooks'))()
+const hooks = /* @__PURE__ */ loadHooks()
 const empty = /* @__PURE__ */ emptyResource()
 
 /**
@@ -52,6 +52,15 @@ export function runIsolated<T>(task: () => T): T {
 /** Calls `task` with the caller's values. An `enterWith` of the task does not reach the caller. */
 export function runContained<T>(task: () => T): T {
   return hooks === undefined ? task() : newResource().runInAsyncScope(task)
+}
+
+function loadHooks(): Hooks | undefined {
+  try {
+    return (globalThis as Host).process?.getBuiltinModule?.('node:async_hooks')
+  } catch {
+    // In the Edge runtime of Next.js, each function of `process` throws.
+    return undefined
+  }
 }
 
 function newResource(): Resource {

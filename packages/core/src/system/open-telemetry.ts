@@ -1,6 +1,7 @@
 import { isInternal, type TracedMessage, type Tracer, type WorkSpan } from '../actor/cell/tracing.ts'
 import { bytesOf, textOf } from '../codec/text.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
+import { warnLimited } from './actor-log.ts'
 import type { ActorSystem } from './actor-system.ts'
 import { checkSystem } from './awaited.ts'
 import { internalsOf } from './internals.ts'
@@ -95,7 +96,9 @@ export function traceWith(system: ActorSystem, api: OpenTelemetryApi): () => voi
   }
   const headers = new HeaderTracer(api)
   // The last tracer is the first to handle a message.
-  const stops = [new OpenTelemetryTracer(api, headers), headers].map((tracer) => internalsOf(system).trace(tracer))
+  const stops = [new OpenTelemetryTracer(system, api, headers), headers].map((tracer) =>
+    internalsOf(system).trace(tracer),
+  )
   return () => {
     for (const stop of stops) stop()
   }
@@ -111,16 +114,23 @@ const TRACE_ID_BYTES = 16
 const FLAGS_AT = 24
 const STATE_AT = 25
 
+/** Each waiting job has a copy of its context, which counts against no limit of its queue. */
+const MAX_STORED_LENGTH = 512
+/** The key of the name of the current `WorkSpan`. */
+const WORK = /* @__PURE__ */ Symbol('troupe.work')
+
 /**
  * Gives each message that is sent within a sampled span a span of its own, and its handler another one below that. Names and
  * attributes follow the conventions of OpenTelemetry for messaging.
  */
 class OpenTelemetryTracer implements Tracer {
   readonly key = 1
+  readonly #system: ActorSystem
   readonly #api: OpenTelemetryApi
   readonly #headers: HeaderTracer
 
-  constructor(api: OpenTelemetryApi, headers: HeaderTracer) {
+  constructor(system: ActorSystem, api: OpenTelemetryApi, headers: HeaderTracer) {
+    this.#system = system
     this.#api = api
     this.#headers = headers
   }
@@ -146,9 +156,20 @@ class OpenTelemetryTracer implements Tracer {
     context.with(trace.setSpan(scope, span), () => call((error) => end(span, error)))
   }
 
-  save(): string | null {
-    const carrier = injected(this.#api)
-    return Object.keys(carrier).length === 0 ? null : JSON.stringify(carrier)
+  save(storedFor?: string): string | null {
+    const { context, trace, ROOT_CONTEXT } = this.#api
+    const scope = context.active()
+    const saved = jsonOf(injected(this.#api, scope))
+    if (storedFor === undefined || saved === null) return saved
+    // A job that adds its successor would never end its trace.
+    if (scope.getValue(WORK) === storedFor) return null
+    if (saved.length <= MAX_STORED_LENGTH) return saved
+    warnLimited(
+      this.#system,
+      `"${storedFor}" gets no baggage, because a stored trace context has at most ${MAX_STORED_LENGTH} characters; put large values into the payload`,
+    )
+    const parent = trace.getSpanContext(scope)
+    return parent === undefined ? null : jsonOf(injected(this.#api, trace.setSpanContext(ROOT_CONTEXT, parent)))
   }
 
   resume(saved: string, task: () => void): void {
@@ -157,9 +178,9 @@ class OpenTelemetryTracer implements Tracer {
 
   span<T>({ name, attributes }: WorkSpan, work: () => Promise<T>): Promise<T> {
     const { context, trace } = this.#api
-    const scope = context.active()
+    const scope = context.active().setValue(WORK, name)
     const parent = trace.getSpanContext(scope)
-    if (parent !== undefined && (parent.traceFlags & SAMPLED) === 0) return work()
+    if (parent !== undefined && (parent.traceFlags & SAMPLED) === 0) return context.with(scope, work)
     const span = trace.getTracer('troupe').startSpan(name, { kind: CONSUMER, attributes }, scope)
     return context.with(trace.setSpan(scope, span), work).then(
       (result) => {
@@ -230,9 +251,11 @@ class HeaderTracer implements Tracer {
 
   sent(message: TracedMessage): Uint8Array | null {
     const { context, ROOT_CONTEXT } = this.#api
-    if (context.active() === ROOT_CONTEXT || isInternal(message.to.path)) return null
-    const { traceparent: _parent, tracestate: _state, ...headers } = injected(this.#api)
-    return Object.keys(headers).length === 0 ? null : bytesOf(JSON.stringify(headers))
+    const scope = context.active()
+    if (scope === ROOT_CONTEXT || isInternal(message.to.path)) return null
+    const { traceparent: _parent, tracestate: _state, ...headers } = injected(this.#api, scope)
+    const json = jsonOf(headers)
+    return json === null ? null : bytesOf(json)
   }
 
   handle(message: TracedMessage, bytes: Uint8Array, call: (onEnd: () => void) => void): void {
@@ -252,12 +275,15 @@ class HeaderTracer implements Tracer {
   }
 }
 
-/** The headers of the global propagator for the active context. */
-function injected({ context, propagation, ROOT_CONTEXT }: OpenTelemetryApi): Record<string, string> {
+/** The headers of the global propagator for a context. */
+function injected({ propagation, ROOT_CONTEXT }: OpenTelemetryApi, scope: SpanScope): Record<string, string> {
   const carrier: Record<string, string> = {}
-  const scope = context.active()
   if (scope !== ROOT_CONTEXT) propagation?.inject(scope, carrier)
   return carrier
+}
+
+function jsonOf(headers: Readonly<Record<string, string>>): string | null {
+  return Object.keys(headers).length === 0 ? null : JSON.stringify(headers)
 }
 
 /** @param headers as JSON */

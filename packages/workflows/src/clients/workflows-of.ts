@@ -25,8 +25,7 @@ import { type EntityRef, entitiesOf } from '@troupe/data'
 import { AUTOMATIC_PREFIX } from '@troupe/data/internal'
 import { type RunError, WorkflowError } from '../workflow/errors.ts'
 import { decode, encode } from '../workflow/history.ts'
-import type { OutputRow, RunInfo, RunMessages } from '../workflow/messages.ts'
-import { traced } from '../workflow/messages.ts'
+import { type OutputRow, type RunInfo, type RunMessages, traced } from '../workflow/messages.ts'
 import type { Input, SignalName, WorkflowShape } from '../workflow/workflow.ts'
 import { WorkflowRun } from '../workflow/workflows.ts'
 import { type ClientOutputRow, SIGNAL_PREFIX } from './messages.ts'
@@ -132,7 +131,7 @@ async function ask(request: FacadeRequest & Source): Promise<unknown> {
   // A repeated start or cancel has no effect anyway, but its answer would be false.
   const once = isAutomatic ? { timeoutMs, id: AUTOMATIC_PREFIX + id } : { timeoutMs }
   if (name === 'start') {
-    const trace = traced(internalsOf(system).tracing?.save())
+    const trace = traced(internalsOf(system).tracing?.save(`step ${entity.type}`))
     return entity.ask('$start', { input: encode('the input', payload), parent: null, ...trace }, once)
   }
   if (name === 'cancel') return run.cancel(undefined, once)

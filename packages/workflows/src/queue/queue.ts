@@ -279,7 +279,7 @@ export class Queue<T> {
   }
 
   async #add(job: NewJob): ReturnType<Queue<T>['add']> {
-    const trace = internalsOf(this.#local.system).tracing?.save()
+    const trace = internalsOf(this.#local.system).tracing?.save(`process ${this.#local.name}`)
     if (trace !== undefined) job = { ...job, trace }
     if (this.#isUnreachable) await this.#checkWorker('add')
     this.#local.options.use()

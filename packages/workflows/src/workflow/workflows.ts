@@ -201,7 +201,7 @@ export class Workflows<P extends WorkflowShape> {
     const { plan, waiting } = planOf(options as StartOptions | undefined)
     const run = this.#runs.get(id)
     const bytes = encode('the input', input)
-    const trace = traced(internalsOf(this.#host.system).tracing?.save())
+    const trace = traced(internalsOf(this.#host.system).tracing?.save(`step ${this.#host.settings.id}`))
     if (plan === null && this.#host.settings.runConcurrency === Number.POSITIVE_INFINITY)
       return run.ask('$start', { input: bytes, parent: null, ...trace }, waiting)
     const started = await run.ask('$startPlanned', { input: bytes, plan: plan ?? {}, ...trace }, waiting)

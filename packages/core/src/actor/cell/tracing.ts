@@ -38,8 +38,12 @@ export interface Tracer {
   handle(message: TracedMessage, context: Uint8Array, call: (onEnd: (error: Error | null) => void) => void): void
   /** A message with a context never reaches a handler. */
   lost?(message: TracedMessage, context: Uint8Array, reason: DeadLetterReason): void
-  /** The present context for a job or a thread, in a form that may be stored. Null for none. */
-  save?(): string | null
+  /**
+   * The present context for a job or a thread. Null for none.
+   *
+   * @param storedFor the name of the `WorkSpan` that will continue it, if the context is to be stored
+   */
+  save?(storedFor?: string): string | null
   /** Runs `task` in a context that `save` has returned, perhaps in another process. */
   resume?(saved: string, task: () => void): void
   /** Calls `work` in a span below the present context, which lasts until its promise settles. */
@@ -71,9 +75,9 @@ export class Tracing {
   }
 
   /** The present context of the first tracer that saves contexts. */
-  save(): string | undefined {
+  save(storedFor?: string): string | undefined {
     try {
-      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.() ?? null
+      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.(storedFor) ?? null
       return saved === null || saved.length > MAX_BYTES ? undefined : saved
     } catch (error) {
       return void this.#onError('save', error)
