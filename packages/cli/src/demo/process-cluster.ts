@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { extname } from 'node:path'
 import {
   type Cluster,
@@ -56,7 +56,7 @@ function printUnlessBanner(name: string, line: string): void {
 async function observe(
   processes: ProcessCluster,
   first: readonly string[],
-  { save, nameCopies }: ClusterOptions,
+  { folder, save, nameCopies }: ClusterOptions,
 ): Promise<NodeProcesses> {
   const url = (await processes.get(GATEWAY).waitFor(/^gateway: (\S+)\n/m))[1]!
   // The observer dials each new process, whose own seeds may all have been replaced.
@@ -83,7 +83,9 @@ async function observe(
     kill: async (node) => void (await processes.get(node).kill()),
     restart: (node) => processes.get(node).restart({ FILES_PORT: new URL(url).port || '80' }),
     add: async () => {
-      const name = nextName(processes.processes.map(({ name }) => name).filter((name) => name !== GATEWAY))
+      // A node that was removed while it was down has left its folder.
+      const used = [...processes.processes.map(({ name }) => name), ...(await readdir(folder))]
+      const name = nextName(used.filter((name) => /^s\d+$/.test(name)))
       nodes = [...nodes, name]
       await save?.(nodes)
       await processes.add(name)

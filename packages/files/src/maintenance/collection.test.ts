@@ -78,19 +78,34 @@ test('unknown blocks are freed after a week, or by a purge [release]', async (t)
   }
 })
 
-test('a restored deletion spares a block that was stored again seconds after it', async (t) => {
-  const site = await started()
-  const { world, files } = site
-  await world.during(files.write('deleted', contentOf(1)))
-  await world.during(files.delete('deleted'))
-  const first = await site.backUp()
-  await world.advance(20_000)
-  await world.during(files.write('again', contentOf(1)))
-  const second = await site.backUp()
-  await site.restore(first)
-  await world.advance(3 * MINUTE)
-  await site.restore(second)
-  t.deepEqual(await site.read('again'), contentOf(1))
+for (const deleted of ['folder/file', 'folder/'])
+  test(`a restored deletion of ${deleted} spares a block that was stored again seconds after it`, async (t) => {
+    const site = await started()
+    const { world, files } = site
+    await world.during(files.write('folder/file', contentOf(1)))
+    await world.during(files.delete(deleted))
+    const first = await site.backUp()
+    await world.advance(20_000)
+    await world.during(files.write('again', contentOf(1)))
+    const second = await site.backUp()
+    await site.restore(first)
+    await world.advance(4 * MINUTE)
+    await site.restore(second)
+    t.deepEqual(await site.read('again'), contentOf(1))
+  })
+
+test('a restored record of unknown blocks begins its week again if it is overdue [release]', async (t) => {
+  const { site, monday, tuesday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(4 * MINUTE)
+  const withRecord = await site.backUp()
+  await site.restore(tuesday)
+  await site.restore(withRecord, 8 * DAY)
+  await site.world.advance(5 * MINUTE)
+  t.is((await site.world.during(site.files.status())).unknownBlocks, 2)
+
+  await site.restore(tuesday)
+  t.deepEqual(await site.read('new'), contentOf(3))
 })
 
 test('a replica that is seconds younger than its deletion is freed, as after a late put or with clock skew [release]', async (t) => {
@@ -196,8 +211,9 @@ async function started() {
     logs: [],
     read: (path) => world.during(buffer(site.files.read(path))),
     backUp: () => world.during(buffer(site.store.backup())),
-    async restore(backup) {
+    async restore(backup, downMs = 0) {
       await world.during(world.stop('a'))
+      await world.advance(downMs)
       world.wipe('a')
       await world.during(world.boot('a'))
       await world.during(site.store.restore(() => [backup]))

@@ -3,9 +3,9 @@
  *
  * A replica is deleted only if all of this holds. The names record its deletion, so names that are older than the block, as after a
  * wrong restore, cannot free it. No file and no upload refers to it at one later moment. No file has let go of it in the two minutes
- * before, so no copy of such a file is under way. And it was not written since the record, nor in those two minutes, within which an
- * upload has either entered its blocks in the names or failed. A record from the time in which the collector has followed these names
- * cannot come from a backup. Only such a record also frees the writes of the next minute, which covers late puts and clock skew.
+ * before, so no copy of such a file is under way. And it was not written since the deletion, nor in those two minutes, within which an
+ * upload has either entered its blocks in the names or failed. A deletion from the time in which the collector has followed these names
+ * cannot come from a backup. Only such a deletion also frees the writes of the next minute, which covers late puts and clock skew.
  *
  * 1. Read the deletions that are due: those of files after two minutes, and those of unknown blocks after a week.
  * 2. Spare each block that has references, or a later deletion.
@@ -13,7 +13,8 @@
  * 4. After a day, delete the records, and the blocks that list those of large files.
  *
  * A sweep finds the unknown blocks, at the start and once a day. It lists the replicas without references, and two minutes later
- * records those of which the names still have no trace.
+ * records those of which the names still have no trace. Such a record may come from a backup too, so its week begins again if it
+ * ends on the first day on which the collector follows these names.
  */
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
@@ -55,6 +56,8 @@ interface Round {
 const START = 'deleted:'
 const UNKNOWN_MS = 7 * 86_400_000
 const SWEEP_MS = 86_400_000
+/** The least time in which a wrong restore can be corrected, also if it has brought back old records of unknown blocks. In ms. */
+const CORRECTION_MS = 86_400_000
 /** A record is kept for this time, for the nodes that are absent. In ms. */
 const ABSENT_MS = 86_400_000
 /** The most blocks that one round frees. */
@@ -194,9 +197,10 @@ export class Collection {
     const wallMs = system.clock.wall()
     const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - ABSENT_MS), round.stores)
     const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), round.stores)
-    const expired = [...deleted, ...unknown]
-    await this.#carryOut(expired, round)
-    await this.#forget(expired)
+    const trusted = unknown.filter(({ atMs }) => atMs + UNKNOWN_MS >= this.#followedSinceMs + CORRECTION_MS)
+    await this.#carryOut([...deleted, ...trusted], round)
+    await this.#forget([...deleted, ...unknown])
+    if (trusted.length < unknown.length) this.#sweepAtMs = Number.NEGATIVE_INFINITY
     if (unknown.length > 0) onUnknown()
   }
 
@@ -226,7 +230,10 @@ export class Collection {
     readMs: number,
   ): Promise<void> {
     const { system, unusedMs, settleMs } = this.#options
-    const groups = due.map(({ ids, atMs }) => ({ ids: packIds(ids.filter((id) => unused.has(id))), atMs }))
+    const groups = due.map(({ ids, atMs, deletedMs }) => ({
+      ids: packIds(ids.filter((id) => unused.has(id))),
+      atMs: deletedMs ?? atMs,
+    }))
     const timeoutMs = FREE_MS + FREE_MS_PER_BLOCK * unused.size
     const idleMsOf = (atMs: number): number => {
       const toleranceMs = atMs >= this.#followedSinceMs ? unusedMs : 0

@@ -38,7 +38,9 @@ for (const [trouble, write] of [
 test('a write fails with one replica, and with two if minCopies is 3', async (t) => {
   const { world, on, blocks } = await started('abc', { c: 3 })
   blocks.a.write = () => Promise.reject(new Error('the disk is broken'))
-  await t.throwsAsync(world.during(on.c.write('file', contentOf(0))), { message: /needs 3 storage nodes/ })
+  await t.throwsAsync(world.during(on.c.write('file', contentOf(0))), {
+    message: /needs 3 storage nodes, but a has failed .*the disk is broken/,
+  })
   blocks.b.write = blocks.a.write
   await t.throwsAsync(world.during(on.a.write('file', contentOf(0))), { message: /needs 2 storage nodes/ })
 })

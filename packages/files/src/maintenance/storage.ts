@@ -132,7 +132,7 @@ function faultsIn({ lost, endangered, foreign }: Audit): readonly Fault[] {
     kind: 'files-lost',
     subject: node,
     cause: `the blocks of ${node} were stored under other names than this cluster has, so no block is deleted`,
-    remedy: `restore the names, or correct the database; to give these blocks up, delete their ${LABEL_FILE} and restart the node`,
+    remedy: `restore the names, or correct the database; to give these blocks up, stop all storage nodes, delete each ${LABEL_FILE}, and start them`,
   }))
   if (lost.count > 0)
     faults.push({

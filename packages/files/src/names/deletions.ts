@@ -27,7 +27,7 @@ export function deletionOf(
   list: BlockList | undefined,
   kind: DeletionKind = 'deleted',
   atMs: number = system.clock.wall(),
-): readonly PutRequest<NameRow>[] {
+): readonly PutRequest<DeletionRow>[] {
   if (list === undefined || list.blocks.length === 0) return []
   const freed = { blocks: list.blocks, ...(list.isIndexed === true && { isIndexed: true }) }
   return [{ key: `${keyAt(kind, atMs)}:${newId(system)}`, value: { atMs, freed } }]

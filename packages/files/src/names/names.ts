@@ -395,7 +395,7 @@ function opened(
 function detachment(id: string, closedMs: number): readonly Change[] {
   return [
     { key: closedKey(id), value: { closedMs }, ttlMs: CLOSED_MS },
-    { key: DETACHED + id, value: { detachedMs: 0 } },
+    { key: DETACHED + id, value: { detachedMs: 0, deletedMs: closedMs } },
   ]
 }
 

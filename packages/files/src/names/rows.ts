@@ -44,6 +44,8 @@ export interface ClosedRow {
 /** A folder that no name leads to. Its rows are deleted later. */
 export interface DetachedRow {
   readonly detachedMs: number
+  /** When it was deleted or given up. Absent while it is a copy that may still get a name, and in the rows of 0.3.0. */
+  readonly deletedMs?: number
 }
 
 /** A lock of WebDAV on a name, which may belong to nobody. */
@@ -71,6 +73,8 @@ export const LOCKS = 'locks'
 /** Blocks that may be freed. They stand under `freed`, because a row with `blocks` protects them. */
 export interface DeletionRow {
   readonly atMs: number
+  /** When the folder of the file was deleted. Its files are recorded later, perhaps only after a restore. */
+  readonly deletedMs?: number
   readonly freed: Pick<Manifest, 'blocks' | 'isIndexed'>
 }
 

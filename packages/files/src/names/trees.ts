@@ -92,12 +92,13 @@ function sizeOf(row: FileRow | FolderRow): number {
 /** Deletes the folders that no name leads to any more. Several nodes may do so at once. */
 export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow>): Promise<void> {
   for await (const { key, value, revision } of rows.list({ start: DETACHED, end: `${DETACHED}\uffff`, ...ASK })) {
-    const { detachedMs } = value as DetachedRow
-    if (detachedMs > system.clock.wall() - ABANDONED_MS) continue
+    const row = value as DetachedRow
+    if (row.detachedMs > system.clock.wall() - ABANDONED_MS) continue
+    const deletedMs = row.deletedMs ?? (row.detachedMs === 0 ? system.clock.wall() : row.detachedMs)
     try {
       // A writer that still fills it notices.
-      const taken = await writeEvenIfFull(rows, [{ key, value: { detachedMs: 0 }, revision }])
-      await deleteTree(system, rows, key.slice(DETACHED.length))
+      const taken = await writeEvenIfFull(rows, [{ key, value: { detachedMs: 0, deletedMs }, revision }])
+      await deleteTree(system, rows, key.slice(DETACHED.length), deletedMs)
       await rows.delete(key, { revision: taken, ...ASK })
     } catch (error) {
       if (!(error instanceof RevisionConflictError)) throw error
@@ -105,13 +106,15 @@ export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow
   }
 }
 
-async function deleteTree(system: ActorSystem, rows: Keyspace<NameRow>, id: string): Promise<void> {
+async function deleteTree(system: ActorSystem, rows: Keyspace<NameRow>, id: string, deletedMs: number): Promise<void> {
   await writeEvenIfFull(rows, [{ key: closedKey(id), value: { closedMs: system.clock.wall() }, ttlMs: CLOSED_MS }])
   for (;;) {
     const changes: (PutRequest<NameRow> | DeleteRequest)[] = []
     for await (const { key, value } of rows.list({ start: `${id}/`, end: endOf(id), limit: DELETED_ROWS, ...ASK })) {
-      if ('id' in value) await deleteTree(system, rows, value.id)
-      changes.push({ key }, ...('blocks' in value ? deletionOf(system, value) : []))
+      if ('id' in value) await deleteTree(system, rows, value.id, deletedMs)
+      changes.push({ key })
+      if (!('blocks' in value)) continue
+      for (const record of deletionOf(system, value)) changes.push({ ...record, value: { ...record.value, deletedMs } })
     }
     if (changes.length === 0) return
     await rows.batch(changes, ASK)
