@@ -535,6 +535,37 @@ for (const names of [OWNERS, ['red', 'blue']])
     },
   )
 
+for (const crashed of [['red', 'green'], ['green']])
+  test.serial(
+    `an owner behind stalled links drops its entries only if half of the owners crash: ${crashed} (C2, C6)`,
+    async (t) => {
+      const world = new World({ seed: 1 })
+      const readers = {}
+      const untouched = KEYS.map((key) => `another ${key}`)
+      let version = 1
+      for (const name of OWNERS)
+        world.add(name, async (node) => {
+          const system = await node.createSystem({ seeds: node.others, log: false })
+          system.register(protocol(name), system.spawn(cache(new MemoryStore(), { load: () => `${name} ${version}` })))
+          const caches = () => Object.fromEntries(OWNERS.map((each) => [each, system.findAll(protocol(each))[0]]))
+          readers[name] = system.spawn(distributedCache({ caches }))
+        })
+      await world.start()
+      await world.advance(2_000)
+      for (const name of OWNERS) await world.during(readers[name].ask('getMany', [...KEYS, ...untouched]))
+      for (const name of ['red', 'green']) world.network.hold(name, 'blue')
+      version = 2
+      await world.during(Promise.all(KEYS.map((key) => readers.red.ask('delete', key))))
+      for (const name of crashed) world.crash(name)
+      for (const name of crashed) await world.during(world.boot(name))
+      world.network.heal()
+      await world.advance(3_000)
+
+      const hasOld = async (keys) => (await world.during(readers.blue.ask('getMany', keys))).includes('blue 1')
+      t.deepEqual([await hasOld(KEYS), await hasOld(untouched)], [false, crashed.length === 1])
+    },
+  )
+
 test('a third owner passes a delete on if neither the writer nor the stand-in reaches the first (C2)', async (t) => {
   const { runtime, reader, cut, update } = await stage()
   const writer = await reader('writer', {}, OWNERS)

@@ -32,6 +32,8 @@ const MAX_REMEMBERED = 1_000
 const MAX_LEGACIES = 16
 /** How long a node that has just started may take to find the other owners, in ms. A read waits longer than that. */
 const DISCOVERY_MS = 1_500
+/** After a crash of a peer, another one counts as lost too if it does not answer within this time, in ms. */
+const SURVIVOR_MS = 60_000
 
 /**
  * Moves slots between owners, so that one owner at a time has the entries and unsaved writes of a key, whichever owners the readers
@@ -270,7 +272,22 @@ export class Handover {
     if (successors.length === 0) this.#legacyOf(peer.name, MAX_LEGACIES).add(missed)
     // The peer may have taken changes in these slots beside this owner.
     this.drop(peer.bypassed)
-    if (reason === 'node-down' && this.mayBeBypassed && mayBeDowned(this.#ctx.self)) this.#lostNode(ref.address)
+    if (!this.mayBeBypassed) return
+    if (reason === 'node-down' && mayBeDowned(this.#ctx.self)) this.#lostNode(ref.address)
+    if (reason === 'node-restarted') this.#countSurvivors(ref.address)
+  }
+
+  /** Behind a stalled link, half of the owners' nodes can acknowledge a change, and then crash together with its reader. */
+  #countSurvivors(crashed: string): void {
+    const others = new Map<string, Ref<Lender>>()
+    for (const { ref, isMet } of this.#peers.values())
+      if (isMet && ref.address !== crashed && ref.address !== this.#ctx.self.address) others.set(ref.address, ref)
+    // This node and the crashed one count too. A single crash never costs entries.
+    let missing = Math.max(2, Math.ceil((others.size + 2) / 2)) - 1
+    for (const ref of others.values())
+      ref.ask('$ping', undefined, { timeoutMs: SURVIVOR_MS }).catch(() => {
+        if (--missing === 0 && !this.#ctx.signal.aborted) this.drop([...this.#filled])
+      })
   }
 
   /** Half of the owners' nodes can acknowledge a change, and then lose a partition together with its reader. */
