@@ -18,6 +18,7 @@ interface EnterWith {
 
 interface Watch {
   isChanged: boolean
+  isSuspended: boolean
 }
 
 interface Host {
@@ -38,7 +39,7 @@ export const asyncContext: Watch = /* @__PURE__ */ watchEnterWith()
 
 /** Calls `task` without the caller's `AsyncLocalStorage` values and `Scope`. An `enterWith` of the task does not reach the caller. */
 export function runIsolated<T>(task: () => T): T {
-  if (empty === null) return runInScope(undefined, task)
+  if (empty === null || asyncContext.isSuspended) return runInScope(undefined, task)
   const { isChanged } = asyncContext
   asyncContext.isChanged = false
   try {
@@ -51,7 +52,21 @@ export function runIsolated<T>(task: () => T): T {
 
 /** Calls `task` with the caller's values. An `enterWith` of the task does not reach the caller. */
 export function runContained<T>(task: () => T): T {
-  return hooks === undefined ? task() : newResource().runInAsyncScope(task)
+  return hooks === undefined || asyncContext.isSuspended ? task() : newResource().runInAsyncScope(task)
+}
+
+/**
+ * For work that may be terminated, as the simulator ends an endless loop. Node aborts the process if that skips the end of an
+ * asynchronous scope, so none is entered meanwhile.
+ */
+export function withoutIsolation<T>(work: () => T): T {
+  const { isSuspended } = asyncContext
+  asyncContext.isSuspended = true
+  try {
+    return work()
+  } finally {
+    asyncContext.isSuspended = isSuspended
+  }
 }
 
 function loadHooks(): Hooks | undefined {
@@ -82,11 +97,11 @@ function emptyResource(): Resource | null {
 
 /** Wraps `enterWith`, because no hook reports its calls. */
 function watchEnterWith(): Watch {
-  if (hooks === undefined) return { isChanged: false }
+  const watch = { isChanged: false, isSuspended: false }
+  if (hooks === undefined) return watch
   const { prototype } = hooks.AsyncLocalStorage
   const original = prototype.enterWith
   if (original[WATCH] !== undefined) return original[WATCH]
-  const watch = { isChanged: false }
   function enterWith(this: unknown, store: unknown): void {
     watch.isChanged = true
     original.call(this, store)

@@ -1,3 +1,4 @@
+import { withoutIsolation } from '@troupe/core/internal'
 import { giveUpEncoding } from '@troupe/core/testing'
 
 interface Script {
@@ -29,7 +30,7 @@ export function withinTime<T>(limitMs: number, interrupted: () => Error, work: (
   script ??= new vm.Script('run()')
   call.run = work
   try {
-    return script.runInContext(context, { timeout: limitMs }) as T
+    return withoutIsolation(() => script!.runInContext(context!, { timeout: limitMs })) as T
   } catch (error) {
     if ((error as { code?: unknown } | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
     giveUpEncoding()
