@@ -19,7 +19,14 @@ interface PendingWrite {
 
 /** Retries a query after each `EngineError` except an overload, until a time of the system's clock. */
 export function retried<T>(lease: Lease, untilMs: number, query: () => Promise<T>): Promise<T> {
-  return retry(lease.system, query, {
+  let restoring: EngineError | null = null
+  const attempt = (): Promise<T> =>
+    query().catch((error) => {
+      if (error instanceof EngineError && error.reason === 'restoring') restoring = error
+      // The last attempt has little time left, so even a short queue refuses it. That must not hide why it was repeated.
+      throw restoring !== null && isOverload(error) ? restoring : error
+    })
+  return retry(lease.system, attempt, {
     what: 'the database did not answer a query',
     untilMs,
     isFinal: (error) => !(error instanceof EngineError) || isOverload(error),
@@ -83,14 +90,17 @@ export class ShardWriter {
     }
     try {
       const results = await retried(this.#lease, untilMs, async () => {
+        const wasSent = isSent
         const results = await breakers.call('write', send, untilMs).catch((error) => {
           // An earlier attempt may have taken effect.
           throw isSent && isOverload(error)
             ? new EngineError('timeout', `${engine.name} is too busy to repeat a write`)
             : error
         })
-        if (results === null) throw this.#space.closed()
-        return results
+        if (results !== null) return results
+        // A closed shard has ignored this attempt.
+        isSent = wasSent
+        throw this.#space.closed()
       })
       let next = 0
       for (const { batches, resolve } of writes) {
