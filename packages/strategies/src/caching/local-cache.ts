@@ -21,7 +21,7 @@ import { Gathering } from './loading/gathering.ts'
 import { LOAD_TIMEOUT_MS } from './loading/load-queue.ts'
 import type { LoadTimer } from './loading/loads.ts'
 import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
-import { Saves } from './saving/saves.ts'
+import { type SaveFirst, Saves } from './saving/saves.ts'
 import { Source } from './saving/source.ts'
 
 /** The values of one actor. It combines the store, the loads, the saves and the leases of readers, and answers the present message. */
@@ -100,9 +100,9 @@ export class LocalCache {
 
   /**
    * @param answer acknowledges the write
-   * @param saveWaitMs with write-behind, the longest time for which the answer waits for an immediate save
+   * @param saveFirst applies to write-behind
    */
-  set<R>(write: CacheWrite<unknown>, answer: R, saveWaitMs = 0): R | Deferred<R> | Forwarded {
+  set<R>(write: CacheWrite<unknown>, answer: R, saveFirst: SaveFirst | null = null): R | Deferred<R> | Forwarded {
     const { key, value } = write
     let done: void | Promise<void>
     try {
@@ -112,8 +112,8 @@ export class LocalCache {
         this.writes === 'saved'
           ? new Promise((resolve, reject) => this.saves!.write(key, cached, { resolve, reject }))
           : this.#replace(key, cached)
-      if (this.writes === 'taken' && saveWaitMs > 0)
-        done = Promise.all([done, this.saves!.hurry(key, saveWaitMs)]).then(() => {})
+      if (this.writes === 'taken' && saveFirst !== null)
+        done = Promise.all([done, this.saves!.hurry(key, saveFirst)]).then(() => {})
     } catch (error) {
       if (this.#ctx.remainingMs === null) this.#warnOfTell(error)
       return this.#ctx.replyError(error)

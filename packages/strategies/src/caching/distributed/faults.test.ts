@@ -467,6 +467,20 @@ test('an owner that restarts in a partition and its stand-in do not save over ea
   t.deepEqual(rows(), all(4))
 })
 
+test('an owner that knows no majority acknowledges no write that it cannot save (C1)', async (t) => {
+  const { done, reader, rows } = await stage(behind)
+  const { ref, write } = await reader('front', {}, ['red', 'absent', 'away'])
+  const outcomes = await write(2)
+  const key = KEYS[outcomes.indexOf('ok')]
+
+  for (let i = 0; i < 2; i++) {
+    const error = await t.throwsAsync(done(ref.ask('set', { key, value: 'invalid' })), { message: /majority/ })
+    t.is(error.outcome, 'unknown')
+  }
+  await done(ref.ask('set', { key, value: 3 }))
+  t.true(rows().includes(3))
+})
+
 /** Another key in the same slot. */
 function neighbourOf(key) {
   for (let i = 0; ; i++) if (slotOf(`${i}`) === slotOf(key)) return `${i}`

@@ -15,6 +15,13 @@ interface Writer {
   reject(error: unknown): void
 }
 
+/** Delays the acknowledgement of a write-behind write until its save. */
+export interface SaveFirst {
+  readonly waitMs: number
+  /** Whether the write fails if it is not saved in that time. */
+  readonly isRequired: boolean
+}
+
 /** A write that is not saved yet. */
 interface Write {
   readonly cached: Cached
@@ -46,6 +53,8 @@ const STOP_RETRY_MS = 100
 const HANDOVER_PART = 0.05
 
 const TOO_SLOW = 'the stop has ended before these saves; raise stopTimeoutMs or maxInFlight'
+const UNSAVED =
+  'the write is not saved yet, and its owner knows no majority of the owners; start the missing ones, or omit their names'
 
 /** Writes that are not saved yet. The writes of a key are saved one after another, when the strategy says so. */
 export class Saves {
@@ -109,19 +118,21 @@ export class Saves {
     await Promise.all(saved)
   }
 
-  /** Saves a pending write without its delay, unless the key is failing. @returns when it is saved, or after `waitMs` */
-  async hurry(key: string, waitMs: number): Promise<void> {
+  /** Saves a pending write without its delay. @returns when it is saved, or after the wait. Rejects then if the save is required */
+  async hurry(key: string, { waitMs, isRequired }: SaveFirst): Promise<void> {
     const line = this.#lines.get(key)
-    if (line === undefined || line.failures > 0) return
-    await new Promise<void>((resolve) => {
-      const timer = this.#timers.after(waitMs, resolve)
-      const ended = (): void => {
+    if (line === undefined || (line.failures > 0 && !isRequired)) return
+    const isSaved = await new Promise<boolean>((resolve) => {
+      const timer = this.#timers.after(waitMs, () => resolve(false))
+      const ended = (isSaved: boolean): void => {
         timer.cancel()
-        resolve()
+        resolve(isSaved)
       }
-      lastOf(line).writers.push({ resolve: ended, reject: ended })
+      lastOf(line).writers.push({ resolve: () => ended(true), reject: () => ended(false) })
       this.#due(key)
     })
+    if (isSaved || !isRequired) return
+    throw relayed(new AskError(this.#ctx.self.path, 'set', 'unknown', 'timeout', UNSAVED))
   }
 
   /** Whether the last save of a pending key has failed. */

@@ -7,7 +7,7 @@ import type { FetchReply, InvalidationRequest, Lease, Question, SetReply, SetReq
 import { BorrowedLoaders } from './borrowed-loaders.ts'
 import { Handover, type OwnerMessages, type Standing } from './handover.ts'
 
-/** The longest time for which a write-behind owner delays an acknowledgement until the save, in ms. */
+/** The longest time for which a write-behind stand-in delays an acknowledgement until the save, in ms. */
 const SAVE_FIRST_MS = 1_000
 
 type Reply<R> = R | Deferred<R> | Forwarded
@@ -78,9 +78,12 @@ export class OwnerService {
     if (kept !== null) return isStandIn === undefined ? 'refused' : kept
     handover.use(keys)
     // An owner may restart beyond a partition, where it cannot meet its stand-in. Both save first, so the source orders their writes.
-    const savesFirst = isStandIn === true || handover.isInMinority(unknown)
-    const saveWaitMs = savesFirst ? Math.min(SAVE_FIRST_MS, (this.#ctx.remainingMs ?? 0) / 2) : 0
-    return this.#cache.set(write, { askedAtMs: entries.stamp() }, saveWaitMs)
+    // Only the smaller side must succeed in that, so a slow source fails no write beside a single absent owner.
+    const isRequired = handover.isInMinority(unknown)
+    const halfMs = (this.#ctx.remainingMs ?? 0) / 2
+    const waitMs = isRequired ? halfMs : Math.min(SAVE_FIRST_MS, halfMs)
+    const savesFirst = (isRequired || isStandIn === true) && waitMs > 0
+    return this.#cache.set(write, { askedAtMs: entries.stamp() }, savesFirst ? { waitMs, isRequired } : null)
   }
 
   invalidate({ invalidation, reached, unknown, isApplied }: InvalidationRequest): Reply<Stamped> {
