@@ -1,4 +1,4 @@
-import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { type ActorSystem, type AskOptions, type Clock, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { checkSystem, internalsOf, storeActions } from '@troupe/core/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
@@ -22,6 +22,7 @@ import { clusterRelease } from '../shards/cluster-release.ts'
 import type { KeyspaceStatus, NodeStatus, ReleaseStatus, ZoneStatus } from '../shards/status.ts'
 import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
+import { clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
 import { departedFrom, type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
 
@@ -146,6 +147,11 @@ export class Store {
   /** Whether the requests of this node wait, because `scheduleBackups` may have to restore a backup first. */
   get isHeld(): boolean {
     return this.#system.extension(localData).holds.size > 0
+  }
+
+  /** The clock of TTLs and alarms. Its `wall` follows the other nodes if that of this node is wrong. */
+  get clock(): Clock {
+    return clusterClockOf(this.#system)
   }
 
   /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */

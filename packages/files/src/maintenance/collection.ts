@@ -25,7 +25,7 @@ import { paced } from '../model/background.ts'
 import type { BlockId } from '../model/block.ts'
 import type { BlockList } from '../model/manifest.ts'
 import { PackedSet, packIds, SHELVES, unpackIds } from '../model/packed-ids.ts'
-import { type Deletion, deletionsOf, keyAt, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
+import { clusterMs, type Deletion, deletionsOf, keyAt, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { deleteDetached } from '../names/trees.ts'
 import { blocksIn, locate, partsOf, takeInventory } from './inventory.ts'
@@ -74,7 +74,7 @@ export class Collection {
   #sweep: { readonly ids: PackedSet; readonly listedMs: number; readonly isPurge: boolean } | null = null
   #wantsPurge = false
   #references: References | null = null
-  /** No backup was restored since this time of the wall clock. */
+  /** No backup was restored since this time of the cluster's clock. */
   #followedSinceMs: number
   /** By the id of a store, the key of the last deletion that it has carried out. */
   #cursors = new Map<string, string>()
@@ -84,7 +84,7 @@ export class Collection {
   constructor(options: CollectionOptions) {
     this.#options = options
     this.#reader = new BlockReader(options.system)
-    this.#followedSinceMs = options.system.clock.wall()
+    this.#followedSinceMs = clusterMs(options.system)
   }
 
   /** The next round begins a sweep that frees the unknown blocks without the week's wait. */
@@ -104,7 +104,7 @@ export class Collection {
     this.#sweep = null
     this.#references?.close()
     this.#references = null
-    this.#followedSinceMs = this.#options.system.clock.wall()
+    this.#followedSinceMs = clusterMs(this.#options.system)
     this.#cursors.clear()
     this.#leftovers = null
   }
@@ -174,7 +174,7 @@ export class Collection {
   async #freeDue(round: Round): Promise<void> {
     const { system, names, unusedMs } = this.#options
     const { stores, failures } = round
-    const dueMs = system.clock.wall() - this.#graceMs
+    const dueMs = clusterMs(system) - this.#graceMs
     const cursors = new Map<string, string>()
     for (const cursor of new Set(stores.nodes.map((node) => this.#cursorOf(stores, node)))) {
       const due = await this.#read(deletionsOf(names, 'deleted', dueMs, cursor), stores)
@@ -194,7 +194,7 @@ export class Collection {
 
   async #freeExpired(round: Round): Promise<void> {
     const { system, names, onUnknown } = this.#options
-    const wallMs = system.clock.wall()
+    const wallMs = clusterMs(system)
     const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - ABSENT_MS), round.stores)
     const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), round.stores)
     const trusted = unknown.filter(({ atMs }) => atMs + UNKNOWN_MS >= this.#followedSinceMs + CORRECTION_MS)
@@ -209,12 +209,12 @@ export class Collection {
     const { system, names } = this.#options
     const { stores } = round
     const startMs = system.clock.now()
-    const wallMs = system.clock.wall()
+    const wallMs = clusterMs(system)
     const unused = new Set(await this.#index().unusedAmong(due.flatMap(({ ids }) => ids)))
     const recent = deletionsOf(
       names,
       'deleted',
-      system.clock.wall() + this.#graceMs,
+      clusterMs(system) + this.#graceMs,
       keyAt('deleted', wallMs - this.#graceMs),
     )
     for await (const { freed } of recent) for (const id of await this.#idsOfDeleted(freed, stores)) unused.delete(id)
@@ -237,7 +237,7 @@ export class Collection {
     const timeoutMs = FREE_MS + FREE_MS_PER_BLOCK * unused.size
     const idleMsOf = (atMs: number): number => {
       const toleranceMs = atMs >= this.#followedSinceMs ? unusedMs : 0
-      return Math.max(this.#graceMs + system.clock.now() - readMs, system.clock.wall() - atMs - toleranceMs)
+      return Math.max(this.#graceMs + system.clock.now() - readMs, clusterMs(system) - atMs - toleranceMs)
     }
     const freeOn = async (node: string): Promise<number> => {
       const requests = groups.flatMap(({ ids, atMs }) => (ids.length === 0 ? [] : [{ ids, idleMs: idleMsOf(atMs) }]))
@@ -313,7 +313,7 @@ export class Collection {
     }
     const [cursor = START] = stores.nodes.map((node) => this.#cursorOf(stores, node)).sort()
     // The due records after the cursor are still repeated, but may never free a block that was written after them.
-    const done = isPurge ? keyAt('deleted', system.clock.wall() - this.#graceMs) : cursor
+    const done = isPurge ? keyAt('deleted', clusterMs(system) - this.#graceMs) : cursor
     const purged: Deletion[] = []
     for (const kind of ['deleted', 'unknown'] as const)
       for await (const deletion of deletionsOf(names, kind)) {
@@ -323,7 +323,7 @@ export class Collection {
         else for (const id of await this.#idsOfDeleted(deletion.freed, stores)) ids.delete(id)
       }
     if (isPurge) {
-      await recordDeletion(system, names, ids.packed(), 'deleted', system.clock.wall() - this.#graceMs - 1)
+      await recordDeletion(system, names, ids.packed(), 'deleted', clusterMs(system) - this.#graceMs - 1)
       system.log.warn(`a purge frees ${ids.size} blocks that belong to no file`)
       return this.#forget(purged)
     }

@@ -35,6 +35,16 @@ for (const [trouble, write] of [
     t.is(blocks.c.ids.size, FILES)
   })
 
+test('a deleted file frees its blocks although the clock of its gateway is minutes behind', async (t) => {
+  const { world, on, blocks } = await started('abc')
+  world.setClock('c', { stepMs: -5 * MINUTE })
+  await world.advance(10_000)
+  await world.during(on.c.write('file', contentOf(0)))
+  await world.during(on.c.delete('file'))
+  await world.advance(3 * MINUTE)
+  t.is(blocks.a.ids.size + blocks.b.ids.size + blocks.c.ids.size, 0)
+})
+
 test('a write fails with one replica, and with two if minCopies is 3', async (t) => {
   const { world, on, blocks } = await started('abc', { c: 3 })
   blocks.a.write = () => Promise.reject(new Error('the disk is broken'))

@@ -3,7 +3,7 @@
  * checks its references before it frees one.
  */
 import type { ActorSystem } from '@troupe/core'
-import type { DeleteRequest, Keyspace, PutRequest } from '@troupe/data'
+import { type DeleteRequest, type Keyspace, type PutRequest, store } from '@troupe/data'
 import type { BlockList } from '../model/manifest.ts'
 import { type DeletionRow, type NameRow, newId } from './rows.ts'
 
@@ -21,12 +21,17 @@ const ID_BYTES = 32
 const ROW_BYTES = 8_192 * ID_BYTES
 const ASK = { timeoutMs: 8_000 }
 
+/** The time of deletions. One node records them and another one carries them out, so both need the same clock. */
+export function clusterMs(system: ActorSystem): number {
+  return store(system).clock.wall()
+}
+
 /** The change that records the deletion of some blocks; none for a file without blocks. Make it in the batch that drops the file. */
 export function deletionOf(
   system: ActorSystem,
   list: BlockList | undefined,
   kind: DeletionKind = 'deleted',
-  atMs: number = system.clock.wall(),
+  atMs: number = clusterMs(system),
 ): readonly PutRequest<DeletionRow>[] {
   if (list === undefined || list.blocks.length === 0) return []
   const freed = { blocks: list.blocks, ...(list.isIndexed === true && { isIndexed: true }) }
@@ -39,7 +44,7 @@ export async function recordDeletion(
   rows: Keyspace<NameRow>,
   ids: Uint8Array,
   kind: DeletionKind = 'deleted',
-  atMs: number = system.clock.wall(),
+  atMs: number = clusterMs(system),
 ): Promise<void> {
   for (let at = 0; at < ids.length; at += ROW_BYTES)
     await writeEvenIfFull(rows, deletionOf(system, { blocks: ids.slice(at, at + ROW_BYTES) }, kind, atMs))

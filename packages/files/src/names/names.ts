@@ -2,7 +2,7 @@ import { type ActorSystem, TroupeError } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../model/file-system-error.ts'
 import type { Manifest } from '../model/manifest.ts'
-import { deletionOf, writeEvenIfFull } from './deletions.ts'
+import { clusterMs, deletionOf, writeEvenIfFull } from './deletions.ts'
 import { isFolderName } from './file-name.ts'
 import { whileMajority } from './majority.ts'
 import { lastOf, type Path, Paths, split } from './paths.ts'
@@ -170,7 +170,7 @@ export class Names {
       const { id, key, revision } = lastOf(path)
       if (path.missing.length > 0) throw notFound(name)
       if (id === ROOT) throw badRequest('the root cannot be removed', 'Remove the folders in it.')
-      await this.#batch([{ key, revision }, ...detachment(id, this.#system.clock.wall())])
+      await this.#batch([{ key, revision }, ...detachment(id, clusterMs(this.#system))])
     })
     await this.#closeEmpty(split(name).parent)
   }
@@ -329,7 +329,7 @@ export class Names {
       changes: (value) => [
         { key, value, revision: now?.revision ?? 0 },
         ...(replacesOther ? [{ key: other, revision: replaced?.revision ?? 0 }] : []),
-        ...(replaced && 'id' in replaced.value ? detachment(replaced.value.id, this.#system.clock.wall()) : []),
+        ...(replaced && 'id' in replaced.value ? detachment(replaced.value.id, clusterMs(this.#system)) : []),
         ...(replaced && 'blocks' in replaced.value ? deletionOf(this.#system, replaced.value) : []),
         ...changes,
       ],

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { type DeleteRequest, type Keyspace, type PutRequest, RevisionConflictError } from '@troupe/data'
 import { FileSystemError } from '../model/file-system-error.ts'
-import { deletionOf, writeEvenIfFull } from './deletions.ts'
+import { clusterMs, deletionOf, writeEvenIfFull } from './deletions.ts'
 import {
   closedKey,
   DETACHED,
@@ -49,7 +49,7 @@ export interface Copied {
 /** Copies what is in a folder, page by page. If that is cut short, {@link deleteDetached} deletes the copy. */
 export async function copyTree(system: ActorSystem, rows: Keyspace<NameRow>, source: string): Promise<Copied> {
   const id = newId(system)
-  const detached = { key: DETACHED + id, value: { detachedMs: system.clock.wall() } }
+  const detached = { key: DETACHED + id, value: { detachedMs: clusterMs(system) } }
   let revision = await rows.put(detached.key, detached.value, { revision: 0, ...ASK })
   const copy = async (from: string, to: string): Promise<void> => {
     const below: [from: string, to: string][] = []
@@ -58,7 +58,7 @@ export async function copyTree(system: ActorSystem, rows: Keyspace<NameRow>, sou
     const flush = async (): Promise<void> => {
       if (batch.length === 0) return
       // It also says that the copy grows. Rejects if others have begun to delete it.
-      const growing = { key: detached.key, value: { detachedMs: system.clock.wall() }, revision }
+      const growing = { key: detached.key, value: { detachedMs: clusterMs(system) }, revision }
       revision = await rows.batch([growing, ...batch], ASK)
       batch = []
       bytes = 0
@@ -93,8 +93,8 @@ function sizeOf(row: FileRow | FolderRow): number {
 export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow>): Promise<void> {
   for await (const { key, value, revision } of rows.list({ start: DETACHED, end: `${DETACHED}\uffff`, ...ASK })) {
     const row = value as DetachedRow
-    if (row.detachedMs > system.clock.wall() - ABANDONED_MS) continue
-    const deletedMs = row.deletedMs ?? (row.detachedMs === 0 ? system.clock.wall() : row.detachedMs)
+    if (row.detachedMs > clusterMs(system) - ABANDONED_MS) continue
+    const deletedMs = row.deletedMs ?? (row.detachedMs === 0 ? clusterMs(system) : row.detachedMs)
     try {
       // A writer that still fills it notices.
       const taken = await writeEvenIfFull(rows, [{ key, value: { detachedMs: 0, deletedMs }, revision }])
@@ -107,7 +107,7 @@ export async function deleteDetached(system: ActorSystem, rows: Keyspace<NameRow
 }
 
 async function deleteTree(system: ActorSystem, rows: Keyspace<NameRow>, id: string, deletedMs: number): Promise<void> {
-  await writeEvenIfFull(rows, [{ key: closedKey(id), value: { closedMs: system.clock.wall() }, ttlMs: CLOSED_MS }])
+  await writeEvenIfFull(rows, [{ key: closedKey(id), value: { closedMs: clusterMs(system) }, ttlMs: CLOSED_MS }])
   for (;;) {
     const changes: (PutRequest<NameRow> | DeleteRequest)[] = []
     for await (const { key, value } of rows.list({ start: `${id}/`, end: endOf(id), limit: DELETED_ROWS, ...ASK })) {
