@@ -149,12 +149,17 @@ export class Finder {
     this.#loads.forget(key)
   }
 
-  #judged(key: string, cached: Cached | undefined, loader: Loader, askers = 1): Cached | Flight {
+  #judged(key: string, found: Cached | undefined, loader: Loader, askers = 1): Cached | Flight {
+    const cached = found !== undefined && this.#mayBeOlder(key, found) ? { ...found, freshUntilMs: 0 } : found
     if (cached !== undefined && this.#isGood(key, cached, loader, askers)) return cached
     // Without a usable value, wait for the load that was started in the background.
     const under = this.#loads.under(key)
     if (under !== null) return under
     return this.#want(key, cached, loader, askers)
+  }
+
+  #mayBeOlder(key: string, cached: Cached): boolean {
+    return this.#entries.shared?.rivals.mayBeOlder(key, cached) ?? false
   }
 
   /** Whether a value is the answer. A newer one may still be loaded in the background. */
@@ -309,6 +314,7 @@ export class Finder {
   #adopt(flight: Flight, other: Cached | undefined, checkedAtMs: number): boolean {
     if (other === undefined || other.storedAtMs === flight.previous?.storedAtMs) return false
     if (other.freshUntilMs <= checkedAtMs || this.#entries.isInvalidated(other, checkedAtMs)) return false
+    if (this.#mayBeOlder(flight.key, other)) return false
     this.#loads.land(flight)
     this.#count('misses', flight.key, flight.waiting)
     flight.found(other)
@@ -332,6 +338,7 @@ export class Finder {
     }
     this.#count('discarded', key, 1)
     if (!isCurrent && flight.waiting > 0) this.#distrustSecondLoad(key)
+    if (flight.waiting > 0) this.#entries.shared?.rivals.discarded(flight.ticket!, cached)
     flight.found({ ...cached, freshUntilMs: 0 })
     if (late !== null) this.#resume(late, undefined, loader, isCurrent)
   }

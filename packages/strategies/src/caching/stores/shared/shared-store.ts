@@ -1,9 +1,11 @@
-import { DataCodec, hash32 } from '@troupe/core'
+import { hash32 } from '@troupe/core'
 import type { Cached, StoreFor } from '../../cached.ts'
 import type { TagTimes } from '../../tag-times.ts'
+import { digestOf } from './digest.ts'
 import { InvalidationLog } from './invalidation-log.ts'
 import { LoadLocks } from './load-locks.ts'
-import { type Guarded, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
+import { Rivals } from './rivals.ts'
+import { type Guarded, isCommitted, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
 import {
   existing,
   GENERATION,
@@ -39,8 +41,6 @@ const TRUST_MS = 1_000
 /** How much longer than its entry a version lives, in ms. */
 const MARGIN_MS = 2_000
 
-const codec = new DataCodec()
-
 /**
  * Makes one cache of all caches on a server. Each key and each tag has a random version there, which a change deletes. A value is
  * valid only if the versions from before it was read from the source still exist. The version of its key is checked in one of two ways:
@@ -56,6 +56,7 @@ export class SharedStore implements StoreFor<unknown> {
   readonly name: string
   readonly time: 'monotonic' | 'wall'
   readonly locks: LoadLocks
+  readonly rivals: Rivals
   readonly #store: StoreFor<unknown> & Shareable
   readonly #versions: Versions
   readonly #log: InvalidationLog
@@ -76,6 +77,7 @@ export class SharedStore implements StoreFor<unknown> {
     this.name = store.name
     this.time = store.time
     this.locks = new LoadLocks(versions)
+    this.rivals = new Rivals(cache.stamp)
     this.#store = store
     this.#versions = versions
     this.#log = new InvalidationLog(versions)
@@ -101,6 +103,7 @@ export class SharedStore implements StoreFor<unknown> {
   set(key: string, cached: Guarded, expiresAtMs: number, nowMs: number): unknown {
     this.#setting.delete(key)
     this.#tickets.forgetHit(key)
+    this.rivals.forget(key)
     if (cached.keyVersions !== undefined) return this.#putLoaded(key, cached, expiresAtMs, nowMs)
     if (expiresAtMs <= nowMs) return this.delete(key)
     // A tier that has a copy assumes that the server has no entry, but another cache may have committed one.
@@ -124,6 +127,7 @@ export class SharedStore implements StoreFor<unknown> {
   async delete(key: string): Promise<boolean> {
     this.#setting.delete(key)
     this.#tickets.forgetHit(key)
+    this.rivals.forget(key)
     const [, isDeleted] = await Promise.all([this.#versions.delete(nameOfKey(key)), this.#store.delete(key)])
     return isDeleted
   }
@@ -182,8 +186,9 @@ export class SharedStore implements StoreFor<unknown> {
 
   /** Returns the entries to store. Null stands for a value that some cache has changed or invalidated since its ticket. */
   async afterLoad(loads: readonly Load[]): Promise<(Cached | null)[]> {
-    for (const { ticket } of loads) {
+    for (const { ticket, cached } of loads) {
       this.#tickets.end(ticket)
+      this.rivals.loaded(ticket.key, cached)
       this.#finishing.add(ticket.key)
     }
     const checkingTags = this.#checkTags(loads)
@@ -194,6 +199,7 @@ export class SharedStore implements StoreFor<unknown> {
     return loads.map(({ ticket, cached }, i): Guarded | null => {
       const { key, keyVersions, previous } = ticket
       this.#finishing.delete(key)
+      ticket.versionAtEnd = present?.[i + 1] ?? null
       if (present === undefined || keyVersions.includes(null)) return { ...cached, keyVersions: [null, null] }
       if (!matches(keyVersions, [present[i + 1]!, present[0]!])) {
         // The version may have been evicted. Readers of the new value must not get the previous one afterwards.
@@ -369,10 +375,6 @@ function matches(seen: Seen | undefined, present: Seen): boolean {
 
 // Tests of entries on the server, which may be those of any program. They outlive their load, so they hold no value.
 
-function isCommitted(entry: unknown): entry is Guarded {
-  return (entry as Guarded | null | undefined)?.gen !== undefined
-}
-
 function isStoredAtOtherTime(storedAtMs: number): (entry: unknown) => boolean {
   return (entry) => !isCommitted(entry) || entry.storedAtMs !== storedAtMs
 }
@@ -382,14 +384,5 @@ function hasDigest(digest: number): (entry: unknown) => boolean {
     const { value, expiresAtMs } = (entry ?? {}) as { value?: unknown; expiresAtMs?: number }
     // A tiered store wraps its entries.
     return digest === digestOf(expiresAtMs === undefined ? value : (value as Cached | undefined)?.value)
-  }
-}
-
-/** The FNV-1a hash of a value, or NaN if it cannot be encoded. */
-function digestOf(value: unknown): number {
-  try {
-    return codec.encode(value).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5)
-  } catch {
-    return Number.NaN
   }
 }

@@ -22,6 +22,8 @@ export interface Wanted {
 export interface Ticket extends Wanted, Start {
   /** The versions of the tags that the previous load of the key has returned. They decide if the log has a gap. */
   readonly tagVersions: ReadonlyMap<string, string | null>
+  /** The version of the key after the load. */
+  versionAtEnd: string | null
 }
 
 interface Start {
@@ -35,6 +37,8 @@ interface Start {
 export const SAVING = '!'
 /** The first character of a key's version that a commit may delete. The creators of other versions need them beyond the load. */
 export const TEMPORARY = '~'
+/** Only the versions that loads create have this character. */
+const OF_LOAD = '.'
 
 /** Maximum number of remembered hits, of misses, and of keys whose last load was discarded because of its tags. */
 const MAX_KEYS = 10_000
@@ -113,7 +117,8 @@ export class Tickets {
       miss !== undefined && this.#now() < miss.atMs + MAX_MISS_AGE_MS ? miss : this.#start(key, previous),
       existing(this.#versions, tags.map(nameOfTag), LEASE_MS),
     ])
-    const ticket = { ...start, key, previous, tagVersions: new Map(tags.map((tag, i) => [tag, ofTags[i]!])) }
+    const tagVersions = new Map(tags.map((tag, i) => [tag, ofTags[i]!]))
+    const ticket = { ...start, key, previous, tagVersions, versionAtEnd: null }
     if (start.keyVersions.includes(null)) return ticket
     if (start.isShared || tags.length > 0) this.#renew(ticket)
     this.#running.set(ticket, isRunning)
@@ -148,7 +153,7 @@ export class Tickets {
   }
 
   #newVersion(): string {
-    return `${this.#prefix}.${(this.#created++).toString(36)}`
+    return this.#prefix + OF_LOAD + (this.#created++).toString(36)
   }
 
   #renewLater(): void {
@@ -170,7 +175,16 @@ export class Tickets {
   }
 }
 
-function remember<T>(byKey: Map<string, T>, key: string, value: T): void {
+export function isOfLoad(version: string): boolean {
+  return version.includes(OF_LOAD)
+}
+
+/** @param entry may be that of any program */
+export function isCommitted(entry: unknown): entry is Guarded {
+  return (entry as Guarded | null | undefined)?.gen !== undefined
+}
+
+export function remember<T>(byKey: Map<string, T>, key: string, value: T): void {
   byKey.set(key, value)
   if (byKey.size > MAX_KEYS) byKey.delete(byKey.keys().next().value!)
 }
