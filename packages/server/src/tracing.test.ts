@@ -4,9 +4,10 @@ import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
 import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
-import { actor, createSystem, protocol, traceWith } from '@troupe/core'
+import { actor, bounded, createSystem, protocol, traceWith } from '@troupe/core'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job } from '@troupe/data'
+import { balancer, cache, Loaded, MemoryStore, node, RoundRobin, WriteBehind } from '@troupe/strategies'
 import { manualRuntime, within } from '@troupe/testkit'
 import { queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import test from 'ava'
@@ -55,6 +56,22 @@ async function start(t, options = {}) {
     await runtime.advance(5_000)
   }
   return { system, runtime, post, each }
+}
+
+/** `look` notes whether it runs in the context of the request that it is given. */
+function observer() {
+  const seen = []
+  const look = (request) => void seen.push(current() === request ? 'own' : `${request} has ${current()}`)
+  return { seen, look }
+}
+
+function slowService(look) {
+  return actor('slow', (ctx) => ({
+    work(request) {
+      look(request)
+      return ctx.sleep(100)
+    },
+  }))
 }
 
 for (const way of ['a call', 'HTTP']) {
@@ -191,3 +208,93 @@ test('admit sees the values of its HTTP request, and its enterWith does not reac
 
   t.deepEqual(seen, ['connection', 'connection'])
 })
+
+const QUEUES = {
+  'a node': (_system, service) => node(service, { maxInFlight: 1 }),
+  'a balancer': (system, service) =>
+    balancer({ strategy: () => new RoundRobin(), targets: [system.spawn(service)], maxInFlight: 1 }),
+}
+
+for (const [name, inFront] of Object.entries(QUEUES))
+  test(`a request that waits in ${name} keeps its trace and baggage`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const front = system.spawn(inFront(system, slowService(look)))
+
+    await each((request) => front.ask('work', request))
+
+    t.deepEqual(seen, ['own', 'own'])
+  })
+
+test('a hedged request keeps its trace and baggage', async (t) => {
+  const { system, runtime, each } = await start(t)
+  const { seen, look } = observer()
+  const service = actor('stuck', (ctx) => ({ quick: () => {}, work: (request) => look(request) ?? ctx.reply() }))
+  const targets = [system.spawn(service), system.spawn(service)]
+  const front = system.spawn(balancer({ strategy: () => new RoundRobin(), targets, idempotent: 'all', hedge: {} }))
+  for (let i = 0; i < 200; i++) await within(runtime, front.ask('quick'), 1_000)
+
+  await each((request) => t.throwsAsync(front.ask('work', request)))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+test('an offer that waits for room keeps its trace and baggage', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const service = system.spawn(slowService(look), { mailbox: bounded({ capacity: 1 }) })
+
+  await each((request) => Promise.all([service.offer('work', request), service.offer('work', request)]))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+test('a queued load runs in the context of its get, without the enterWith of an earlier load', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const storage = new AsyncLocalStorage()
+  const source = system.spawn(slowService(() => {}))
+  function load(request) {
+    look(request)
+    seen.push(storage.getStore())
+    storage.enterWith(request)
+    return source.ask('work')
+  }
+  const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), { load, maxLoadsInFlight: 1 }))
+
+  await each((request) => values.ask('get', request))
+
+  t.deepEqual(seen, ['own', undefined, 'own', undefined])
+})
+
+test('a load that repeats an invalidated one runs in the context of the get that needs it', async (t) => {
+  const { system, runtime } = await start(t)
+  const seen = []
+  const source = system.spawn(slowService(() => {}))
+  const load = () => seen.push(current()) && source.ask('work').then(() => new Loaded(1, { tags: ['all'] }))
+  const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), { load }))
+
+  const gets = []
+  for (const request of REQUESTS) {
+    gets.push(inRequest(request, () => values.ask('get', 'key')))
+    await runtime.advance(10)
+    if (gets.length === 1) values.tell('invalidate', ['all'])
+    await runtime.advance(10)
+  }
+  await within(runtime, Promise.all(gets), 60_000)
+
+  t.deepEqual(seen, REQUESTS)
+})
+
+for (const delayMs of [0, 1_000])
+  test(`a save that is written behind by ${delayMs} ms runs in the context of its set`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const source = system.spawn(slowService(look))
+    const options = { save: (key) => source.ask('work', key), writes: new WriteBehind({ delayMs, maxInFlight: 1 }) }
+    const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), options))
+
+    await each((key) => values.ask('set', { key, value: 1 }))
+
+    t.deepEqual(seen, ['own', 'own'])
+  })

@@ -81,7 +81,7 @@ export interface OpenSpan {
  * Jobs and the steps of a workflow continue the trace that has added or started them, through that propagator too.
  *
  * Traces do not propagate through timers, internal messages, producers or clients. An `offer` does not propagate the trace if it
- * is remote or must wait. A trace ends at a node that runs an older Troupe version.
+ * is remote. A trace ends at a node that runs an older Troupe version.
  *
  * @param api the module: `import * as api from '@opentelemetry/api'`
  * @returns a function that stops tracing

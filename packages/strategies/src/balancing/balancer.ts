@@ -11,7 +11,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
-import { inFrontOf } from '@troupe/core/internal'
+import { captureContext, inFrontOf } from '@troupe/core/internal'
 import { type AnyProtocol, orRefuse, refuse } from '../relay.ts'
 import {
   type BalancerOptions,
@@ -170,6 +170,7 @@ class Balancer {
       reply: remainingMs === null ? null : this.#ctx.reply(),
       dueMs: remainingMs === null ? Number.POSITIVE_INFINITY : nowMs + remainingMs,
       idempotent: idempotent === 'all' || idempotent.includes(name),
+      context: captureContext(this.#ctx),
     })
     this.#sender.accept(request, nowMs)
     return request.reply ?? undefined

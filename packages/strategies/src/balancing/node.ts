@@ -16,13 +16,12 @@ import {
 import {
   afterWait,
   askingFor,
-  currentScope,
+  captureContext,
   defined,
   hosted,
   inFrontOf,
   isOverloaded,
   isStopping,
-  runInScope,
 } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
@@ -192,7 +191,7 @@ class Node {
       dueMs,
       reports,
       isTold,
-      scope: currentScope(),
+      context: captureContext(this.#ctx),
       arrival: null,
       onEnd: null,
     }
@@ -293,7 +292,7 @@ class Node {
     if (this.#ctx.signal.aborted) return
     this.#dropExpired()
     const next = this.#take()
-    if (next !== undefined) runInScope(next.scope, () => this.#serve(next))
+    if (next !== undefined) next.context(() => this.#serve(next))
     this.#endIfDrained()
   }
 

@@ -1,5 +1,5 @@
 import type { Context, Deferred, Forwarded } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { captureContext, warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { CacheEntries } from './cache-entries.ts'
 import type { CacheOptions, Loader } from './cache-options.ts'
@@ -179,7 +179,8 @@ export class LocalCache {
     const { remainingMs, clock } = this.#ctx
     // A get without a caller, a tell, loads the key for later.
     const untilMs = remainingMs === null ? Number.POSITIVE_INFINITY : clock.now() + remainingMs
-    const gathering = new Gathering(found, untilMs, poll && ((key) => this.#polls.reserve(key, poll)))
+    const context = captureContext(this.#ctx)
+    const gathering = new Gathering(found, untilMs, context, poll && ((key) => this.#polls.reserve(key, poll)))
     this.finder.launch(loader)
     return gathering.answer(this.#ctx, shape)
   }

@@ -17,8 +17,14 @@ export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, h
   waiting.offers ??= new OfferLine(cell.host.timers)
   const expect = (): void => waiting.slots?.expect(offer.scope?.heldLimits ?? [])
   expect()
+  let isQueued = false
+  const enqueue = (): void => {
+    isQueued = !isFull(waiting) && cell.enqueue(head, payload)
+  }
+  // The handler of another request may make the room.
+  const enqueueInTrace = cell.host.tracing?.bound(enqueue) ?? enqueue
   waiting.offers.add(offer, () => {
-    const isQueued = !isFull(waiting) && cell.enqueue(head, payload)
+    enqueueInTrace()
     // The next offer waits behind this one.
     if (isQueued) expect()
     return isQueued

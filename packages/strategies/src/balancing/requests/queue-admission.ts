@@ -1,5 +1,5 @@
 import { AskError, type Context, type Deferred, relayed } from '@troupe/core'
-import { Admission, type DueAsk, overloadOf, type Scope } from '@troupe/core/internal'
+import { Admission, type DueAsk, overloadOf, type RequestContext } from '@troupe/core/internal'
 
 /** The time of an ask when it has entered a queue. */
 export type Arrival = Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>
@@ -9,8 +9,8 @@ export interface QueuedRequest {
   readonly name: string
   readonly reply: Deferred<unknown> | null
   readonly dueMs: number
-  /** It is sent in this scope, so that it can borrow the slot of a caller with `maxInFlight`. */
-  readonly scope: Scope | undefined
+  /** It is sent in this context, so that it keeps its trace, and can borrow the slot of a caller with `maxInFlight`. */
+  readonly context: RequestContext
   /** Null unless it is an ask that has had to wait. */
   arrival: Arrival | null
   /** The owner of the queue calls it when the request is no longer in flight. */

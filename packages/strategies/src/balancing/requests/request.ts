@@ -1,5 +1,5 @@
 import type { Caller, Cancellable, Deferred } from '@troupe/core'
-import { currentScope, type Scope } from '@troupe/core/internal'
+import type { RequestContext } from '@troupe/core/internal'
 import type { Member } from '../targets/member.ts'
 import type { Queued } from './priority-queue.ts'
 import type { Arrival, QueuedRequest } from './queue-admission.ts'
@@ -15,7 +15,7 @@ export const NOTHING: readonly never[] = []
 /** The fields that are known when a request arrives. */
 type Accepted = Pick<
   Request,
-  'sequence' | 'name' | 'payload' | 'caller' | 'key' | 'priority' | 'reply' | 'dueMs' | 'idempotent'
+  'sequence' | 'name' | 'payload' | 'caller' | 'key' | 'priority' | 'reply' | 'dueMs' | 'idempotent' | 'context'
 >
 
 /** A request that a balancer has accepted, until it is answered. */
@@ -32,7 +32,7 @@ export class Request implements Queued, QueuedRequest {
   readonly dueMs: number
   /** Whether it may be handled twice. */
   readonly idempotent: boolean
-  readonly scope: Scope | undefined = currentScope()
+  readonly context: RequestContext
   sizeBytes = 0
   /** While it is queued: since when, in monotonic ms, and the timer that ends its wait. */
   waitsSinceMs = 0
@@ -61,5 +61,6 @@ export class Request implements Queued, QueuedRequest {
     this.reply = accepted.reply
     this.dueMs = accepted.dueMs
     this.idempotent = accepted.idempotent
+    this.context = accepted.context
   }
 }

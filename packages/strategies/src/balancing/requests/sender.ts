@@ -1,5 +1,5 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, currentScope, onAbort, runInScope, warnLimited } from '@troupe/core/internal'
+import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
 import { passOn, waitingFor } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'
@@ -62,6 +62,7 @@ export class Sender {
     if (target !== undefined) {
       this.queue.rest()
       this.#send(target, request, nowMs)
+      this.probe(nowMs)
       return
     }
     if (!this.queue.hasRoom(request) && this.#targets.trustNew()) {
@@ -87,7 +88,8 @@ export class Sender {
         this.queue.add(request)
         break
       }
-      this.#send(target, request, nowMs)
+      request.context(() => this.#send(target, request, nowMs))
+      this.probe(nowMs)
     }
     this.#wakeInTime(nowMs)
   }
@@ -116,10 +118,10 @@ export class Sender {
     if (changesAtMs < Number.POSITIVE_INFINITY) this.#ctx.timer('retry').after(changesAtMs - nowMs, '$retry')
   }
 
+  /** Call it in the context of the request. */
   #send(target: Member, request: Request, nowMs: number): void {
     if (request.reply === null) passOn(this.#ctx, target.ref, request.name, request.payload, request.caller)
     else this.#sendAsk(target, request, nowMs)
-    this.probe(nowMs)
   }
 
   /** The request counts as in flight until it is answered or queued again. */
@@ -134,8 +136,6 @@ export class Sender {
   }
 
   #ask(target: Member, request: Request, nowMs: number): void {
-    if (request.scope !== currentScope())
-      return void runInScope(request.scope, this.#ask.bind(this, target, request, nowMs))
     const abort = request.idempotent && this.#parts.hedging !== null ? new AbortController() : null
     const timeoutMs = Math.max(1, request.dueMs - nowMs)
     const isTrial = this.#health.begin(target, nowMs)
@@ -163,7 +163,7 @@ export class Sender {
       limits.enter('retries', request.priority)
       request.isRetry = true
       this.hedges++
-      this.#ask(target, request, nowMs)
+      request.context(() => this.#ask(target, request, nowMs))
     } catch (error) {
       // The first target may still answer.
       warnLimited(this.#ctx, `could not retry "${request.name}" on another target`, error, 'hedge')

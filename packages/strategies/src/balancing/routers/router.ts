@@ -12,7 +12,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { askingFor, Forwarded, relay, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
+import { askingFor, captureContext, Forwarded, relay, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
@@ -168,7 +168,8 @@ export class Router {
       const send = (): void => {
         for (const { ref } of this.targets.all) passOn(this.#ctx, ref, name, payload)
       }
-      if (this.queue?.bypasses(name) === false) this.queue.afterWaiting(send)
+      const context = captureContext(this.#ctx)
+      if (this.queue?.bypasses(name) === false) this.queue.afterWaiting(() => context(send))
       else send()
       if (this.targets.size === 0) this.#routeToNobody(name, payload, false)
       return this.targets.size

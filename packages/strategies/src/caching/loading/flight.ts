@@ -1,9 +1,11 @@
+import type { RequestContext } from '@troupe/core/internal'
 import type { Cached } from '../cached.ts'
 import type { Ticket } from '../stores/shared/shared-store.ts'
 import type { LoadCall } from './loads.ts'
 
 /** A get that waits for a key. */
 interface Waiter {
+  readonly context: RequestContext
   found(cached: Cached): void
   failed(error: unknown): void
 }
@@ -48,6 +50,11 @@ export class Flight {
 
   get waiting(): number {
     return this.#waiting.length
+  }
+
+  /** The context of the first get that waits. */
+  get context(): RequestContext | undefined {
+    return this.#waiting[0]?.context
   }
 
   get isOver(): boolean {

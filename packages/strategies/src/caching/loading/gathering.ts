@@ -1,4 +1,5 @@
 import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
+import type { RequestContext } from '@troupe/core/internal'
 import type { Cached } from '../cached.ts'
 import { Flight } from './flight.ts'
 
@@ -16,6 +17,7 @@ export class Gathering {
   constructor(
     found: readonly (Cached | Flight)[],
     untilMs: number,
+    context: RequestContext,
     placeOf?: (key: string) => { cached: Cached | null },
   ) {
     this.#found = [...found]
@@ -28,7 +30,7 @@ export class Gathering {
         this.#found[i] = cached
         if (--this.#missing === 0) this.#whenDone?.()
       }
-      each.join({ found: arrived, failed: (error) => this.#fail(error) }, untilMs)
+      each.join({ context, found: arrived, failed: (error) => this.#fail(error) }, untilMs)
     })
   }
 

@@ -1,5 +1,13 @@
 import { AskError, type Cancellable, type Context, InvalidOptionError, is } from '@troupe/core'
-import { askTimeoutOf, RenewedMap, RenewedSet, warnLimited } from '@troupe/core/internal'
+import {
+  askTimeoutOf,
+  captureContext,
+  RenewedMap,
+  RenewedSet,
+  type RequestContext,
+  runIsolated,
+  warnLimited,
+} from '@troupe/core/internal'
 import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
@@ -17,6 +25,8 @@ export interface LoadTimer extends CacheTimer {
 export interface LoadCall extends RunningLoad, QueuedLoad {
   flights: readonly Flight[]
   readonly loader: Loader
+  /** That of the first get, because the end of another load may create or start this one. */
+  readonly context: RequestContext
   readonly createdMs: number
   /** From then on, a fallback is the better answer. */
   readonly impatientAtMs: number
@@ -135,6 +145,7 @@ export class Loads {
       flights,
       keys: flights.map(({ key }) => key),
       loader,
+      context: flights[0]!.context ?? captureContext(this.#ctx),
       abort: new AbortController(),
       createdMs: nowMs,
       impatientAtMs: nowMs + Math.min(this.#patienceFor(flights, nowMs), this.#queue.timeoutMs),
@@ -182,7 +193,7 @@ export class Loads {
       if (hasWaited) flight.untilMs = Number.POSITIVE_INFINITY
       this.#finder.started(flight, this.#dequeue(flight))
     }
-    void this.#run(call)
+    runIsolated(() => call.context(() => void this.#run(call)))
   }
 
   /** @returns whether the flight was waiting for its first call */

@@ -1,5 +1,5 @@
 import { AskError, type Cancellable, type Context, type Ref, relayed } from '@troupe/core'
-import { backoffMs, RenewedMap } from '@troupe/core/internal'
+import { backoffMs, captureContext, RenewedMap, type RequestContext, runIsolated } from '@troupe/core/internal'
 import type { CacheTimer } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
 import type { Invalidation } from '../distributed/messages.ts'
@@ -26,6 +26,8 @@ export interface SaveFirst {
 interface Write {
   readonly cached: Cached
   readonly writers: Writer[]
+  /** It is saved in the context of its `set`. A repair has none. */
+  readonly context: RequestContext
   /** It restores a value that an overdue save may have overwritten. */
   readonly isRepair: boolean
 }
@@ -105,7 +107,7 @@ export class Saves {
     if (line === undefined && this.#lines.size >= maxPending) throw new CacheWritesFullError(key, maxPending)
     const writers = line?.next?.writers ?? []
     if (writer !== null) writers.push(writer)
-    this.#enqueue(key, { cached, writers, isRepair: false }, delayMs)
+    this.#enqueue(key, { cached, writers, context: captureContext(this.#ctx), isRepair: false }, delayMs)
   }
 
   /** Saves all pending writes without their delay. @returns when all earlier writes are saved */
@@ -204,7 +206,7 @@ export class Saves {
       const line = this.#lines.get(key)!
       const untilMs = Math.min(this.#overdue.blocksUntilMs(key, line.next!.cached), this.#patientUntilMs)
       if (untilMs > now) this.#schedule(key, line, untilMs - now)
-      else void this.#run(key, line)
+      else runIsolated(() => line.next!.context(() => void this.#run(key, line)))
     }
     this.#endStopIfDone()
   }
@@ -297,7 +299,7 @@ export class Saves {
     if (isSaved && this.#ctx.clock.now() > save.lostAtMs) this.#source.savedTooLate(key)
     if (isSaved && latest === cached) line?.giveUp(true)
     else if (isSaved && latest !== null && next === null)
-      this.#enqueue(key, { cached: latest, writers: [], isRepair: true }, 0)
+      this.#enqueue(key, { cached: latest, writers: [], context: runIsolated, isRepair: true }, 0)
     else if (next !== null && next.cached !== cached) this.#due(key)
     this.#endStopIfDone()
   }

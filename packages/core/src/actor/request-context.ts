@@ -1,0 +1,26 @@
+// The context of a request is its `Scope` and its trace. Work that is queued outside of a mailbox has to take both along.
+import { currentScope, runInScope } from '../runtime/scope.ts'
+import { Cell } from './cell/cell.ts'
+import { LocalRef } from './cell/local-ref.ts'
+import type { AnyRef } from './ref.ts'
+
+/** Calls a task in the context of one request. Add `runIsolated` if the task calls the user's code, which may use `enterWith`. */
+export type RequestContext = (task: () => void) => void
+
+/** Call it when an actor accepts work that it may start later, such as at the end of another request. */
+export function captureContext({ self }: { readonly self: AnyRef }): RequestContext {
+  const scope = currentScope()
+  const tracing = self instanceof LocalRef && self.target instanceof Cell ? self.target.host.tracing : null
+  if (tracing === null) return scope === undefined ? withoutScope : (task) => runInScope(scope, task)
+  // A tracer binds one task, and a request may be sent several times.
+  const tasks: (() => void)[] = []
+  const inTrace = tracing.bound(() => runInScope(scope, tasks.pop()!))
+  return (task) => {
+    tasks.push(task)
+    inTrace()
+  }
+}
+
+function withoutScope(task: () => void): void {
+  runInScope(undefined, task)
+}
