@@ -3,18 +3,32 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
-import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
+import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { actor, bounded, createSystem, protocol, traceWith } from '@troupe/core'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job } from '@troupe/data'
-import { balancer, cache, Loaded, MemoryStore, node, RoundRobin, WriteBehind } from '@troupe/strategies'
+import {
+  balancer,
+  cache,
+  distributedCache,
+  LeastLoaded,
+  Loaded,
+  MemoryStore,
+  node,
+  Prequal,
+  pool,
+  RoundRobin,
+  replicaGroup,
+  WriteBehind,
+} from '@troupe/strategies'
 import { manualRuntime, within } from '@troupe/testkit'
 import { queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import test from 'ava'
 import { httpHandler } from './index.ts'
 
+const exporter = new InMemorySpanExporter()
 api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
-api.trace.setGlobalTracerProvider(new BasicTracerProvider())
+api.trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }))
 api.propagation.setGlobalPropagator(
   new CompositePropagator({ propagators: [new W3CTraceContextPropagator(), new W3CBaggagePropagator()] }),
 )
@@ -298,3 +312,62 @@ for (const delayMs of [0, 1_000])
 
     t.deepEqual(seen, ['own', 'own'])
   })
+
+/** The names of the sampled messages that were sent to an actor. */
+function sentTo({ path }) {
+  const spans = exporter.getFinishedSpans().filter((span) => span.attributes['messaging.destination.name'] === path)
+  return spans.map(({ name }) => name).filter((name) => name.startsWith('send '))
+}
+
+for (const Strategy of [LeastLoaded, Prequal])
+  test(`a trace crosses a balancer with ${Strategy.name}, and omits its probes`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const target = system.spawn(node(slowService(look)), { name: Strategy.name })
+    const front = system.spawn(balancer({ strategy: (random) => new Strategy(random), targets: [target] }))
+
+    // The first answers tell the balancer that its target reports its load.
+    for (let round = 0; round < 2; round++) await each((request) => front.ask('work', request))
+
+    t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+    t.is(sentTo(target).at(-1), 'send $serve')
+    t.false(sentTo(target).includes('send $load'))
+  })
+
+test('a trace crosses the broadcast of a pool', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const workers = system.spawn(pool(slowService(look), { size: 2, strategy: () => new RoundRobin() }))
+
+  await each((request) => workers.ask('$broadcast', ['work', request]))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+for (const loader of ['owner', 'reader'])
+  test(`a trace crosses a distributed cache whose ${loader} loads, and omits its greeting`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const loadsIn = (place) => (place === loader ? { load: look } : {})
+    const definition = cache(() => new MemoryStore({ maxEntries: 10 }), { ...loadsIn('owner'), save: look })
+    const owner = system.spawn(definition, { name: `with-${loader}` })
+    const reader = system.spawn(distributedCache({ caches: { owner }, ...loadsIn('reader') }))
+
+    await each((key) => reader.ask('get', key))
+    await each((key) => reader.ask('set', { key, value: 1 }))
+    await each((key) => reader.ask('delete', key))
+
+    t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+    t.deepEqual(sentTo(owner), ['send $fetch', 'send $set', 'send $invalidate'])
+  })
+
+test('a replica group applies writes outside of all traces', async (t) => {
+  const { system, each } = await start(t)
+  const seen = []
+  const machine = () => ({ apply: () => void seen.push(current()), snapshot: () => null, restore: () => {} })
+  const group = replicaGroup(system, 'log', machine, { copies: 1, inMemory: true })
+
+  await each((request) => group.ask('write', request, { timeoutMs: 30_000 }))
+
+  t.deepEqual(seen, [current(), current()])
+})

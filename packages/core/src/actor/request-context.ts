@@ -1,4 +1,5 @@
 // The context of a request is its `Scope` and its trace. Work that is queued outside of a mailbox has to take both along.
+import { runIsolated } from '../runtime/isolation.ts'
 import { currentScope, runInScope } from '../runtime/scope.ts'
 import { Cell } from './cell/cell.ts'
 import { LocalRef } from './cell/local-ref.ts'
@@ -23,4 +24,10 @@ export function captureContext({ self }: { readonly self: AnyRef }): RequestCont
 
 function withoutScope(task: () => void): void {
   runInScope(undefined, task)
+}
+
+/** For a message that serves many requests, although one of them causes it. That one may still wait for it, so the `Scope` stays. */
+export function runUntraced<T>(task: () => T): T {
+  const scope = currentScope()
+  return runIsolated(scope === undefined ? task : () => runInScope(scope, task))
 }

@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, type Clock, queuedFor, type Ref } from '@troupe/core'
-import { isRestarting, threadLoadOf } from '@troupe/core/internal'
+import { isRestarting, runUntraced, threadLoadOf } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'
@@ -252,8 +252,7 @@ export class Chooser<T extends Askable> {
 
   #askForLoad(target: T): void {
     this.#asked.add(target)
-    target.ref
-      .ask('$load', undefined, { timeoutMs: PROBE_TIMEOUT_MS })
+    runUntraced(() => target.ref.ask('$load', undefined, { timeoutMs: PROBE_TIMEOUT_MS }))
       .then(
         (load) => {
           // An actor that answers every message need not be a node.

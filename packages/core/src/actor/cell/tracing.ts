@@ -57,6 +57,9 @@ export interface Tracer {
 /** Maximum of a context, in bytes. OpenTelemetry sends up to 8,192 of baggage. */
 const MAX_BYTES = 9 * 1024
 
+/** The internal messages with which balancers, routers and distributed caches pass on a user's request. */
+const CARRIERS: readonly string[] = ['$serve', '$broadcast', '$fetch', '$load', '$set', '$invalidate']
+
 interface Context {
   readonly tracer: Tracer
   readonly bytes: Uint8Array
@@ -182,7 +185,7 @@ export class Tracing {
   /** Null for most messages: they are in no trace. */
   #contextsOf(message: TracedMessage): Context[] | null {
     // Some actors of the runtime send themselves one such message after the other, which would never end a trace.
-    if (message.name.startsWith('$')) return null
+    if (message.name.startsWith('$') && !CARRIERS.includes(message.name)) return null
     let contexts: Context[] | null = null
     for (const tracer of this.#tracers) {
       try {

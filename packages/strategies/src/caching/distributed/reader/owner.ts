@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
-import { ActorRef, retry, warnLimited, whenSilent } from '@troupe/core/internal'
+import { ActorRef, retry, runUntraced, warnLimited, whenSilent } from '@troupe/core/internal'
 import type { Cache, CacheTimer, CacheWrite } from '../../cache-protocol.ts'
 import { Backlog } from '../backlog.ts'
 import type { Borrowing, FetchReply, Invalidation, Lease, Lender, OwnerFacts, Question, SetReply } from '../messages.ts'
@@ -236,7 +236,7 @@ export class Owner {
     const roster = this.#rosterVersion === version ? undefined : this.#owners.rosterFor(this)
     const sentAtMs = this.#ctx.clock.now()
     try {
-      await this.fetch({ missed, roster }, timeoutMs)
+      await runUntraced(() => this.fetch({ missed, roster }, timeoutMs))
       this.roundTripMs = this.#ctx.clock.now() - sentAtMs
     } catch (error) {
       this.missed(error)
