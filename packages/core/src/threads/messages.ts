@@ -6,6 +6,7 @@ import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf } from '../errors.ts'
+import { packCauses, unpackCauses } from '../remoting/wire/causes.ts'
 import { type Moved, movedWith, type Parcel, pack, unpack } from './payloads.ts'
 
 /** A ref to an actor outside the thread. */
@@ -74,16 +75,18 @@ export interface ErrorFields {
   readonly code: string | null
   readonly retryable: boolean
   readonly isDeclined: boolean
+  readonly causes: string | undefined
 }
 
 export function errorFields(error: unknown): ErrorFields {
   const isWrapped = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
   const texts = isWrapped ? { message: error.message, name: error.causeName, code: error.causeCode } : textsOf(error)
-  return { ...texts, retryable: isRetryable(error), isDeclined: isDeclined(error) }
+  const causes = packCauses(isWrapped ? error.cause : error) ?? undefined
+  return { ...texts, retryable: isRetryable(error), isDeclined: isDeclined(error), causes }
 }
 
-export function errorOf({ message, name, code, retryable, isDeclined }: ErrorFields): ReplyError {
-  const error = new ReplyError(message, name, code, undefined, retryable)
+export function errorOf({ message, name, code, retryable, isDeclined, causes }: ErrorFields): ReplyError {
+  const error = new ReplyError(message, name, code, unpackCauses(causes), retryable)
   return isDeclined ? markDeclined(error) : error
 }
 
@@ -146,9 +149,9 @@ export function conclude(
     }
     case 'failed': {
       const [, , reason, fields] = outcome
-      const { message, name, code } = fields
-      const error = reason === 'refused' ? errorOf(fields) : new ActorFailedError(asked.path, message, name, code)
-      return void origin.fail(error, reason)
+      if (reason === 'refused') return void origin.fail(errorOf(fields), reason)
+      const { message, name, code, causes } = fields
+      return void origin.fail(new ActorFailedError(asked.path, message, name, code, unpackCauses(causes)), reason)
     }
     case 'abandoned': {
       const [, , reason, cause] = outcome

@@ -93,10 +93,15 @@ for (const place of ['in a thread', 'on virtual time'])
     ]
     const unsendable = 'not-sent not-serializable'
     t.deepEqual(await Promise.all(mixed.map(ending)), [1, unsendable, unsendable, 'not-sent unhandled', 2])
-    t.like(await t.throwsAsync(ref.ask('refuse')), { outcome: 'failed', reason: 'refused', cause: { message: 'no' } })
+    const cause = { cause: { name: 'TypeError', message: 'deep' } }
+    t.like(await t.throwsAsync(ref.ask('refuse')), {
+      outcome: 'failed',
+      reason: 'refused',
+      cause: { message: 'no', cause },
+    })
     t.like(await t.throwsAsync(ref.ask('throw')), {
       reason: 'handler',
-      cause: { causeName: 'RangeError', causeCode: 'E_BOOM' },
+      cause: { causeName: 'RangeError', causeCode: 'E_BOOM', cause },
     })
     t.deepEqual(await ref.ask('seen'), [])
 

@@ -1,4 +1,4 @@
-/** The error of a failed ask and its causes, as they travel between members: JSON of their texts, without stacks. */
+/** The error of a failed ask and its causes, as they travel between members and threads: JSON of their texts, without stacks. */
 import { causesOf } from '../../actor/ask/ask-failure.ts'
 import { textsOf } from '../../errors.ts'
 

@@ -74,9 +74,9 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
         hang: () => new Promise(() => {}),
         never: () => ctx.reply(),
         throw() {
-          throw Object.assign(new RangeError('boom'), { code: 'E_BOOM' })
+          throw Object.assign(new RangeError('boom', { cause: new TypeError('deep') }), { code: 'E_BOOM' })
         },
-        refuse: () => ctx.replyError(new Error('no')),
+        refuse: () => ctx.replyError(new Error('no', { cause: new TypeError('deep') })),
         exit: () => process.exit(3),
         fill() {
           for (;;) seen.push(new Array(100_000).fill(seen.length))

@@ -76,7 +76,7 @@ export function withFrames(outcome: Failure): Failure {
   const { message, name, code } = textsOf(cause)
   const frames = String(read(cause, 'stack')).match(/^ +at .*$/gm) ?? []
   const text = message.slice(0, MAX_TEXT) + FRAMES + frames.join('\n')
-  return { ...outcome, cause: new ReplyError(text, name, code, undefined, isRetryable(cause)) }
+  return { ...outcome, cause: copyWith(cause, text, name, code) }
 }
 
 /** Reverses {@link asFinal} and {@link withFrames}. Any other error stays as it is. */
@@ -87,7 +87,7 @@ export function unmarked(error: Error): Error {
 function withOwnStack(error: Error): Error {
   if (!(error instanceof ReplyError) || !error.message.includes(FRAMES)) return error
   const [message = '', frames] = error.message.split(FRAMES)
-  const restored = new ReplyError(message, error.causeName, error.causeCode, undefined, error.retryable)
+  const restored = copyWith(error, message, error.causeName, error.causeCode)
   restored.stack = `${error.causeName}: ${message}\n${frames}`
   return restored
 }
@@ -107,9 +107,15 @@ function withOwnName(error: Error): Error {
 }
 
 function renamed(error: Error, name: string, code: string | null): Error {
-  const copy = new ReplyError(textsOf(error).message, name, code, undefined, isRetryable(error))
+  const copy = copyWith(error, textsOf(error).message, name, code)
   copy.stack = String(read(error, 'stack'))
   return isReplied(error) ? markReplied(copy) : copy
+}
+
+/** An error with other texts. As in each `ReplyError`, its cause is the original error. */
+function copyWith(error: Error, message: string, name: string, code: string | null): ReplyError {
+  const cause = error instanceof ReplyError ? error.cause : error
+  return new ReplyError(message, name, code, cause === undefined ? undefined : { cause }, isRetryable(error))
 }
 
 /** Whether an ask has ended with a failure of {@link asFinal}. */
