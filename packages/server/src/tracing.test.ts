@@ -371,3 +371,46 @@ test('a replica group applies writes outside of all traces', async (t) => {
 
   t.deepEqual(seen, [current(), current()])
 })
+
+test("the commit and the returned function of an entity's job continue its trace", async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const desk = entity(Desk, (ctx) => ({
+    open: (request) => ctx.job('work', request),
+    work: job(async (request, { commit }) => {
+      await commit(() => look(request))
+      return () => look(request) ?? ctx.job('follow', request)
+    }),
+    follow: job(look),
+  }))
+  const desks = entities(system, desk)
+
+  await each((request, i) => desks.get(`${i}`).ask('open', request))
+
+  t.deepEqual(seen, Array(6).fill('own'))
+})
+
+const RESTARTS = {
+  directly: (ctx, next) => ctx.job('poll', next),
+  'through a message': (ctx, next) => ctx.tell(ctx.self, 'open', next),
+  'through another job': (ctx, next) => ctx.job('pause', next),
+}
+
+for (const [way, restart] of Object.entries(RESTARTS))
+  test(`an entity's job that starts itself again ${way} ends the trace`, async (t) => {
+    const { system, each } = await start(t)
+    const seen = []
+    const desk = entity(Desk, (ctx) => ({
+      open: (next) => ctx.job('poll', next),
+      pause: job((next) => () => ctx.job('poll', next)),
+      poll: job(({ request, round }) => () => {
+        seen.push(`${round} ${current() === request}`)
+        if (round < 2) restart(ctx, { request, round: round + 1 })
+      }),
+    }))
+    const desks = entities(system, desk)
+
+    await each((request, i) => desks.get(`${i}`).ask('open', { request, round: 0 }))
+
+    t.deepEqual(seen.sort(), ['0 true', '0 true', '1 false', '1 false', '2 false', '2 false'])
+  })

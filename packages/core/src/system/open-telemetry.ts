@@ -118,6 +118,9 @@ const STATE_AT = 25
 const MAX_STORED_LENGTH = 512
 /** The key of the name of the current `WorkSpan`. */
 const WORK = /* @__PURE__ */ Symbol('troupe.work')
+/** The key and the header of the work that has continued a trace, and must not do so again. Each name is in brackets. */
+const PASSED = /* @__PURE__ */ Symbol('troupe.passed')
+const PASSED_HEADER = 'troupe-passed'
 
 /**
  * Gives each message that is sent within a sampled span a span of its own, and its handler another one below that. Names and
@@ -156,9 +159,10 @@ class OpenTelemetryTracer implements Tracer {
     context.with(trace.setSpan(scope, span), () => call((error) => end(span, error)))
   }
 
-  save(storedFor?: string): string | null {
+  save(storedFor?: string, once?: string): string | null {
     const { context, trace, ROOT_CONTEXT } = this.#api
-    const scope = context.active()
+    const scope = once === undefined ? context.active() : passing(context.active(), once)
+    if (scope === null) return null
     const saved = jsonOf(injected(this.#api, scope))
     if (storedFor === undefined || saved === null) return saved
     // A job that adds its successor would never end its trace.
@@ -275,10 +279,18 @@ class HeaderTracer implements Tracer {
   }
 }
 
-/** The headers of the global propagator for a context. */
+/** Notes that some work continues a context. @returns null if it has done so before */
+function passing(scope: SpanScope, work: string): SpanScope | null {
+  const passed = String(scope.getValue(PASSED) ?? '')
+  return passed.includes(`[${work}]`) ? null : scope.setValue(PASSED, `${passed}[${work}]`)
+}
+
+/** The headers of the global propagator for a context. If there are any, `PASSED_HEADER` joins them. */
 function injected({ propagation, ROOT_CONTEXT }: OpenTelemetryApi, scope: SpanScope): Record<string, string> {
   const carrier: Record<string, string> = {}
   if (scope !== ROOT_CONTEXT) propagation?.inject(scope, carrier)
+  const passed = scope.getValue(PASSED)
+  if (typeof passed === 'string' && Object.keys(carrier).length > 0) carrier[PASSED_HEADER] = passed
   return carrier
 }
 
@@ -288,7 +300,9 @@ function jsonOf(headers: Readonly<Record<string, string>>): string | null {
 
 /** @param headers as JSON */
 function extracted({ propagation, ROOT_CONTEXT }: OpenTelemetryApi, headers: string): SpanScope {
-  return propagation?.extract(ROOT_CONTEXT, JSON.parse(headers)) ?? ROOT_CONTEXT
+  const carrier: Record<string, string> = JSON.parse(headers)
+  const scope = propagation?.extract(ROOT_CONTEXT, carrier) ?? ROOT_CONTEXT
+  return carrier[PASSED_HEADER] === undefined ? scope : scope.setValue(PASSED, carrier[PASSED_HEADER])
 }
 
 function end(span: OpenSpan, error: Error | null): void {

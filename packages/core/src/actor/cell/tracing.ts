@@ -42,8 +42,9 @@ export interface Tracer {
    * The present context for a job or a thread. Null for none.
    *
    * @param storedFor the name of the `WorkSpan` that will continue it, if the context is to be stored
+   * @param once the name of work that continues a trace only once, whichever messages lie between
    */
-  save?(storedFor?: string): string | null
+  save?(storedFor?: string, once?: string): string | null
   /** Runs `task` in a context that `save` has returned, perhaps in another process. */
   resume?(saved: string, task: () => void): void
   /** Calls `work` in a span below the present context, which lasts until its promise settles. */
@@ -78,9 +79,9 @@ export class Tracing {
   }
 
   /** The present context of the first tracer that saves contexts. */
-  save(storedFor?: string): string | undefined {
+  save(storedFor?: string, once?: string): string | undefined {
     try {
-      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.(storedFor) ?? null
+      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.(storedFor, once) ?? null
       return saved === null || saved.length > MAX_BYTES ? undefined : saved
     } catch (error) {
       return void this.#onError('save', error)

@@ -165,8 +165,7 @@ export class Jobs {
       const result = await attempt.run(work, limit)
       lastTurn = typeof result === 'function' ? (result as () => unknown) : () => {}
     } catch (error) {
-      const fail = (): void => addFailure(this.#currentTurn(), activation, alarm, toError(error))
-      lastTurn = () => resumeTrace(internalsOf(activation.type.system).tracing, alarm.trace, fail)
+      lastTurn = () => addFailure(this.#currentTurn(), activation, alarm, toError(error))
     }
     if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
   }
@@ -269,7 +268,7 @@ class JobTurn extends Inbound {
       this.#result = copyOf(result)
     }
     return () => {
-      const result = this.#work()
+      const result = this.#inTrace(this.#work)
       return result instanceof Promise ? result.then(keep) : keep(result)
     }
   }
@@ -279,7 +278,7 @@ class JobTurn extends Inbound {
   }
 
   override recover(failure: Failure, cause: FailureCause): Recovery {
-    if (cause === 'threw') commitFailure(this.activation, this.#alarm, failure.cause)
+    if (cause === 'threw') this.#inTrace(() => commitFailure(this.activation, this.#alarm, failure.cause))
     return 'reject'
   }
 
@@ -291,5 +290,9 @@ class JobTurn extends Inbound {
   override answer(outcome: Outcome | null): void {
     if (outcome instanceof Uint8Array) this.#settle?.resolve(this.#result)
     else if (outcome !== null) this.#settle?.reject(outcome.cause)
+  }
+
+  #inTrace<T>(task: () => T): T {
+    return resumeTrace(internalsOf(this.activation.type.system).tracing, this.#alarm.trace, task)
   }
 }

@@ -24,7 +24,9 @@ export function alarmOf(
   value: unknown,
 ): Alarm {
   const { atMs, repetition } = dueTime(time, type.clock)
-  const trace = call === 'ctx.job' ? internalsOf(type.system).tracing?.save() : undefined
+  const { tracing } = internalsOf(type.system)
+  // A job that starts itself again would never end its trace.
+  const trace = call === 'ctx.job' ? tracing?.save(undefined, `${type.name} ${name}`) : undefined
   return {
     name,
     atMs,
