@@ -227,17 +227,27 @@ export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, cod
     terms,
     lastEvent,
     keptEvents,
-    garbage: (sideGarbage ?? garbage ?? NONE).map(([first, last]) => ({ first, last })),
+    garbage: (sideGarbage ?? garbage ?? NONE).map(unpackRange),
     collections: collections === undefined ? null : unpackCollections(collections),
     crashes: crashes === undefined ? null : new Map(crashes),
   }
 }
 
 /** The user's data in a row that another codec has decoded. */
-export function userDataOf(fields: unknown): Pick<SavedRow, 'state' | 'stateVersion' | 'collections'> {
-  const [_version, state, _records, alarms, stateVersion] = fields as PackedRow
+export function userDataOf(
+  fields: unknown,
+): Pick<SavedRow, 'state' | 'stateVersion' | 'lastEvent' | 'keptEvents' | 'garbage' | 'collections'> {
+  const [_version, state, _records, alarms, stateVersion, lastEvent, keptEvents, _declared, garbage = NONE] =
+    fields as PackedRow
   const [collections] = extensionOf(alarms)
-  return { state, stateVersion, collections: collections === undefined ? null : unpackCollections(collections) }
+  return {
+    state,
+    stateVersion,
+    lastEvent,
+    keptEvents,
+    garbage: garbage.map(unpackRange),
+    collections: collections === undefined ? null : unpackCollections(collections),
+  }
 }
 
 function extensionOf(alarms: PackedRow[3]): Extension {
@@ -276,6 +286,10 @@ function unpackAlarms(plain: PackedRow[3], extended: readonly PackedAlarm[], cod
     if (name !== null)
       bySlot.set(name, unpackAlarm([name, atMs, codec.encodeStored(payload), repetition, null, null, 0, false]))
   return [...bySlot.values()].sort((a, b) => a.atMs - b.atMs)
+}
+
+function unpackRange([first, last]: PackedRange): EventRange {
+  return { first, last }
 }
 
 function unpackCollections([generation, lastNumbers, hasGarbage]: PackedCollections): SavedCollections {
