@@ -105,7 +105,7 @@ const unwrapped: HttpHandler['fetch'] = (request) => handler.fetch(request insta
 const app = new Hono<{ Variables: { user: string } }>()
 app.all('/a/*', (c) => handler.fetch(c.req, { context: c.get('user') }))
 app.all('/b/*', (c) => handler.fetch(c.req.raw))
-app.all('/c/*', (c) => fetchLogged(c.req))
+app.all('/c/*', (c) => fetchLogged(c.req.raw))
 app.all('/d/*', (c) => guarded(c.req))
 app.all('/e/*', (c) => unwrapped(c.req))
 // @ts-expect-error: a context is no request
@@ -114,6 +114,6 @@ app.mount('/troupe', handler.fetch, { replaceRequest: false })
 serve({ fetch: handler.fetch })
 
 Fastify().all('/a/*', handler.node)
-Fastify().all('/b/*', (request, reply) => nodeLogged(request, reply))
+Fastify().all('/b/*', (request, reply) => nodeLogged(request.raw, reply.raw))
 createServer(handler.node)
 `

@@ -19,12 +19,12 @@ export interface HttpHandlerOptions {
 /** Both functions serve the same routes, and work without `this`. */
 export interface HttpHandler {
   /** For Hono, Next.js and other servers of the Fetch API. It never rejects. @param request Hono's `c.req` also works behind middleware that reads the body */
-  readonly fetch: <Given = Request>(
+  readonly fetch: <Given extends object = Request>(
     request: PlainOr<Request, HonoRequest, Given>,
     client?: FetchClient,
   ) => Promise<Response>
   /** For `node:http`, Express, NestJS and Fastify, also behind their body parsers. It calls `next` for all other paths, and otherwise answers them with 404. */
-  readonly node: <Given = IncomingMessage, Reply = ServerResponse>(
+  readonly node: <Given extends object = IncomingMessage, Reply extends object = ServerResponse>(
     request: PlainOr<IncomingMessage, FastifyRequest, Given>,
     response: PlainOr<ServerResponse, FastifyReply, Reply>,
     next?: () => void,
@@ -35,17 +35,12 @@ export interface HttpHandler {
  * A caller may pass a `Plain` or a `Wrapped` value. A function that is declared with the handler's type sees a `Plain` one, as in 0.1.0,
  * and may test for a `Wrapped` one, as in 0.2.0. A union would force that test on it.
  *
- * Such a function gets the last branch, because the compiler ignores an `Unchecked` branch of an unresolved type. There, `Omit` keeps
- * `instanceof` from ruling out `Wrapped`, and `Given` is inferred. `Parameters`, `call` and spies make `Given` unknown.
+ * `Omit` keeps `instanceof` from ruling out `Wrapped`. `Parameters`, `call` and spies take only `Plain` values, as in 0.3.0: only `any`
+ * could accept a `Wrapped` value and be used as a `Plain` one, and it gives the parameters of callbacks no types.
  */
-type PlainOr<Plain, Wrapped, Given> = [Given] extends [Plain | Wrapped]
-  ? Unchecked
-  : unknown extends Given
-    ? Unchecked
-    : Plain | (Omit<Plain, never> & Wrapped) | (Given & Plain)
-
-// biome-ignore lint/suspicious/noExplicitAny: no other type accepts a `Wrapped` value and can be used as a `Plain` one
-type Unchecked = any
+type PlainOr<Plain, Wrapped, Given> = Given extends unknown
+  ? Plain | (Omit<Plain, never> & Wrapped) | ([Given] extends [Wrapped] ? Given : never)
+  : never
 
 export const DEFAULT_PATH = '/troupe'
 

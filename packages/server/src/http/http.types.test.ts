@@ -86,12 +86,19 @@ void handler.fetch({})
 // @ts-expect-error: no response
 handler.node(fastify, {})
 
-// Wrappers that take their types from `Parameters` accept both kinds of request, and may use the plain kind.
+// Wrappers that take their types from `Parameters` have the plain requests, as in 0.3.0.
 const fetchLogged = (...all: Parameters<HttpHandler['fetch']>) => handler.fetch(...all)
 const nodeLogged = (...all: Parameters<HttpHandler['node']>) => handler.node(...all)
-void fetchLogged(hono)
-void handler.fetch.call(null, hono)
-nodeLogged(fastify, reply)
+void handler.fetch(hono)
+handler.node(fastify, reply)
+void fetchLogged(hono.raw)
+nodeLogged(fastify.raw, reply.raw)
+export const headers = (...[request]: Parameters<HttpHandler['fetch']>) =>
+  request.headers.forEach((value) => void value.trim())
+export const listened = (...[request, response]: Parameters<HttpHandler['node']>): IncomingMessage => {
+  response.on('error', (error) => void error.message).setHeader('a', 'b')
+  return request.on('error', (error) => void error.message)
+}
 export const copied = (request: Parameters<HttpHandler['fetch']>[0]) => new Request(request.url, request)
 export const plain = (...[, response]: Parameters<HttpHandler['node']>): ServerResponse => response
 handler.fetch satisfies (request: Request, bindings: { incoming: IncomingMessage }) => unknown
