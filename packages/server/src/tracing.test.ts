@@ -3,17 +3,32 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
-import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
-import { actor, createSystem, protocol, traceWith } from '@troupe/core'
+import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { actor, bounded, createSystem, protocol, traceWith } from '@troupe/core'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job } from '@troupe/data'
+import {
+  balancer,
+  cache,
+  distributedCache,
+  LeastLoaded,
+  Loaded,
+  MemoryStore,
+  node,
+  Prequal,
+  pool,
+  RoundRobin,
+  replicaGroup,
+  WriteBehind,
+} from '@troupe/strategies'
 import { manualRuntime, within } from '@troupe/testkit'
 import { queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import test from 'ava'
 import { httpHandler } from './index.ts'
 
+const exporter = new InMemorySpanExporter()
 api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
-api.trace.setGlobalTracerProvider(new BasicTracerProvider())
+api.trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }))
 api.propagation.setGlobalPropagator(
   new CompositePropagator({ propagators: [new W3CTraceContextPropagator(), new W3CBaggagePropagator()] }),
 )
@@ -55,6 +70,22 @@ async function start(t, options = {}) {
     await runtime.advance(5_000)
   }
   return { system, runtime, post, each }
+}
+
+/** `look` notes whether it runs in the context of the request that it is given. */
+function observer() {
+  const seen = []
+  const look = (request) => void seen.push(current() === request ? 'own' : `${request} has ${current()}`)
+  return { seen, look }
+}
+
+function slowService(look) {
+  return actor('slow', (ctx) => ({
+    work(request) {
+      look(request)
+      return ctx.sleep(100)
+    },
+  }))
 }
 
 for (const way of ['a call', 'HTTP']) {
@@ -191,3 +222,195 @@ test('admit sees the values of its HTTP request, and its enterWith does not reac
 
   t.deepEqual(seen, ['connection', 'connection'])
 })
+
+const QUEUES = {
+  'a node': (_system, service) => node(service, { maxInFlight: 1 }),
+  'a balancer': (system, service) =>
+    balancer({ strategy: () => new RoundRobin(), targets: [system.spawn(service)], maxInFlight: 1 }),
+}
+
+for (const [name, inFront] of Object.entries(QUEUES))
+  test(`a request that waits in ${name} keeps its trace and baggage`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const front = system.spawn(inFront(system, slowService(look)))
+
+    await each((request) => front.ask('work', request))
+
+    t.deepEqual(seen, ['own', 'own'])
+  })
+
+test('a hedged request keeps its trace and baggage', async (t) => {
+  const { system, runtime, each } = await start(t)
+  const { seen, look } = observer()
+  const service = actor('stuck', (ctx) => ({ quick: () => {}, work: (request) => look(request) ?? ctx.reply() }))
+  const targets = [system.spawn(service), system.spawn(service)]
+  const front = system.spawn(balancer({ strategy: () => new RoundRobin(), targets, idempotent: 'all', hedge: {} }))
+  for (let i = 0; i < 200; i++) await within(runtime, front.ask('quick'), 1_000)
+
+  await each((request) => t.throwsAsync(front.ask('work', request)))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+test('an offer that waits for room keeps its trace and baggage', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const service = system.spawn(slowService(look), { mailbox: bounded({ capacity: 1 }) })
+
+  await each((request) => Promise.all([service.offer('work', request), service.offer('work', request)]))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+test('a queued load runs in the context of its get, without the enterWith of an earlier load', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const storage = new AsyncLocalStorage()
+  const source = system.spawn(slowService(() => {}))
+  function load(request) {
+    look(request)
+    seen.push(storage.getStore())
+    storage.enterWith(request)
+    return source.ask('work')
+  }
+  const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), { load, maxLoadsInFlight: 1 }))
+
+  await each((request) => values.ask('get', request))
+
+  t.deepEqual(seen, ['own', undefined, 'own', undefined])
+})
+
+test('a load that repeats an invalidated one runs in the context of the get that needs it', async (t) => {
+  const { system, runtime } = await start(t)
+  const seen = []
+  const source = system.spawn(slowService(() => {}))
+  const load = () => seen.push(current()) && source.ask('work').then(() => new Loaded(1, { tags: ['all'] }))
+  const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), { load }))
+
+  const gets = []
+  for (const request of REQUESTS) {
+    gets.push(inRequest(request, () => values.ask('get', 'key')))
+    await runtime.advance(10)
+    if (gets.length === 1) values.tell('invalidate', ['all'])
+    await runtime.advance(10)
+  }
+  await within(runtime, Promise.all(gets), 60_000)
+
+  t.deepEqual(seen, REQUESTS)
+})
+
+for (const delayMs of [0, 1_000])
+  test(`a save that is written behind by ${delayMs} ms runs in the context of its set`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const source = system.spawn(slowService(look))
+    const options = { save: (key) => source.ask('work', key), writes: new WriteBehind({ delayMs, maxInFlight: 1 }) }
+    const values = system.spawn(cache(() => new MemoryStore({ maxEntries: 10 }), options))
+
+    await each((key) => values.ask('set', { key, value: 1 }))
+
+    t.deepEqual(seen, ['own', 'own'])
+  })
+
+/** The names of the sampled messages that were sent to an actor. */
+function sentTo({ path }) {
+  const spans = exporter.getFinishedSpans().filter((span) => span.attributes['messaging.destination.name'] === path)
+  return spans.map(({ name }) => name).filter((name) => name.startsWith('send '))
+}
+
+for (const Strategy of [LeastLoaded, Prequal])
+  test(`a trace crosses a balancer with ${Strategy.name}, and omits its probes`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const target = system.spawn(node(slowService(look)), { name: Strategy.name })
+    const front = system.spawn(balancer({ strategy: (random) => new Strategy(random), targets: [target] }))
+
+    // The first answers tell the balancer that its target reports its load.
+    for (let round = 0; round < 2; round++) await each((request) => front.ask('work', request))
+
+    t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+    t.is(sentTo(target).at(-1), 'send $serve')
+    t.false(sentTo(target).includes('send $load'))
+  })
+
+test('a trace crosses the broadcast of a pool', async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const workers = system.spawn(pool(slowService(look), { size: 2, strategy: () => new RoundRobin() }))
+
+  await each((request) => workers.ask('$broadcast', ['work', request]))
+
+  t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+})
+
+for (const loader of ['owner', 'reader'])
+  test(`a trace crosses a distributed cache whose ${loader} loads, and omits its greeting`, async (t) => {
+    const { system, each } = await start(t)
+    const { seen, look } = observer()
+    const loadsIn = (place) => (place === loader ? { load: look } : {})
+    const definition = cache(() => new MemoryStore({ maxEntries: 10 }), { ...loadsIn('owner'), save: look })
+    const owner = system.spawn(definition, { name: `with-${loader}` })
+    const reader = system.spawn(distributedCache({ caches: { owner }, ...loadsIn('reader') }))
+
+    await each((key) => reader.ask('get', key))
+    await each((key) => reader.ask('set', { key, value: 1 }))
+    await each((key) => reader.ask('delete', key))
+
+    t.deepEqual(seen, ['own', 'own', 'own', 'own'])
+    t.deepEqual(sentTo(owner), ['send $fetch', 'send $set', 'send $invalidate'])
+  })
+
+test('a replica group applies writes outside of all traces', async (t) => {
+  const { system, each } = await start(t)
+  const seen = []
+  const machine = () => ({ apply: () => void seen.push(current()), snapshot: () => null, restore: () => {} })
+  const group = replicaGroup(system, 'log', machine, { copies: 1, inMemory: true })
+
+  await each((request) => group.ask('write', request, { timeoutMs: 30_000 }))
+
+  t.deepEqual(seen, [current(), current()])
+})
+
+test("the commit and the returned function of an entity's job continue its trace", async (t) => {
+  const { system, each } = await start(t)
+  const { seen, look } = observer()
+  const desk = entity(Desk, (ctx) => ({
+    open: (request) => ctx.job('work', request),
+    work: job(async (request, { commit }) => {
+      await commit(() => look(request))
+      return () => look(request) ?? ctx.job('follow', request)
+    }),
+    follow: job(look),
+  }))
+  const desks = entities(system, desk)
+
+  await each((request, i) => desks.get(`${i}`).ask('open', request))
+
+  t.deepEqual(seen, Array(6).fill('own'))
+})
+
+const RESTARTS = {
+  directly: (ctx, next) => ctx.job('poll', next),
+  'through a message': (ctx, next) => ctx.tell(ctx.self, 'open', next),
+  'through another job': (ctx, next) => ctx.job('pause', next),
+}
+
+for (const [way, restart] of Object.entries(RESTARTS))
+  test(`an entity's job that starts itself again ${way} ends the trace`, async (t) => {
+    const { system, each } = await start(t)
+    const seen = []
+    const desk = entity(Desk, (ctx) => ({
+      open: (next) => ctx.job('poll', next),
+      pause: job((next) => () => ctx.job('poll', next)),
+      poll: job(({ request, round }) => () => {
+        seen.push(`${round} ${current() === request}`)
+        if (round < 2) restart(ctx, { request, round: round + 1 })
+      }),
+    }))
+    const desks = entities(system, desk)
+
+    await each((request, i) => desks.get(`${i}`).ask('open', { request, round: 0 }))
+
+    t.deepEqual(seen.sort(), ['0 true', '0 true', '1 false', '1 false', '2 false', '2 false'])
+  })

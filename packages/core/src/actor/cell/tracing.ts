@@ -42,8 +42,9 @@ export interface Tracer {
    * The present context for a job or a thread. Null for none.
    *
    * @param storedFor the name of the `WorkSpan` that will continue it, if the context is to be stored
+   * @param once the name of work that continues a trace only once, whichever messages lie between
    */
-  save?(storedFor?: string): string | null
+  save?(storedFor?: string, once?: string): string | null
   /** Runs `task` in a context that `save` has returned, perhaps in another process. */
   resume?(saved: string, task: () => void): void
   /** Calls `work` in a span below the present context, which lasts until its promise settles. */
@@ -56,6 +57,9 @@ export interface Tracer {
 
 /** Maximum of a context, in bytes. OpenTelemetry sends up to 8,192 of baggage. */
 const MAX_BYTES = 9 * 1024
+
+/** The internal messages with which balancers, routers and distributed caches pass on a user's request. */
+const CARRIERS: readonly string[] = ['$serve', '$broadcast', '$fetch', '$load', '$set', '$invalidate']
 
 interface Context {
   readonly tracer: Tracer
@@ -75,9 +79,9 @@ export class Tracing {
   }
 
   /** The present context of the first tracer that saves contexts. */
-  save(storedFor?: string): string | undefined {
+  save(storedFor?: string, once?: string): string | undefined {
     try {
-      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.(storedFor) ?? null
+      const saved = this.#tracers.find((tracer) => tracer.save !== undefined)?.save?.(storedFor, once) ?? null
       return saved === null || saved.length > MAX_BYTES ? undefined : saved
     } catch (error) {
       return void this.#onError('save', error)
@@ -182,7 +186,7 @@ export class Tracing {
   /** Null for most messages: they are in no trace. */
   #contextsOf(message: TracedMessage): Context[] | null {
     // Some actors of the runtime send themselves one such message after the other, which would never end a trace.
-    if (message.name.startsWith('$')) return null
+    if (message.name.startsWith('$') && !CARRIERS.includes(message.name)) return null
     let contexts: Context[] | null = null
     for (const tracer of this.#tracers) {
       try {
