@@ -1,4 +1,5 @@
 // [slow]
+import { internalsOf } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { ASK } from '../../testing/simulated.ts'
@@ -156,9 +157,9 @@ async function withSlowCopies(names) {
   return { cluster, world: cluster.world, holders, spares }
 }
 
-async function stopAsDocker(cluster, name) {
+async function stopAsDocker(cluster, name, graceMs = 10_000) {
   void cluster.system(name).stop()
-  await cluster.world.advance(10_000)
+  await cluster.world.advance(graceMs)
   cluster.world.crash(name)
 }
 
@@ -174,6 +175,24 @@ slowTest('two quick scale-ins keep the quorum, although the platform kills the s
   await world.advance(100_000)
   world.crash(last)
   t.is(await cluster.count(spares[0]), ROWS + 1)
+})
+
+async function leads(cluster, name) {
+  const system = cluster.system(name)
+  const { actors } = system.inspect({ below: '/user/keyspace-host-rows', depth: 1 })
+  const replica = internalsOf(system).actorAt(actors.find(({ path }) => /copy-[1-9]/.test(path)).path)
+  return (await cluster.during(replica.ask('status'))).role === 'leader'
+}
+
+slowTest('a stopping leader gives up its vote in one step, without an election before it', async (t) => {
+  const { cluster, holders } = await withSlowCopies('abcde')
+  let leader = null
+  for (const name of holders) if (await leads(cluster, name)) leader = name
+  const [first, last] = holders.filter((name) => name !== leader)
+  await cluster.stop(first)
+  await stopAsDocker(cluster, leader, 6_000)
+
+  await t.notThrowsAsync(cluster.during(cluster.on(last).put('later', 1, ASK)))
 })
 
 slowTest('a restart during the rebuild after a scale-in keeps the quorum, and the replica [release]', async (t) => {

@@ -222,10 +222,11 @@ function nextStep(
   const hasAnswered = (one: string): boolean => known.some((answer) => answer.id === one)
   const hasData = (one: string): boolean => current.includes(one)
   const absent = wanted.filter((one) => !voters.includes(one) && !learners.includes(one))
-  const asLearners = absent.map((one): MemberChange => ({ to: 'learner', id: one }))
-  if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
-  if (!added.every(hasData)) return demotion(id, voters, demoted, current)
+  if (absent.length > 0 || !added.every(hasData)) {
+    const steps = [...absent.map(asLearner), ...demotions(voters, demoted, current)]
+    return steps.length === 0 ? null : { steps, transition: 'auto' }
+  }
   // The wanted voters need a quorum. The leader checks that too, but it still counts a replica that has just stopped.
   if (wanted.filter(hasAnswered).length <= wanted.length / 2) return null
   // Remove the leader last, or the others would have to wait for an election.
@@ -239,15 +240,16 @@ function nextStep(
   return { steps, transition: 'auto' }
 }
 
-/** The next step that makes learners of the demoted voters, as for `nextStep`. The voters that remain must all have the data. */
-function demotion(
-  leader: string,
-  voters: readonly string[],
-  demoted: readonly string[],
-  current: readonly string[],
-): ConfigurationChange | string | null {
+/**
+ * Makes learners of the demoted voters, if the other voters have the data. The platform may kill the node that stops at any time, so this
+ * waits for no other step. A leader demotes itself, and the others elect one afterwards.
+ */
+function demotions(voters: readonly string[], demoted: readonly string[], current: readonly string[]): MemberChange[] {
   const remaining = voters.filter((one) => !demoted.includes(one))
-  const steps = voters.filter((one) => demoted.includes(one)).map((one): MemberChange => ({ to: 'learner', id: one }))
-  if (steps.length === 0 || remaining.length === 0 || !remaining.every((one) => current.includes(one))) return null
-  return remaining.includes(leader) ? { steps, transition: 'auto' } : remaining[0]!
+  if (remaining.length === 0 || !remaining.every((one) => current.includes(one))) return []
+  return voters.filter((one) => demoted.includes(one)).map(asLearner)
+}
+
+function asLearner(id: string): MemberChange {
+  return { to: 'learner', id }
 }
