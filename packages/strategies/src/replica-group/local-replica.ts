@@ -29,6 +29,8 @@ interface Started {
 
 const RETRY_MS = 1_000
 const POLL_MS = 50
+const OLDER_FOLDER =
+  'its folder is an older copy, and it is the only replica, so start it with the latest folder if you can'
 /** A replica has caught up when it applies all of the primary's entries within this time. @see Ongaro 2014, 4.2.1 */
 const ROUND_MS = 1_000
 
@@ -115,6 +117,7 @@ export class LocalReplica {
     if (view === null) return
     const isOfHistory = held === null || held.history === view.history
     const isMember = isOfHistory && view.members.some(({ id }) => id === this.id)
+    if (isMember) this.#checkLog(view)
     if (!isMember || !mayRun || view.phase === 'recovering') this.#stop()
     if (!this.#isSaved) return void this.#onDisk(() => this.#save(view, this.id, held))
     if (this.#started !== null || this.#isBusy) return
@@ -172,6 +175,15 @@ export class LocalReplica {
   ended(): void {
     if (this.#held !== null) this.#held.hasWrites ||= this.hasWrites
     this.#started = null
+  }
+
+  /** No primary can tell the only voter that its folder is outdated. The group recovers by itself only if that loses no write. */
+  #checkLog(view: View): void {
+    const last = this.#member?.core.log.last
+    const isOnlyVoter = view.members.every(({ id, isVoter }) => isVoter === (id === this.id))
+    if (last === undefined || !isOnlyVoter || isAtLeast(last, view)) return
+    this.failed(view.hasWrites ? new Error(OLDER_FOLDER) : new HistoryLostError(this.id, {}))
+    this.#stop()
   }
 
   /** Runs one task at a time. A later tick chooses the task again if it was skipped, or has failed. */

@@ -40,13 +40,14 @@ test('a replica group starts with a majority, and says what it waits for until t
   t.is(await site.write('a', 'x'), 1)
 })
 
+async function formingSite() {
+  const site = newSite('abc', { hasDisk: true, system: { membership: undefined } })
+  for (const from of 'abc') for (const to of 'abc'.replace(from, '')) site.world.shapeLink(from, to, { delayMs: 30 })
+  await site.boot(...'abc')
+  return site
+}
+
 test('a first replica that is paused while the group forms takes no write beside its successor', async (t) => {
-  async function formingSite() {
-    const site = newSite('abc', { hasDisk: true, system: { membership: undefined } })
-    for (const from of 'abc') for (const to of 'abc'.replace(from, '')) site.world.shapeLink(from, to, { delayMs: 30 })
-    await site.boot(...'abc')
-    return site
-  }
   const rehearsal = await formingSite()
   while ((await rehearsal.current('a')).length < 2) await rehearsal.world.advance(10)
   const formedMs = rehearsal.world.nowMs
@@ -68,6 +69,49 @@ test('a first replica that is paused while the group forms takes no write beside
 
     t.deepEqual(await site.read(first), ['late', 'early'], `${earlierMs} ms before the group has formed`)
   }
+})
+
+test('a group forms although its first replica restarts from an older copy of its folder', async (t) => {
+  for (let laterMs = 100; laterMs <= 700; laterMs += 50) {
+    const site = await formingSite()
+    const { world } = site
+    const hasLog = (name) => [...world.files(name).keys()].some((file) => file.includes('.log.'))
+    while (![...'abc'].some(hasLog)) await world.advance(10)
+    const first = [...'abc'].find(hasLog)
+    await world.advance(20)
+    const olderFolder = world.files(first)
+    await world.advance(laterMs)
+    world.crash(first)
+    world.setFiles(first, olderFolder)
+    await site.boot(first)
+    await world.advance(15_000)
+
+    t.deepEqual(await site.current(first), [...'abc'], `${laterMs} ms after the copy`)
+    t.is(await site.write(first, 'x'), 1)
+  }
+})
+
+test('the only replica of a group with writes names its older folder, and continues with the right one', async (t) => {
+  const site = newSite('ab', { hasDisk: true, system: { membership: undefined }, optionsOf: () => ({ copies: 1 }) })
+  const { world } = site
+  await site.boot(...'ab')
+  await world.advance(3_000)
+  const [only] = await site.roles()
+  const olderFolder = world.files(only)
+  await site.write(only, 'x')
+  await world.advance(1_000)
+  const restartWith = async (files) => {
+    world.crash(only)
+    world.setFiles(only, files)
+    await site.boot(only)
+    await world.advance(5_000)
+  }
+  const rightFolder = world.files(only)
+  await restartWith(olderFolder)
+  t.regex(site.logs.join(), /its folder is an older copy/)
+
+  await restartWith(rightFolder)
+  t.deepEqual(await site.read(only), ['x'])
 })
 
 test('a replica without writes gives way to a new group, although a read of its log fails at its start', async (t) => {
