@@ -1,4 +1,4 @@
-import { type ActorSystem, actor, protocol, SystemStoppedError } from '@troupe/core'
+import { type ActorSystem, actor, type LogSink, protocol, SystemStoppedError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import {
   type EngineFault,
@@ -71,7 +71,13 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     entitiesOf(type, { messages: ['call', 'callNew', 'peek', 'view', 'online', 'rows'] }),
   )
   const runtime = withChangingLoad(node)
-  await join(node, { foundAfterMs: 100 }, { runtime, admit: () => ({ id: PAGE }), clientRate: false, expose, ...table })
+  const log: LogSink = (level, path, message, error) => {
+    const [, id] = /a client got the error id (\S+)/.exec(message) ?? []
+    if (id !== undefined) node.outside(journalOf).hiddenErrors.set(id, String(error))
+    if (level === 'warn' || level === 'error') node.note('log', `${path} ${message}`)
+  }
+  const forPage = { admit: () => ({ id: PAGE }), clientRate: false, expose } as const
+  await join(node, { foundAfterMs: 100 }, { runtime, log, ...forPage, ...table })
   if (engine !== null) store(node.system, { engine })
   joinEntities(node)
 }

@@ -141,6 +141,8 @@ export class Journal {
   /** Until when the set-up of an entity throws. */
   readonly brokenUntilMs: Map<string, number> = new Map()
   readonly failedSetUps: { readonly key: string; readonly atMs: number }[] = []
+  /** The messages of the errors that the page knows only by an id of the server's log. */
+  readonly hiddenErrors: Map<string, string> = new Map()
   /** Violations that a handler can see by itself. */
   readonly noticed: (readonly [rule: string, turn: Turn])[] = []
   lives = 0
@@ -153,6 +155,12 @@ export class Journal {
 
   constructor(clock: Clock) {
     this.clock = clock
+  }
+
+  /** The text of an error. For a hidden one, that is what the server has logged. */
+  textOf(error: unknown): string {
+    const [, id = ''] = /under the id (\S+)/.exec(String(error)) ?? []
+    return this.hiddenErrors.get(id) ?? String(error)
   }
 
   send(part: Part, to: string, from: Turn | string, timeoutMs: number | null = null): Message {

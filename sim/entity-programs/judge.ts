@@ -194,7 +194,8 @@ class Judge {
     if (kind !== 'unknown' && this.#effective(message).length > 0 && !(kind === 'failed' && isForwarded))
       return `E3 Once: a committed request is reported as ${kind}`
     const hasFailed = turns.some(({ end }) => end === 'failure')
-    if (isToStopped || (kind === 'failed' && hasFailed) || error!.message.includes(BROKEN_SET_UP)) return null
+    if (isToStopped || (kind === 'failed' && hasFailed)) return null
+    if (this.#journal.textOf(error).includes(BROKEN_SET_UP)) return null
     // These askers do not wait long enough for every fault and every slow handler.
     if (part.op === 'hasty ask' || typeof from !== 'string' || this.#journal.ended.has(from)) return null
     if (this.#mayLoseServer(from) && kind !== 'failed') return null
@@ -335,7 +336,7 @@ class Judge {
     const journal = this.#journal
     const detail = `a follower of ${key} saw ${views.map(({ value }) => `[${value}]`).join(' ')}`
     if (error !== null) {
-      const isExcused = journal.ended.has(from) || String(error).includes(BROKEN_SET_UP)
+      const isExcused = journal.ended.has(from) || journal.textOf(error).includes(BROKEN_SET_UP)
       return isExcused ? null : { rule: 'E11 Followers: a follower fails', detail: `${detail}, then ${error}` }
     }
     const committed = history.map((snapshot) => String(viewOf(journal, key, snapshot)))

@@ -18,7 +18,7 @@ export function* judgeSubscriptions(
       error !== null &&
       !isReset(error) &&
       !journal.ended.has(subscription.from) &&
-      !String(error).includes(BROKEN_SET_UP)
+      !journal.textOf(error).includes(BROKEN_SET_UP)
     )
       yield { rule: 'E13 Streams: a subscription fails', detail: `${op} ${key}: ${error}` }
     if (op === 'follow presence') {
