@@ -834,7 +834,7 @@ for (const [name, settings] of Object.entries(READ_BY_TROUPE))
 test('each template sets the newest defaults, instead of their single options', (t) => {
   for (const name of Object.keys(READ_BY_TROUPE)) {
     const source = sourceOf(name)
-    t.regex(source, /defaults: '0.3'/, name)
+    t.regex(source, /defaults: '0.4'/, name)
     t.notRegex(source, /clientErrors|blockOn/, name)
   }
 })

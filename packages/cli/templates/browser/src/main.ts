@@ -20,7 +20,7 @@ const system = await startServer({
   server: createServer(route),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose,
-  defaults: '0.3',
+  defaults: '0.4',
 })
 entities(system, board)
 
