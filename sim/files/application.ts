@@ -26,7 +26,7 @@ export interface Site {
   hasLostNode: boolean
   readonly nodes: Map<string, SimulatedNode>
   readonly drives: Map<string, Drive>
-  readonly files: Map<string, Files>
+  readonly files: Map<string, Required<Files>>
   readonly names: Map<string, Keyspace<NameRow>>
   readonly harmed: Set<BlockId>
   /** The first error of the library that is no `FileSystemError`. */

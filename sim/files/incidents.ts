@@ -64,7 +64,7 @@ export const restoreOlderNames: Incident = async (cluster, site, name, stored) =
   await until(
     cluster,
     'the later blocks are reported',
-    async () => (await site.files.get(name)!.status()).unknownBlocks >= 2,
+    async () => ((await site.files.get(name)!.status()).unknownBlocks ?? 0) >= 2,
   )
   await restore(cluster, site, name, newest)
   await until(cluster, 'the restored files are whole', async () => (await site.files.get(name)!.status()).isWhole)
