@@ -1,5 +1,5 @@
 // [slow] [real time]
-import { spawn, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
@@ -576,6 +576,14 @@ test('each template keeps .env and keys out of git and of its image', async (t) 
       const rules = readFileSync(join(project, file), 'utf8').split('\n')
       for (const rule of ['**/.env*', '**/*.key', '**/*.pem']) t.true(rules.includes(rule), `${template} ${file}`)
     }
+  }
+})
+
+test('git ignores no file of a new project', async (t) => {
+  for (const template of ['actors', 'agent', 'browser', 'chat', 'cluster', 'entities', 'next']) {
+    const cwd = await createdProject(t, template)
+    execFileSync('git', ['init', '--quiet'], { cwd })
+    t.is(`${execFileSync('git', ['ls-files', '--others', '--ignored', '--exclude-standard'], { cwd })}`, '', template)
   }
 })
 
