@@ -52,6 +52,7 @@ test("a member gets the causes of an entity's failure, also for the log of an HT
       const problem = await (await world.during(httpHandler(system).fetch(request))).json()
       const { error } = logged.find(({ line }) => line.includes(problem.errorId))
       t.is(messagesOf(error).at(-1), 'the peer hung up', `${message} on ${system.name}`)
+      if (message === 'charge') t.regex(String(error.stack), /at (Object\.)?charge /, `the frames on ${system.name}`)
       t.notRegex(JSON.stringify(problem), /hung up/)
     }
   }

@@ -89,6 +89,8 @@ function withOwnStack(error: Error): Error {
   const [message = '', frames] = error.message.split(FRAMES)
   const restored = copyWith(error, message, error.causeName, error.causeCode)
   restored.stack = `${error.causeName}: ${message}\n${frames}`
+  // The log shows the cause, which has arrived without frames.
+  if (restored.cause instanceof Error) restored.cause.stack = restored.stack
   return restored
 }
 
