@@ -151,6 +151,24 @@ test('a job that adds its successor ends the trace, and one that adds to another
   t.deepEqual([...new Set(seen)].sort(), ['first true', 'mail true', 'successor false'])
 })
 
+for (const way of ['another queue', 'an actor']) {
+  test(`a job that adds its successor through ${way} ends the trace`, async (t) => {
+    const { system, each } = await start(t)
+    const [polls, saves] = [queue(system, 'polls'), queue(system, 'saves')]
+    const planner = system.spawn(actor('planner', () => ({ next: (request) => polls.add({ request }) })))
+    const seen = new Set()
+    polls.work(async ({ request, isFirst }) => {
+      seen.add(`${isFirst ? 'first' : 'successor'} ${current().startsWith(request.slice(0, 32))}`)
+      if (isFirst) await (way === 'an actor' ? planner.ask('next', request) : saves.add(request))
+    })
+    saves.work((request) => polls.add({ request }))
+
+    await each((request) => polls.add({ request, isFirst: true }))
+
+    t.deepEqual([...seen].sort(), ['first true', 'successor false'])
+  })
+}
+
 test('a job keeps the trace of a request with large baggage, and the log says that it drops the baggage', async (t) => {
   const lines = []
   const { system, runtime } = await start(t, { log: (_level, _path, line) => lines.push(line) })

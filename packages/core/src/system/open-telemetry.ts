@@ -116,8 +116,6 @@ const STATE_AT = 25
 
 /** Each waiting job has a copy of its context, which counts against no limit of its queue. */
 const MAX_STORED_LENGTH = 512
-/** The key of the name of the current `WorkSpan`. */
-const WORK = /* @__PURE__ */ Symbol('troupe.work')
 /** The key and the header of the work that has continued a trace, and must not do so again. Each name is in brackets. */
 const PASSED = /* @__PURE__ */ Symbol('troupe.passed')
 const PASSED_HEADER = 'troupe-passed'
@@ -165,8 +163,8 @@ class OpenTelemetryTracer implements Tracer {
     if (scope === null) return null
     const saved = jsonOf(injected(this.#api, scope))
     if (storedFor === undefined || saved === null) return saved
-    // A job that adds its successor would never end its trace.
-    if (scope.getValue(WORK) === storedFor) return null
+    // A job that causes its successor would never end its trace.
+    if (passing(scope, storedFor) === null) return null
     if (saved.length <= MAX_STORED_LENGTH) return saved
     warnLimited(
       this.#system,
@@ -182,7 +180,7 @@ class OpenTelemetryTracer implements Tracer {
 
   span<T>({ name, attributes }: WorkSpan, work: () => Promise<T>): Promise<T> {
     const { context, trace } = this.#api
-    const scope = context.active().setValue(WORK, name)
+    const scope = passing(context.active(), name) ?? context.active()
     const parent = trace.getSpanContext(scope)
     if (parent !== undefined && (parent.traceFlags & SAMPLED) === 0) return context.with(scope, work)
     const span = trace.getTracer('troupe').startSpan(name, { kind: CONSUMER, attributes }, scope)
