@@ -41,17 +41,26 @@ export function consoleSink(system: string, wall?: () => number): LogSink {
 }
 
 const MAX_CAUSES = 8
+/** A cause may hold a whole response. So many characters are printed of its start, and of its end, which has the frames. */
+const CAUSE_END_LENGTH = 2_000
 
 /** The stacks of an error and of its causes. Node gives some errors of sockets only a code, and no message. */
 function withCauses(error: Error): string {
   const chain = new Set<unknown>([error])
   for (const one of chain) if (chain.size <= MAX_CAUSES) chain.add(read(one, 'cause') ?? error)
   const texts = [...chain].map((one) => {
-    const code = one === error ? null : codeOf(one)
-    const text = read(one, 'stack') ?? read(one, 'message') ?? (typeof one === 'string' ? one : describe(one))
-    return code === null ? text : `[${code}] ${text}`
+    const found = read(one, 'stack') ?? read(one, 'message') ?? one
+    const text = typeof found === 'string' ? found : describe(one)
+    if (one === error) return text
+    const code = codeOf(one)
+    return endsOf(code === null ? text : `[${code}] ${text}`)
   })
   return texts.join('\ncaused by ')
+}
+
+function endsOf(text: string): string {
+  if (text.length <= 2 * CAUSE_END_LENGTH) return text
+  return `${text.slice(0, CAUSE_END_LENGTH)}...${text.slice(-CAUSE_END_LENGTH)}`
 }
 
 /** Includes the errors of another realm. In Jest, those of threads and of Node's own modules are such. */

@@ -29,6 +29,7 @@ const MAX_ACTORS = 100
 const MAX_TEXTS = 10
 /** Longer texts all count as equal, because they are kept: they may have in them what a stranger has sent. */
 const LONGEST_TEXT = 256
+/** At most so many new places are logged in `ROW_MS`, because the text of a stranger can pass for one. */
 const MAX_SITES = 1_000
 
 interface Row {
@@ -48,6 +49,7 @@ export class ActorLog {
   /** By kind and path, the latest one last. */
   readonly #rows = new Map<string, Map<string, Row>>()
   readonly #sites = new Set<string>()
+  #sitesSinceMs = 0
 
   constructor(clock: Clock, sink: LogSink) {
     this.#clock = clock
@@ -77,16 +79,20 @@ export class ActorLog {
     rows.delete(place)
     rows.set(place, row)
     const { count } = row
-    if (this.#isFromNewSite(error)) return void this.#sink(level, path, line, error)
+    if (this.#isFromNewSite(error, atMs)) return void this.#sink(level, path, line, error)
     if ((count & (count - 1)) !== 0) return
     const who = place === path ? '' : ' across several actors'
     this.#sink(level, path, count === 1 ? line : `${line}, ${count} times in a row${who}`, error)
   }
 
-  #isFromNewSite(error: unknown): boolean {
+  #isFromNewSite(error: unknown, atMs: number): boolean {
     const site = siteOf(error)
     if (site === undefined || this.#sites.has(site)) return false
-    if (this.#sites.size >= MAX_SITES) this.#sites.clear()
+    if (this.#sites.size >= MAX_SITES) {
+      if (atMs - this.#sitesSinceMs < ROW_MS) return false
+      this.#sites.clear()
+    }
+    if (this.#sites.size === 0) this.#sitesSinceMs = atMs
     this.#sites.add(site)
     return true
   }

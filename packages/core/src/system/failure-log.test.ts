@@ -49,6 +49,31 @@ test('the default log prints each cause of an error once, with its code, and ind
   t.is(text.match(/caused by/g).length, 2)
 })
 
+test('the default log prints an error whose cause is outside data, and only the ends of a long one', (t) => {
+  t.regex(printed(new Error('refused', { cause: JSON.parse('{"message":{"toString":1}}') })), /refused.*caused by/s)
+
+  const text = printed(new Error('refused', { cause: new Error(`body ${'x'.repeat(1e6)}`) }))
+  t.true(text.length < 20_000)
+  t.regex(text, /caused by Error: body x.*failure-log\.test/s)
+})
+
+test('input that looks like stack frames does not flood the log', async (t) => {
+  let lines = 0
+  const system = await start(t, { log: () => lines++ })
+  const fail = (input) => {
+    const error = new Error(input)
+    void error.stack
+    error.message = `cannot parse: ${error.message}`
+    throw error
+  }
+  const ref = system.spawn(actor('parser', () => ({ fail })))
+
+  for (let i = 0; i < 3_000; i++) ref.tell('fail', `\n    at x:${i}:1`)
+  await t.throwsAsync(ref.ask('fail', '', PATIENT))
+
+  t.true(lines < 1_100, `${lines} lines`)
+})
+
 test('the first failure from a new place is logged among routine ones, with its protocol and message', async (t) => {
   const lines = []
   const system = await start(t, { log: (_level, _path, line, error) => lines.push(`${line}: ${error.name}`) })
