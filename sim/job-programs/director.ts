@@ -36,7 +36,7 @@ export class Director {
   constructor(world: World, site: Site) {
     this.#world = world
     this.#site = site
-    this.#model = new Model(site.terms!)
+    this.#model = new Model(site.terms!, site.terms!.hasDefaults)
   }
 
   get #queue(): Queue<Payload> {

@@ -3,7 +3,7 @@ import { ATTEMPTS, DELAY_MS, groupOf, KEYS, type Limits } from './program.ts'
 
 export type State = 'absent' | 'delayed' | 'behind' | 'due' | 'active' | 'dead' | 'completed'
 export type Event = 'add' | 'replace' | 'cancel' | 'remove' | 'purge' | 'retry' | 'stop'
-type Effect = 'create' | 'create later' | 'delete' | 'requeue' | 'return'
+type Effect = 'create' | 'create later' | 'delete' | 'delete replacement' | 'requeue' | 'return'
 
 const UNSTARTED = { replace: 'create', cancel: 'delete', remove: 'delete', purge: 'delete' } as const
 
@@ -13,7 +13,7 @@ const TABLE: Readonly<Record<State, Partial<Record<Event, Effect>>>> = {
   delayed: UNSTARTED,
   behind: UNSTARTED,
   due: UNSTARTED,
-  active: { replace: 'create later', cancel: 'delete', stop: 'return' },
+  active: { replace: 'create later', cancel: 'delete', purge: 'delete replacement', stop: 'return' },
   dead: { replace: 'create', remove: 'delete', retry: 'requeue' },
   completed: { replace: 'create', remove: 'delete' },
 }
@@ -54,12 +54,14 @@ export class Model {
   /** The jobs that were active at a crash. */
   readonly stalled: Set<Job> = new Set()
   readonly #limits: Limits
+  readonly #hasDefaults: boolean
   readonly #usedKeys = new Set<string>()
   #pausedUntilMs = 0
   #turns = 0
 
-  constructor(limits: Limits) {
+  constructor(limits: Limits, hasDefaults: boolean) {
     this.#limits = limits
+    this.#hasDefaults = hasDefaults
   }
 
   stateOf(name: string, atMs: number = this.nowMs): State {
@@ -96,6 +98,10 @@ export class Model {
     if (effect === 'create') this.jobs.set(name, this.#created(name, delayMs))
     if (effect === 'create later') job.replacement = this.#created(name, delayMs)
     if (effect === 'delete') this.jobs.delete(name)
+    if (effect === 'delete replacement') {
+      if (!this.#hasDefaults || job.replacement === null) return false
+      job.replacement = null
+    }
     if (effect === 'requeue')
       Object.assign(job, { phase: 'open', failures: 0, turn: ++this.#turns, placeMs: this.nowMs })
     if (effect === 'return') this.#leave(job, 'open')
