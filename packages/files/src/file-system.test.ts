@@ -238,7 +238,8 @@ slowTest(
 )
 
 slowTest('no file is lost when two nodes die one after the other', async (t) => {
-  const { cluster, client, view } = await testCluster(t)
+  // The names wait for an absent node, so they need five replicas for this, as in `npm run serve`.
+  const { cluster, client, view } = await testCluster(t, undefined, {}, 5)
   await client.put('file', [CONTENT], null)
 
   for (const [i, node] of ['s1', 's5'].entries()) {

@@ -29,16 +29,28 @@ export async function testCluster(
   t: ExecutionContext,
   folder?: string,
   timing?: Partial<HealingTiming>,
+  nameCopies?: number,
 ): Promise<TestCluster> {
-  const started = await startTestCluster(folder ?? (await scratch(t)), timing)
+  const started = await startTestCluster(folder ?? (await scratch(t)), timing, nameCopies)
   t.teardown(() => started.stop())
   return started
 }
 
 /** As `testCluster`, for several tests. The caller stops it. */
-export async function startTestCluster(folder: string, other?: Partial<HealingTiming>): Promise<TestCluster> {
+export async function startTestCluster(
+  folder: string,
+  other?: Partial<HealingTiming>,
+  nameCopies?: number,
+): Promise<TestCluster> {
   const timing = { settleMs: 20, periodMs: 60_000, absentMs: 0, ...other }
-  const cluster = await startMemoryCluster({ folder, size: 5, port: 0, timing, log: false })
+  const cluster = await startMemoryCluster({
+    folder,
+    size: 5,
+    port: 0,
+    timing,
+    log: false,
+    ...(nameCopies !== undefined && { nameCopies }),
+  })
   const client = new GatewayClient(cluster.url)
   const stop = async (): Promise<void> => {
     client.close()
