@@ -3,7 +3,7 @@ import { type ActorSystem, actor, alwaysResume, type CreateSystemOptions } from 
 import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
 
 /** The options of a node in production. A simulated node would otherwise encode its local messages too. */
-export const PRODUCTION = { defaults: '0.3', messages: 'by-reference' } as const
+export const PRODUCTION = { defaults: '0.4', messages: 'by-reference' } as const
 
 /** A copy of the data takes two minutes, as one of 15 GB does at 1 Gbit/s. */
 export const DATA = { values: 150, valueBytes: 100_000, bytesPerSecond: 125_000 } as const
