@@ -242,7 +242,7 @@ function nextStep(
 
 /**
  * Makes learners of the demoted voters, if the other voters have the data. The platform may kill the node that stops at any time, so this
- * waits for no other step. A leader demotes itself, and the others elect one afterwards.
+ * waits for no other step. A leader demotes itself, and names its successor afterwards.
  */
 function demotions(voters: readonly string[], demoted: readonly string[], current: readonly string[]): MemberChange[] {
   const remaining = voters.filter((one) => !demoted.includes(one))

@@ -675,7 +675,8 @@ export class Member {
 
   #outcomeOf(entry: Entry): Outcome {
     if (entry.change !== null) {
-      this.#core.reconfigured(entry, this.#clock.now())
+      const handOver = this.#core.reconfigured(entry, this.#clock.now())
+      if (handOver !== null) this.#peers.send(handOver)
       return { result: this.#core.configuration }
     }
     // The first entry of a leader is empty.

@@ -494,6 +494,22 @@ test('the last voter leads again if it crashes right after it has confirmed the 
   t.deepEqual(await world.during(client.ask('read', null)), [0, 1])
 })
 
+for (const to of ['learner', 'removed'] as const)
+  for (const transition of ['auto', 'joint'] as const)
+    test(`a leader that becomes ${to} in a change of kind ${transition} has a successor without an election timeout`, async (t) => {
+      const { world, client, refs, leader } = await group({ electionMs: [3_000, 6_000] })
+      const id = await leader()
+      await world.during(refs.get(id)!.ask('change', { steps: [{ to, id }], transition }))
+      await world.advance(200)
+
+      const statuses = await world.during(Promise.all([...refs.values()].map((ref) => ref.ask('status'))))
+      const leaders = statuses.filter(({ role }) => role === 'leader').map((status) => status.id)
+      t.is(leaders.length, 1)
+      t.not(leaders[0], id)
+      await world.during(client.ask('write', 1))
+      t.deepEqual(await world.during(client.ask('read', null)), [0, 1])
+    })
+
 slowTest('a change that would leave the group without a majority is refused, and the group continues', async (t) => {
   const { world, client, refs, leader } = await group()
   const id = await leader()

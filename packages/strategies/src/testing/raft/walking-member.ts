@@ -88,7 +88,8 @@ export class WalkingMember {
     if (!this.#options.pipelinesWrites) while (this.#writes.length > 0) this.#finishWrite(nowMs)
     for (const entry of committed) {
       if (entry.index !== ++this.#applied) fail(`${this.core.id} applied ${entry.index} after ${this.#applied - 1}`)
-      if (entry.change !== null) this.core.reconfigured(entry, nowMs)
+      const handOver = entry.change === null ? null : this.core.reconfigured(entry, nowMs)
+      if (handOver !== null) this.#send(handOver)
     }
     this.core.applied(committed)
     for (const tag of lostReads) this.#reads.delete(tag)

@@ -242,8 +242,8 @@ export class RaftCore {
   }
 
   /**
-   * This member is about to stop. Returns a message to the voter that is to lead next; null unless this member leads. Nothing else may
-   * be asked of this object then: the next leader may be there before the end of a lease.
+   * This member is about to stop or step down. Returns a message to the voter that is to lead next; null unless this member leads. It
+   * must answer no read afterwards: the next leader may be there before the end of a lease.
    */
   handOver(): RaftMessage | null {
     const to = this.#leadership?.heir ?? null
@@ -317,11 +317,9 @@ export class RaftCore {
       case 'heartbeat-reply':
         return void leadership?.heartbeatReplied(message)
       case 'timeout-now':
-        if (this.#options.arbiter !== undefined) {
-          this.#heirInTerm = this.term
-          this.#voter.leader = null
-        } else if (this.role === 'follower') this.#voter.campaign(false, true, nowMs)
-        return
+        this.#heirInTerm = this.term
+        if (this.#options.arbiter !== undefined) this.#voter.leader = null
+        return void this.#succeedIfAsked(nowMs)
     }
     // The other kinds come from the only leader of this term.
     if (leadership !== null) return
@@ -338,6 +336,13 @@ export class RaftCore {
       if (rests) this.#voter.quiesce()
       this.send(rests ? { ...reply, rests } : reply)
     }
+  }
+
+  /** Begins the election that the leader has asked for, as soon as this member knows the voters. An arbiter begins it instead. */
+  #succeedIfAsked(nowMs: number): void {
+    if (!this.isHeir || this.#options.arbiter !== undefined || this.log.hasUnappliedChange) return
+    this.#heirInTerm = -1
+    if (this.role === 'follower') this.#voter.campaign(false, true, nowMs)
   }
 
   #answerOldTerm(message: RaftMessage): void {
@@ -406,6 +411,7 @@ export class RaftCore {
 
   /** The effects since the last call; null for none. */
   ready(nowMs: number): Ready | null {
+    this.#succeedIfAsked(nowMs)
     this.sendProposed()
     this.#leadership?.beatIfWanted(nowMs)
     return this.#effects.take({ hard: this.#hard, role: this.role, leader: this.leader })
@@ -420,13 +426,20 @@ export class RaftCore {
     if (snapshot !== null) this.log.installed(snapshot)
   }
 
-  /** The host applies an entry that changes the configuration. Call it for each, before `applied`. */
-  reconfigured({ change }: Entry, nowMs: number): void {
+  /**
+   * The host applies an entry that changes the configuration. Call it for each, before `applied`.
+   *
+   * @returns if this member steps down, a message that saves its successor an election timeout, which is long on a busy link
+   */
+  reconfigured({ change }: Entry, nowMs: number): RaftMessage | null {
     const next = change === null ? 'not-joint' : changedBy(this.#configuration, change)
     // All members ignore the same invalid changes, as they have the same log.
-    if (typeof next === 'string') return
+    if (typeof next === 'string') return null
     this.#configuration = next
-    if (this.#leadership?.reconfigured() === false) this.#voter.follow(this.term, null, nowMs)
+    if (this.#leadership?.reconfigured() !== false) return null
+    const message = this.handOver()
+    this.#voter.follow(this.term, null, nowMs)
+    return message
   }
 
   /** The host has applied all these entries. */
