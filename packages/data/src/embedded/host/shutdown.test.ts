@@ -1,5 +1,5 @@
 // [slow]
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { ASK } from '../../testing/simulated.ts'
@@ -177,17 +177,47 @@ slowTest('two quick scale-ins keep the quorum, although the platform kills the s
   t.is(await cluster.count(spares[0]), ROWS + 1)
 })
 
-async function leads(cluster, name) {
+/** The ids of the replicas on a node that lead their shards. */
+async function leadersOn(cluster, name) {
   const system = cluster.system(name)
   const { actors } = system.inspect({ below: '/user/keyspace-host-rows', depth: 1 })
-  const replica = internalsOf(system).actorAt(actors.find(({ path }) => /copy-[1-9]/.test(path)).path)
-  return (await cluster.during(replica.ask('status'))).role === 'leader'
+  const replicas = actors.filter(({ path }) => /copy-[1-9]/.test(path))
+  const asked = replicas.map(({ path }) => internalsOf(system).actorAt(path).ask('status'))
+  const statuses = await cluster.during(Promise.all(asked))
+  return statuses.filter(({ role }) => role === 'leader').map(({ id }) => id)
 }
+
+slowTest('a stopping leader is not succeeded by a replica that is moving to another node', async (t) => {
+  const program = { keyspaces: { rows: { shards: 8 } } }
+  const cluster = await StoreCluster.start('abc', program)
+  for (let i = 0; i < 4 * ROWS; i++) await cluster.during(cluster.on('a').put(`k${i}`, BYTES, ASK))
+  await untilWhole(cluster)
+  for (const from of 'abc') cluster.world.shapeLink(from, 'd', { bytesPerSecond: 100_000 })
+  await cluster.start('d', program)
+  await cluster.world.advance(5_000)
+  const [part] = [...cluster.system('a').extension(statusParts)].filter(({ name }) => name === 'rows')
+  const { shards } = await cluster.during(part.read())
+  const leaving = shards.flatMap(({ copies }) => copies.filter(({ isLeaving }) => isLeaving).map(({ id }) => id))
+  let stopping = null
+  for (const name of 'abc') if ((await leadersOn(cluster, name)).length > 4) stopping = name
+
+  await cluster.stop(stopping)
+  await cluster.world.advance(100)
+
+  const leaders = []
+  for (const name of 'abc'.replace(stopping, '')) leaders.push(...(await leadersOn(cluster, name)))
+  t.is(leaders.length, shards.length)
+  t.true(leaving.length > 1)
+  t.deepEqual(
+    leaders.filter((id) => leaving.includes(id)),
+    [],
+  )
+})
 
 slowTest('a stopping leader gives up its vote in one step, without an election before it', async (t) => {
   const { cluster, holders } = await withSlowCopies('abcde')
   let leader = null
-  for (const name of holders) if (await leads(cluster, name)) leader = name
+  for (const name of holders) if ((await leadersOn(cluster, name)).length > 0) leader = name
   const [first, last] = holders.filter((name) => name !== leader)
   await cluster.stop(first)
   await stopAsDocker(cluster, leader, 6_000)

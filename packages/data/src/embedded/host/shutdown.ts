@@ -31,7 +31,7 @@ export function handoverMsAfter(elapsedMs: number): number {
 }
 
 /** See `Replicas.stepDown`. */
-type StepDown = (map: ShardMap, staying: readonly string[]) => boolean
+type StepDown = (map: ShardMap, staying: readonly string[], isLate: boolean) => boolean
 
 /**
  * The graceful stop of a node. Its replicas first move to other nodes: all in-memory replicas, and those on disk without which a
@@ -125,13 +125,14 @@ export class Shutdown {
     const isNeeded = (group: Group): boolean =>
       isMissed(group, node, othersFor(group)) &&
       canHaveQuorum(group, withoutSuccessors(heirs, group.copies, successors))
-    if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others)
+    const isLate = this.#clock.now() - this.#startMs >= DEMOTE_MS
+    if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others, isLate)
     const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
-    const isLate = this.#canDemote && this.#clock.now() - this.#startMs >= DEMOTE_MS
+    const mayDemote = this.#canDemote && isLate
     // A draining node takes no replica, but still votes.
     const running = peers.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
     const shrunk = (shard: Shard): Shard =>
-      isLate && isNeeded(shard) && isMissed(shard, node, running) ? demoted(shard, node, heirs, others) : shard
+      mayDemote && isNeeded(shard) && isMissed(shard, node, running) ? demoted(shard, node, heirs, others) : shard
     const handedOver = (old: ShardMap): ShardMap => withShards(withLeaving(old, node, mayLeave), shrunk)
     if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
     return false

@@ -178,8 +178,8 @@ export class Upkeep {
   leave(): Deferred<boolean> {
     const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<boolean>()
-    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, (map, staying) =>
-      replicas.stepDown(system, map, staying),
+    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, (map, staying, isLate) =>
+      replicas.stepDown(system, map, staying, isLate),
     )
     this.#stepShutdown()
     return reply

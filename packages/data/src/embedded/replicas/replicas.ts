@@ -557,24 +557,35 @@ export class Replicas {
   }
 
   /**
-   * Before a stop, moves the leadership of the shards whose latest writes may be only on this node. Call it repeatedly.
+   * Before a stop, moves the leadership of the shards that need it. Call it repeatedly.
    *
    * @param staying the nodes that can take over
+   * @param isLate whether the stop may wait only for the safety of data
    * @returns whether no such shard is left
    */
-  stepDown(system: ActorSystem, map: ShardMap, staying: readonly string[]): boolean {
-    const { name, replicate } = this.#options
-    if (replicate.stepDown === undefined) return true
+  stepDown(system: ActorSystem, map: ShardMap, staying: readonly string[], isLate: boolean): boolean {
     let isDone = true
     for (const { number, copies } of map.shards) {
-      const heirs = copies.filter(({ node, isJoining }) => staying.includes(node) && !isJoining).map(({ id }) => id)
+      const heirs = copies.filter(({ node, isJoining }) => staying.includes(node) && !isJoining)
       if (!this.leads(number) || heirs.length === 0) continue
-      isDone = false
-      replicate
-        .stepDown(system, groupName(name, map, number), heirs)
-        .catch((error) => logRetry(this.#ctx, error, { what: `cannot transfer the leadership of shard ${number}` }))
+      const transfer = this.#passLead(system, groupName(this.#options.name, map, number), heirs, isLate)
+      transfer?.catch((error) =>
+        logRetry(this.#ctx, error, { what: `cannot transfer the leadership of shard ${number}` }),
+      )
+      isDone &&= transfer === undefined
     }
     return isDone
+  }
+
+  /** @returns undefined if the group may choose its next leader by itself */
+  #passLead(system: ActorSystem, group: string, heirs: readonly Replica[], isLate: boolean): Promise<void> | undefined {
+    const { replicate } = this.#options
+    const ids = heirs.map(({ id }) => id)
+    if (replicate.stepDown !== undefined) return replicate.stepDown(system, group, ids)
+    // A leaving replica that is elected must give up the lead again, which aborts the jobs that have started there.
+    const lasting = heirs.find(({ isLeaving }) => !isLeaving)
+    if (isLate || lasting === undefined || !heirs.some(({ isLeaving }) => isLeaving)) return undefined
+    return replicate.lead?.(system, group, lasting.id)
   }
 
   /** Transfers leadership to replicas on other nodes. A group does that automatically only when it has a write. */
