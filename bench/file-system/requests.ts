@@ -1,7 +1,8 @@
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 
-export const agent: Agent = new Agent({ keepAlive: true })
+/** Only with a `timeout` does Node close an idle connection before the server does, which would reset a request. */
+export const agent: Agent = new Agent({ keepAlive: true, timeout: 5_000 })
 
 export async function send(method: string, url: string, body?: Uint8Array): Promise<Buffer> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
