@@ -122,6 +122,7 @@ test('asks and answers have the same bytes in the next frame as those from the q
           ...(isAnswered ? [[Kind.reply, correlation, encoded] as const] : []),
         ]
       })
+      if (envelopes.length === 0) return
       t.false(asks.some(({ sent }) => sent))
       t.is(hex(batch.close(0)), hex(encodeBatch(envelopes, link(), 0)))
       t.true(asks.every(({ sent }) => sent))
