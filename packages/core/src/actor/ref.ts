@@ -92,8 +92,12 @@ export abstract class ActorRef<P> implements Ref<P> {
 
   /** Hears of asks by refs of this system that have failed. */
   abstract readonly unawaited: UnawaitedAsks
-  /** Sends a message with what stands behind it, instead of a plain tell. */
-  abstract deliver(name: string, payload: unknown, origin: Origin | null): void
+  /**
+   * Sends a message with what stands behind it, instead of a plain tell.
+   *
+   * @param onRead called if the actor's node is another one, and says that this ask only reads
+   */
+  abstract deliver(name: string, payload: unknown, origin: Origin | null, onRead?: () => void): void
   abstract addWatcher(watcher: Watcher): void
   abstract removeWatcher(watcher: Watcher): void
 

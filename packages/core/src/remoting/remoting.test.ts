@@ -59,6 +59,7 @@ const envelope: fc.Arbitrary<Envelope> = fc.oneof(
   fc.tuple(fc.constant(Kind.chunk), number, number, number, payload),
   fc.tuple(fc.constant(Kind.join), number),
   fc.tuple(fc.constant(Kind.waits), text),
+  fc.tuple(fc.constant(Kind.onlyReads), number),
   fc.tuple(fc.constant(Kind.room), number, number, number, number),
   fc.tuple(fc.constant(Kind.credit), fc.integer(), number, number),
   fc.constantFrom([Kind.ping] as const, [Kind.pong] as const, [Kind.bye] as const),

@@ -5,7 +5,7 @@ import { Asker, NestedAsk, NO_TURN, turnOf } from '../actor/ask/nested-ask.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import { type Asked, PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
-import { LocalRef, SELF_ASK } from '../actor/cell/local-ref.ts'
+import { type LocalRef, SELF_ASK } from '../actor/cell/local-ref.ts'
 import { type Passivated, StandIn } from '../actor/cell/stand-in.ts'
 import { TracedHead } from '../actor/cell/tracing.ts'
 import type { ClusterRefs } from '../actor/cluster-ref.ts'
@@ -172,8 +172,6 @@ export interface SpawnedActor {
   isTimer(value: unknown): boolean
   /** Whether it waits for answers. */
   isAsking(ref: AnyRef): boolean
-  /** Whether its definition lists a message in `reads`. False for any other ref than that of a local actor. */
-  onlyReads(ref: object, message: string): boolean
   /** Its children, watches and timers; only periodic timers with `areLasting`. */
   resourcesOf(ref: AnyRef, areLasting?: boolean): readonly object[]
   /** Tells `maxInFlight` of an ask that waits for the actor outside of its mailbox. */
@@ -187,7 +185,6 @@ export const spawnedActor: SpawnedActor = {
   callerOf: (ref) => callerOf(cellOf(ref).current),
   isOccupied: (ref) => isOccupied(cellOf(ref)),
   isTimer: (value) => value instanceof ActorTimer || value instanceof TimerKey,
-  onlyReads: (ref, message) => ref instanceof LocalRef && cellOf(ref).actor?.reads?.includes(message) === true,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,
   expect: (ref, heldLimits, arrival) => cellOf(ref).waiting?.slots?.expect(heldLimits, arrival),
   resourcesOf(ref, areLasting = false) {

@@ -1,6 +1,6 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
 import { inspect } from 'node:util'
-import { actor, createSystem, protocol, relayed } from '@troupe/core'
+import { actor, bounded, createSystem, protocol, relayed } from '@troupe/core'
 import { WORK_OPTIONS } from '@troupe/core/internal'
 import { entities, entitiesOf, entity, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
@@ -398,6 +398,66 @@ for (const owner of ['a', 'b']) {
     },
   )
 }
+
+test('a read of a cache on another node leaves a key free, and hides no change', async (t) => {
+  const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, trap: false })
+  const [Till, Prices, Full, Front] = ['till', 'prices', 'full', 'front'].map((id) => protocol(id))
+  const harmless = {
+    read: (ctx, { prices }) => ctx.ask(prices, 'get', 'tea'),
+    lateRead: (ctx, { prices }) => ctx.ask(prices, 'get', 'slow', { timeoutMs: 100 }),
+  }
+  const changing = {
+    write: (ctx, { prices }) => ctx.ask(prices, 'delete', 'tea'),
+    declaredWrite: (ctx, { prices }) => ctx.ask(prices, 'get', 'tea', { idempotent: false }),
+    forwardedRead: (ctx, { front }) => ctx.ask(front, 'get', 'tea'),
+    writeAndRefusedRead: (ctx, { prices, full }) =>
+      ctx.ask(prices, 'delete', 'tea').then(() => ctx.ask(full, 'get', 'tea')),
+  }
+  const ways = { ...harmless, ...changing }
+  world.add('back', async (node) => {
+    const system = await node.createSystem({ seeds: node.others, membership: true, log: false })
+    const load = (key) => (key === 'slow' ? new Promise(() => {}) : Promise.resolve(1))
+    const prices = system.spawn(cache(new MemoryStore(), { load }))
+    const full = system.spawn(cache(new MemoryStore(), { load }), {
+      mailbox: bounded({ capacity: 1, overflow: 'reject' }),
+    })
+    system.suspend(full)
+    full.tell('stats')
+    entities(
+      system,
+      entity(Till, () => ({})),
+      { runsEntities: false },
+    )
+    system.register(Prices, prices)
+    system.register(Full, full)
+    system.register(Front, system.spawn(actor(Front, (ctx) => ({ get: () => ctx.forward(prices) }))))
+  })
+  const failures = []
+  world.add('shop', async (node) => {
+    const options = { admit: () => ({ id: 'ada' }), expose: [entitiesOf(Till, { messages: ['pay'] })], log: false }
+    const system = await node.createSystem({ seeds: node.others, membership: true, ...options })
+    const [prices, full, front] = await Promise.all([Prices, Full, Front].map((token) => system.find(token)))
+    const till = entity(Till, (ctx) => ({
+      async pay() {
+        await ways[ctx.key](ctx, { prices, full, front }).catch((error) => failures.push(error.reason))
+        runs++
+        throw new Error('down')
+      },
+    }))
+    entities(system, till)
+  })
+  let runs = 0
+  await world.start()
+  const handler = httpHandler(world.nodes.get('shop').system)
+  for (const way of Object.keys(ways)) {
+    runs = 0
+    const init = { method: 'POST', headers: { ...JSON_TYPE, 'idempotency-key': 'k' } }
+    const pay = () => handler.fetch(new Request(`${APP}/troupe/entities/till/${way}/pay`, init))
+    t.is((await world.during(pay().then(pay))).status, 500)
+    t.is(runs, way in harmless ? 2 : 1, way)
+  }
+  t.deepEqual(failures, ['timeout', 'timeout', 'mailbox-full'])
+})
 
 slowTest('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {
   const { post, world, shop } = await setUp()

@@ -274,9 +274,15 @@ function isDeadLetterReason(text: string): text is DeadLetterReason {
 /** Maximum of remembered asks that were given up and may still get an answer. */
 const MAX_GIVEN_UP = 1_000
 
+/** An ask to another node. */
+export type OutgoingAsk = PendingAsk & {
+  /** Called if that node says that the message only reads. */
+  readonly onRead?: (() => void) | undefined
+}
+
 /** The pending asks to one peer, by the number that their answers will have. */
 export class OpenAsks {
-  readonly #pending = new RenewedMap<number, PendingAsk>()
+  readonly #pending = new RenewedMap<number, OutgoingAsk>()
   /** Sent asks that were given up. A late answer to one of them is reported. */
   readonly #givenUp = new Map<number, PendingAsk>()
   #last = 0
@@ -303,6 +309,10 @@ export class OpenAsks {
     if (late === undefined) return this.#pending.get(correlation) ?? null
     this.#givenUp.delete(correlation)
     return late
+  }
+
+  onlyReads(correlation: number): void {
+    this.#pending.get(correlation)?.onRead?.()
   }
 
   /** The link is lost: sent asks get no answer. */

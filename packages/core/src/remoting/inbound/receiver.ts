@@ -3,6 +3,7 @@ import { type OfferError, type OfferFailureReason, PendingOffer } from '../../ac
 import { type Head, nameOf, originOf } from '../../actor/ask/origin.ts'
 import { markReplied } from '../../actor/ask/replied.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
+import { onlyReads } from '../../actor/cell/reads.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../errors.ts'
@@ -13,8 +14,8 @@ import type { OpenLink } from '../peers/link.ts'
 import { FromPeer } from '../peers/peer.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import type { Remoting } from '../remoting.ts'
+import { heldLimitsIn, tracksReads } from '../wire/ask-contexts.ts'
 import { type Envelope, Kind, type To } from '../wire/envelopes.ts'
-import { heldLimitsIn } from '../wire/held-limits.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { hasCaller, readWithCaller } from '../wire/with-caller.ts'
 import { AnswerRoute, failFromWire, RemoteReply } from './answers.ts'
@@ -99,6 +100,8 @@ export class Receiver {
         if (pending) failFromWire(pending, pending.target, envelope)
         return
       }
+      case Kind.onlyReads:
+        return void sender.onlyReads(envelope[1])
       case Kind.watch:
         return void this.#once(envelope[4], () => watches.watchedBy(envelope[1], envelope[2], envelope[3]))
       case Kind.unwatch:
@@ -158,8 +161,11 @@ export class Receiver {
     const [, to, name, encoded, correlation, ttlMs, contexts] = envelope
     const { clock } = this.#remoting.node.runtime
     link.route ??= new AnswerRoute(this.#remoting, this.#association, link, this.#scope.note)
-    const target = this.#targetOf(to) ?? this.#scope.nameOf(to)
-    const origin = new RemoteReply(target, name, link.route, clock, correlation, ttlMs)
+    const target = this.#targetOf(to)
+    const isTracked = contexts !== undefined && !this.#scope.isStranger && tracksReads(contexts)
+    if (isTracked && target !== null && onlyReads(target.ref, name))
+      this.#association.sender.pushSystem([Kind.onlyReads, correlation])
+    const origin = new RemoteReply(target ?? this.#scope.nameOf(to), name, link.route, clock, correlation, ttlMs)
     this.#deliver(to, name, encoded, origin, false, contexts)
   }
 

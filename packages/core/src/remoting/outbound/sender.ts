@@ -208,6 +208,11 @@ export class Sender {
     return this.#asks === null ? null : this.#asks.take(correlation)
   }
 
+  /** Handles the notice that an ask only reads. */
+  onlyReads(correlation: number): void {
+    this.#asks?.onlyReads(correlation)
+  }
+
   /**
    * Writes a message into the next frame, unless it has to be queued. Most are written.
    *

@@ -13,9 +13,10 @@ import type { RefParts } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { toError } from '../../errors.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
+import type { OutgoingAsk } from '../inbound/answers.ts'
 import type { Remoting } from '../remoting.ts'
+import { withHeldLimits, withReadTracking } from '../wire/ask-contexts.ts'
 import type { To } from '../wire/envelopes.ts'
-import { withHeldLimits } from '../wire/held-limits.ts'
 import type { Association } from './association.ts'
 
 /** A ref to an actor on another node. A message is encoded at once, and sent at the end of the turn. */
@@ -103,10 +104,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     return pending.queued
   }
 
-  deliver(name: string, payload: unknown, origin: Origin | null): void {
+  deliver(name: string, payload: unknown, origin: Origin | null, onRead?: () => void): void {
     if (origin === null) return void this.send(name, payload)
     if (origin instanceof CallerTell) return void this.send(name, payload, origin.caller)
-    const relayed = new RelayedAsk(this, name, origin).actFor(origin.caller ?? null)
+    const relayed = new RelayedAsk(this, name, origin, onRead).actFor(origin.caller ?? null)
     relayed.startNow(this.#remoting.node.timers)
     this.#ask(payload, relayed, undefined)
   }
@@ -168,7 +169,7 @@ export class RemoteRef<P> extends ActorRef<P> {
     }
   }
 
-  #ask(payload: unknown, pending: PendingAsk, signal: AbortSignal | undefined): void {
+  #ask(payload: unknown, pending: OutgoingAsk, signal: AbortSignal | undefined): void {
     if (signal !== undefined) pending.listen(signal)
     if (pending.settled) return
     this.#remoting.node.hooks?.leaving(this, pending.message, payload, 'ask')
@@ -178,16 +179,21 @@ export class RemoteRef<P> extends ActorRef<P> {
       return
     }
     try {
-      const { caller, message, heldLimits } = pending
+      const { caller, message } = pending
       const isClient = association.peer.role === 'client'
-      const traces = isClient ? undefined : this.#contexts(message, 'ask')
-      const contexts = heldLimits?.length && !isClient ? withHeldLimits(traces, heldLimits) : traces
+      const contexts = isClient ? undefined : this.#contextsOfAsk(pending)
       if (caller === null || isClient) association.sender.ask(this.#to, this, message, payload, pending, contexts)
       else association.sender.sendWithCaller(this.#to, this, [caller, message, payload], pending, contexts)
     } catch (thrown) {
       const cause = toError(thrown)
       pending.reject('not-sent', 'not-serializable', cause.message, { cause })
     }
+  }
+
+  #contextsOfAsk({ message, heldLimits, onRead }: OutgoingAsk): Encoded | undefined {
+    const traces = this.#contexts(message, 'ask')
+    const contexts = heldLimits?.length ? withHeldLimits(traces, heldLimits) : traces
+    return onRead === undefined ? contexts : withReadTracking(contexts)
   }
 
   /** Contexts of traces for a message. */
@@ -217,10 +223,12 @@ export class RemoteRef<P> extends ActorRef<P> {
 
 /** An ask that was forwarded to another node. Its result is that of the original ask. */
 class RelayedAsk extends PendingAsk {
+  readonly onRead: (() => void) | undefined
   readonly #origin: Origin
 
-  constructor(target: Asked, message: string, origin: Origin) {
+  constructor(target: Asked, message: string, origin: Origin, onRead: (() => void) | undefined) {
     super(target, message, origin.remainingMs() ?? 0)
+    this.onRead = onRead
     this.#origin = origin
   }
 

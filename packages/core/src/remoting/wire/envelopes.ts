@@ -42,6 +42,8 @@ export const Kind = {
   room: 20,
   /** The peers that the offers of the sending node wait for. */
   waits: 21,
+  /** The message of an ask changes nothing in its actor. It precedes the answer, and only an ask that tracks reads gets it. */
+  onlyReads: 22,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -66,6 +68,7 @@ export type Envelope =
       contexts?: Encoded,
     ]
   | readonly [kind: typeof Kind.reply, correlation: number, payload: Encoded]
+  | readonly [kind: typeof Kind.onlyReads, correlation: number]
   | readonly [
       kind: typeof Kind.failure,
       correlation: number,

@@ -84,7 +84,7 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1, 1]
 /** Kinds with an optional number at the end. */
 const NUMBERED: ReadonlySet<number> = new Set([Kind.failure, Kind.watch, Kind.unwatch, Kind.terminated])
 
@@ -121,6 +121,7 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
     case Kind.join:
     case Kind.idle:
     case Kind.receipt:
+    case Kind.onlyReads:
       return [kind, readNumber()]
     case Kind.room:
       return [Kind.room, readNumber(), readNumber(), readNumber(), readNumber()]

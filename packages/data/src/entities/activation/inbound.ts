@@ -154,3 +154,15 @@ export abstract class Inbound implements Handled {
   /** Sends the outcome. @param outcome null if the sender no longer waits */
   answer(_outcome: Outcome | null): void {}
 }
+
+/** Takes back the count of one ask, however often it is called. Undefined for a message that does not track its changes. */
+export type Discount = (() => void) | undefined
+
+export function discountFor(message: Inbound | null): Discount {
+  if (message?.tracksChanges !== true) return undefined
+  let isCounted = true
+  return () => {
+    if (isCounted) message.discountAsk()
+    isCounted = false
+  }
+}

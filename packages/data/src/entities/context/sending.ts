@@ -1,6 +1,6 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
 import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
-import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
+import { ActorRef, Forwarded, onlyReads, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
 import { commitOutcome } from '../activation/commit.ts'
 import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'
@@ -80,10 +80,13 @@ export function ask(
   payload?: unknown,
   options?: ContextAskOptions,
 ): Promise<unknown> {
-  const isIdempotent = options?.idempotent ?? spawnedActor.onlyReads(ref, name)
+  const isIdempotent = options?.idempotent ?? onlyReads(ref, name)
   const isRepeatable = isIdempotent === true || (ref instanceof EntityRef && options?.id !== undefined)
-  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), isRepeatable ? undefined : life.onRead)
-  if (!isRepeatable) life.countAsk(ref, name, answer)
+  // The `load` of a cache may write, which only its user knows.
+  const isDeclaredWrite = options?.idempotent === false && !(ref instanceof EntityRef)
+  const onRead = isRepeatable || isDeclaredWrite ? undefined : life.onRead
+  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), onRead)
+  if (!isRepeatable) life.countAsk(ref, name, answer, onRead)
   return answer
 }
 
@@ -130,7 +133,7 @@ function send(
     return
   }
   pending.markSent()
-  ref.deliver(name, payload, pending)
+  ref.deliver(name, payload, pending, carried?.onRead)
 }
 
 /** `ctx.forward`. */

@@ -16,7 +16,7 @@ import { reject, startCommit } from '../activation/commit.ts'
 import { DueAlarm } from '../activation/due-alarm.ts'
 import { turnFailed, unhandled } from '../activation/failures.ts'
 import { Query } from '../activation/followers.ts'
-import { Inbound } from '../activation/inbound.ts'
+import { type Discount, discountFor, Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
 import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
 import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } from '../format/outcome.ts'
@@ -379,9 +379,13 @@ export class Life {
     return this.#turn
   }
 
-  /** Counts an ask of the current handler like `countSent`, and remembers it for the log. */
-  countAsk(target: object, name: string, answer: Promise<unknown>): void {
-    this.countSent(answer)
+  /**
+   * Counts an ask of the current handler like `countSent`, and remembers it for the log.
+   *
+   * @param onRead the one that the ask was given, because a read may also end as `not-sent`
+   */
+  countAsk(target: object, name: string, answer: Promise<unknown>, onRead: Discount = this.onRead): void {
+    this.#count(answer, onRead)
     this.message?.asked(target, name)
   }
 
@@ -392,17 +396,20 @@ export class Life {
    * @param message the message that it is sent for
    */
   countSent(answer: Promise<unknown> | null, message: Inbound | null = this.message): void {
+    this.#count(answer, discountFor(message))
+  }
+
+  #count(answer: Promise<unknown> | null, discount: Discount): void {
     this.activation.changes++
-    if (message?.tracksChanges !== true) return
+    if (discount === undefined) return
     answer?.catch((error) => {
-      if (error instanceof AskError && error.outcome === 'not-sent') message.discountAsk()
+      if (error instanceof AskError && error.outcome === 'not-sent') discount()
     })
   }
 
   /** Takes back the count of an ask that has only read. Undefined unless the running message tracks its changes. */
-  get onRead(): (() => void) | undefined {
-    const { message } = this
-    return message?.tracksChanges === true ? () => message.discountAsk() : undefined
+  get onRead(): Discount {
+    return discountFor(this.message)
   }
 
   /** The effects since the last turn; null without any. */
