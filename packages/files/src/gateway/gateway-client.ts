@@ -6,6 +6,9 @@ import type { FileSystemStatus } from '../maintenance/status.ts'
 import { pathOfName } from '../names/file-name.ts'
 import type { FolderJson } from './folder-json.ts'
 
+/** The `timeout` ends only idle connections. Without one, Node ignores the shorter time in a server's `Keep-Alive`. */
+const KEPT = { keepAlive: true, timeout: 60_000 } as const
+
 /** The gateway said no. */
 export class GatewayError extends Error {
   override readonly name = 'GatewayError'
@@ -40,7 +43,7 @@ export class GatewayClient {
     const parsed = new URL(url)
     const secret = percentDecoded(parsed.password) || password
     this.url = parsed.origin
-    this.#agent = parsed.protocol === 'https:' ? new TlsAgent({ keepAlive: true }) : new Agent({ keepAlive: true })
+    this.#agent = parsed.protocol === 'https:' ? new TlsAgent(KEPT) : new Agent(KEPT)
     this.#auth = secret === '' ? undefined : `${percentDecoded(parsed.username) || 'files'}:${secret}`
   }
 

@@ -276,6 +276,21 @@ test('a read is sent again if the gateway has closed the idle connection', async
   for (let i = 0; i < 3; i++) t.is(await text(await client.get('file')), 'ok')
 })
 
+slowTest('the client of the command closes an idle connection before its gateway would', async (t) => {
+  t.timeout(30_000)
+  const answer = 'HTTP/1.1 204 No Content\r\nConnection: keep-alive\r\nKeep-Alive: timeout=2\r\n\r\n'
+  const gateway = createServer((socket) => socket.on('data', () => socket.write(answer))).listen(0, '127.0.0.1')
+  await once(gateway, 'listening')
+  const client = new GatewayClient(`http://127.0.0.1:${(gateway.address() as AddressInfo).port}`)
+  t.teardown(() => {
+    client.close()
+    gateway.close()
+  })
+  const [[socket]] = await Promise.all([once(gateway, 'connection'), client.remove('file')])
+
+  await t.notThrowsAsync(once(socket, 'end', { signal: AbortSignal.timeout(20_000) }))
+})
+
 test('the client of the command reports a refusal during an upload, and a connection that ends without an answer', async (t) => {
   const content = Array.from({ length: 100 }, () => Buffer.alloc(100_000))
   const error = await t.throwsAsync(shared.client.put('refused/', content, null), { instanceOf: GatewayError })
