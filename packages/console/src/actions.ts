@@ -31,7 +31,7 @@ const actionAgent: Extension<Ref<ActionAgent>> = extension('console-actions', (s
   const behaviour = actor(ActionAgent, () => ({
     // Actors of the runtime take messages of the runtime alone.
     actor: (path) => (path.startsWith('/user/') ? internalsOf(system).actorAt(path) : entityAt(system, path)),
-    stop: () => internalsOf(system).stopAsSignalled(),
+    stop: () => internalsOf(system).shutdown.asSignalled(),
   }))
   const ref = system.spawn(behaviour, { name: 'troupe-console-actions', supervise: alwaysResume })
   system.register(ActionAgent, ref)

@@ -53,7 +53,7 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
   const system = new LocalSystem(settings)
   if (transport !== undefined) await connect(system, transport, settings, dialect)
   else acceptRevocations(system, null)
-  system.stopOnSignals(settings.stopOnSignals)
+  system.shutdown.onSignals(settings.stopOnSignals)
   return system
 }
 

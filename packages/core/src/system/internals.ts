@@ -28,7 +28,7 @@ export type SystemInternals = Pick<
   | 'runtime'
   | 'sampleLoad'
   | 'startedMs'
-  | 'stopAsSignalled'
+  | 'shutdown'
   | 'stopPhases'
   | 'trace'
   | 'tracing'

@@ -16,7 +16,7 @@ import { resume, suspend } from '../actor/cell/visits.ts'
 import { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { Actor, AnyActor, FindOptions } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { FieldLogger, Logger, LogSink } from '../actor/logger.ts'
+import type { Logger } from '../actor/logger.ts'
 import { idOf, type Protocol } from '../actor/protocol.ts'
 import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
@@ -25,13 +25,12 @@ import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
-import type { Admit, Revoked } from '../remoting/clients/admission.ts'
-import type { Rules } from '../remoting/clients/exposure.ts'
+import type { Revoked } from '../remoting/clients/admission.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
-import { type ClientRate, type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
-import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
+import { type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
+import { RequestAdmission } from '../remoting/clients/requests.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
-import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
+import { firstUidOf, type Peer, type PeerEvent, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
 import { runIsolated } from '../runtime/isolation.ts'
 import type { Task } from '../runtime/lane.ts'
@@ -43,63 +42,21 @@ import type { CertificateRefusal } from '../transport/certificate-refusals.ts'
 import { systemLogs } from './actor-log.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
-import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
+import { type Defaults, defaultsOf } from './defaults.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
 import type { Member } from './members.ts'
-import { type HookSettings, systemHooks } from './message-hooks.ts'
+import { systemHooks } from './message-hooks.ts'
 import { type ReadyOptions, ready } from './ready.ts'
 import { Receptionist, type Surroundings } from './receptionist.ts'
 import { RECEPTIONIST_NAME, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
+import type { Remote } from './remote.ts'
 import { Reports, type SystemStats } from './reports.ts'
 import { Revocations } from './revocations.ts'
+import { Shutdown } from './shutdown.ts'
 import { type StopPhase, StopPhases } from './stop-phases.ts'
-
-/** The checked options of `createSystem` that a system needs, with or without a transport. */
-interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
-  readonly name: string
-  readonly defaults?: DefaultsRelease
-  readonly role: 'node' | 'client'
-  readonly runtime: Runtime
-  readonly log?: LogSink | FieldLogger | boolean
-  readonly supervise?: Supervision
-  readonly diagnostics: boolean
-  readonly askTimeoutMs: number
-  readonly slowTurnMs: number
-  readonly stuckHandlerMs: number
-  readonly stopTimeoutMs: number
-  readonly stopPhaseTimeoutMs: number
-  readonly exitWhenDown: boolean
-  readonly seeds: readonly string[]
-  /** Null unless the seeds are looked up. */
-  readonly discovery: object | null
-  readonly exposeRules: ReadonlyMap<string, Rules | null>
-  readonly admit?: Admit
-  readonly clientRate: ClientRate | false
-  readonly clientErrors?: 'replied' | 'all'
-}
-
-/** The connections of a node, and its membership. */
-interface Remote {
-  readonly peers: readonly Peer[]
-  readonly members: readonly Member[]
-  /** Whether the node `uid` is connected or is dialled on demand, and its members do not miss it. */
-  isReachable(uid: string): boolean
-  /** Why the last attempt to connect has failed; null after a success. */
-  readonly lastFailure: string | null
-  readonly certificateRefusals: readonly CertificateRefusal[]
-  readonly lagMs: number
-  linkTrouble(uid?: string): string | null
-  declareDown(uid: string): void
-  lacksRoomReports(uid: string): boolean
-  stats(): RemoteStats
-  stakeChanged(): void
-  refTo(parts: RefParts): AnyRef
-  connect(address: string, timeoutMs: number): Promise<Peer>
-  /** Says goodbye to every peer and closes the transport. */
-  close(): Promise<void>
-}
+import type { SystemSettings } from './system-settings.ts'
 
 /** One node: its actors, and what they share. */
 export class LocalSystem implements ActorSystem, CellHost, Surroundings {
@@ -150,10 +107,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly #extensions: Extensions
   readonly #inspector: Inspector
   readonly stopPhases: StopPhases
-  /** Resolves with whether all ended in order; null until the stop begins. */
-  #stopping: Promise<boolean> | null = null
-  /** Null unless signals stop the system. */
-  #ignoreSignals: (() => void) | null = null
+  readonly shutdown: Shutdown
   readonly #hasSeeds: boolean
   readonly #seeds: readonly string[]
   readonly exitsWhenDown: boolean
@@ -221,6 +175,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.stopPhases = new StopPhases(this.name, this.timers, settings.stopPhaseTimeoutMs, (event) =>
       this.#reports.stopTaskFailed(event),
     )
+    this.shutdown = new Shutdown(this, () => this.#runStop())
     const sync = receptionistSync(this.registry, this, { role: settings.role, exposed: this.access })
     this.receptionist = this.spawnInternal(sync, RECEPTIONIST_NAME)
     this.#inspector = new Inspector((path) => this.cellAt(path), this.clock)
@@ -240,33 +195,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return this.#internal.spawn(definition, { name, supervise: alwaysResume }).ref as ActorRef<P>
   }
 
-  /** Stops the system and ends the process at one of these signals. Called once, when the node is up. */
-  stopOnSignals(names: readonly string[]): void {
-    const { signals } = this.runtime
-    if (signals === undefined || names.length === 0) return
-    this.#ignoreSignals = signals.onSignal(names, async (name) => {
-      this.log.info(`stops: ${name}`)
-      return (await this.#stopAll()) ? 0 : 1
-    })
-  }
-
-  /** Stops the system for an operator. With `stopOnSignals` the process ends as well, as after a signal. */
-  stopAsSignalled(): void {
-    const { signals } = this.runtime
-    if (this.#ignoreSignals !== null && signals?.exit !== undefined) signals.exit(async () => 0)
-    else void this.#stopAll()
-  }
-
-  /** Stops the system because this node counts as down, and ends the process with `exitWhenDown`. */
-  stopAsDown(): void {
-    this.stopPhases.isUrgent = true
-    const stop = (): Promise<number> => this.#stopAll().then(() => 1)
-    if (this.exitsWhenDown) this.runtime.signals?.exit?.(stop)
-    else void stop()
-  }
-
   get isStopping(): boolean {
-    return this.#stopping !== null
+    return this.shutdown.hasBegun
   }
 
   get #refusesWork(): boolean {
@@ -440,7 +370,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   stop(ref?: AnyRef, options?: StopOptions): Promise<void> {
     if (ref !== undefined) return this.#stopActor(ref, options)
-    return this.#stopAll().then(() => {})
+    return this.shutdown.begin().then(() => {})
   }
 
   async #stopActor(ref: AnyRef, options: StopOptions | undefined): Promise<void> {
@@ -453,15 +383,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await ended(cell, drain)
   }
 
-  /** Begins the stop, or joins the present one. @returns whether all ended in order */
-  #stopAll(): Promise<boolean> {
-    this.#stopping ??= this.#runStop()
-    return this.#stopping
-  }
-
+  /** @returns whether all ended in order */
   async #runStop(): Promise<boolean> {
-    // `#stopping` must be set before the first task runs: it may spawn, connect or stop.
-    await undefined
     const { counters } = this.#reports
     const before = counters.givenUp
     const phases = this.stopPhases
@@ -480,7 +403,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#stopped = true
     this.#revocations?.close()
     this.events.emit({ type: 'system-stopped' })
-    this.#ignoreSignals?.()
     return counters.givenUp === before
   }
 
@@ -617,9 +539,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** For the asker of `message`, who would otherwise look for a fault of the actor; undefined unless this node stops. */
   whyStopped(message: string): SystemStoppedError | undefined {
-    return this.#stopping === null
-      ? undefined
-      : new SystemStoppedError(this.name, `deliver "${message}"; ${START_AGAIN}`)
+    return this.isStopping ? new SystemStoppedError(this.name, `deliver "${message}"; ${START_AGAIN}`) : undefined
   }
 
   report(event: CellEvent): void {

@@ -116,15 +116,15 @@ test('a task that throws, rejects or exceeds 5 s is reported, and the stop conti
   )
 })
 
-for (const [how, limitMs] of [
-  ['stop', 20_000],
-  ['stopAsDown', 5_000],
+for (const [how, stop, limitMs] of [
+  ['a stop', 'begin', 20_000],
+  ['the stop of a node that is down', 'asDown', 5_000],
 ] as const)
   test(`a task with a timeoutMs of 20 s delays ${how} by ${limitMs} ms`, async (t) => {
     const { runtime, system, failed } = await start()
     system.onStop('before-stop', 'hangs', () => new Promise<void>(() => {}), { timeoutMs: 20_000 })
     t.throws(() => system.onStop('before-stop', 'wrong', () => {}, { timeoutMs: -1 }), { code: 'INVALID_OPTION' })
-    void localOf(system)[how]()
+    void localOf(system).shutdown[stop]()
 
     await runtime.advance(limitMs - 1)
     t.is(failed.length, 0)

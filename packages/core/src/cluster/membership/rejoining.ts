@@ -45,7 +45,7 @@ export class Rejoining {
     const what = `this node is marked as down in its cluster${why}`
     if (!system.rejoinsWhenDown || system.isStopping) {
       this.#log.error(`${what}. It is stopping; restart it to rejoin`)
-      return void system.stopAsDown()
+      return void system.shutdown.asDown()
     }
     const exits = mayExit && system.exitsWhenDown
     if (exits) this.#log.error(`${what}. It is stopping; restart it to rejoin, or remove exitWhenDown`)
@@ -56,7 +56,7 @@ export class Rejoining {
       this.#remoting.rejoin()
       this.#join()
       // Even a node that exits rejoins first, so that its stop can save the results of finished jobs.
-      if (exits) system.stopAsDown()
+      if (exits) system.shutdown.asDown()
     })
   }
 

@@ -1,0 +1,70 @@
+import type { Logger } from '../actor/logger.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import type { StopPhases } from './stop-phases.ts'
+
+interface Stoppable {
+  readonly runtime: Runtime
+  readonly log: Logger
+  readonly stopPhases: StopPhases
+  readonly exitsWhenDown: boolean
+}
+
+/** Begins the stop of a system once, for whatever cause, and ends the process if that cause calls for it. */
+export class Shutdown {
+  readonly #system: Stoppable
+  readonly #stop: () => Promise<boolean>
+  /** Null until the stop begins. */
+  #stopping: Promise<boolean> | null = null
+  /** Null unless signals stop the system. */
+  #ignoreSignals: (() => void) | null = null
+
+  /** @param stop resolves with whether all ended in order */
+  constructor(system: Stoppable, stop: () => Promise<boolean>) {
+    this.#system = system
+    this.#stop = stop
+  }
+
+  get hasBegun(): boolean {
+    return this.#stopping !== null
+  }
+
+  /** Begins the stop, or joins the present one. @returns whether all ended in order */
+  begin(): Promise<boolean> {
+    this.#stopping ??= this.#run()
+    return this.#stopping
+  }
+
+  /** Stops the system and ends the process at one of these signals. Called once, when the node is up. */
+  onSignals(names: readonly string[]): void {
+    const { signals } = this.#system.runtime
+    if (signals === undefined || names.length === 0) return
+    this.#ignoreSignals = signals.onSignal(names, async (name) => {
+      this.#system.log.info(`stops: ${name}`)
+      return (await this.begin()) ? 0 : 1
+    })
+  }
+
+  /** Stops the system for an operator. With `stopOnSignals` the process ends as well, as after a signal. */
+  asSignalled(): void {
+    const { signals } = this.#system.runtime
+    if (this.#ignoreSignals !== null && signals?.exit !== undefined) signals.exit(async () => 0)
+    else void this.begin()
+  }
+
+  /** Stops the system because this node counts as down, and ends the process with `exitWhenDown`. */
+  asDown(): void {
+    const { runtime, stopPhases, exitsWhenDown } = this.#system
+    stopPhases.isUrgent = true
+    const stop = (): Promise<number> => this.begin().then(() => 1)
+    if (exitsWhenDown) runtime.signals?.exit?.(stop)
+    else void stop()
+  }
+
+  async #run(): Promise<boolean> {
+    // `#stopping` must be set before the first task runs: it may spawn, connect or stop.
+    await undefined
+    const isOrderly = await this.#stop()
+    this.#ignoreSignals?.()
+    return isOrderly
+  }
+}
