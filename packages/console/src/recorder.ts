@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, isInternal, type TracedMessage } from '@troupe/core/internal'
+import { ContextKey, internalsOf, isInternal, type TracedMessage } from '@troupe/core/internal'
 
 /** A recording ends when no console has asked for it for so long, in ms. */
 const IDLE_MS = 3_000
@@ -57,7 +57,7 @@ class Request {
  * such a request.
  */
 export class Recorder {
-  readonly key = 2
+  readonly key: number = ContextKey.recorder
   readonly #system: ActorSystem
   readonly #requests = new Map<string, Request>()
   readonly #place = new AsyncLocalStorage<Place | undefined>()

@@ -11,6 +11,7 @@ export { afterWait, dueAskOf, inScopeOf, type Overload } from './actor/ask/overl
 export type { Refusals } from './actor/ask/overload-log.ts'
 export type { PendingAsk } from './actor/ask/pending-ask.ts'
 export { asDeclined, asReplied, isDeclined, isReplied, markReplied } from './actor/ask/replied.ts'
+export { ContextKey } from './actor/cell/context-keys.ts'
 export { askTimeoutOf, relay } from './actor/cell/incarnation.ts'
 export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
 export { onlyReads } from './actor/cell/reads.ts'

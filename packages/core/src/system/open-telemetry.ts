@@ -1,3 +1,4 @@
+import { ContextKey } from '../actor/cell/context-keys.ts'
 import { isInternal, type TracedMessage, type Tracer, type WorkSpan } from '../actor/cell/tracing.ts'
 import { bytesOf, textOf } from '../codec/text.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
@@ -125,7 +126,7 @@ const PASSED_HEADER = 'troupe-passed'
  * attributes follow the conventions of OpenTelemetry for messaging.
  */
 class OpenTelemetryTracer implements Tracer {
-  readonly key = 1
+  readonly key: number = ContextKey.openTelemetry
   readonly #system: ActorSystem
   readonly #api: OpenTelemetryApi
   readonly #headers: HeaderTracer
@@ -239,7 +240,7 @@ class OpenTelemetryTracer implements Tracer {
 
 /** Carries the other headers of the global propagator, such as `baggage`. They have a key of their own, which nodes of 0.3.0 skip. */
 class HeaderTracer implements Tracer {
-  readonly key = 4
+  readonly key: number = ContextKey.propagatedHeaders
   readonly #api: OpenTelemetryApi
   readonly #scopes = new WeakMap<TracedMessage, SpanScope>()
 

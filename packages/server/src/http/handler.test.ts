@@ -1,6 +1,7 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
 import { inspect } from 'node:util'
-import { actor, bounded, createSystem, protocol, relayed } from '@troupe/core'
+import * as api from '@opentelemetry/api'
+import { actor, bounded, createSystem, protocol, relayed, traceWith } from '@troupe/core'
 import { WORK_OPTIONS } from '@troupe/core/internal'
 import { entities, entitiesOf, entity, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
@@ -404,6 +405,10 @@ test('a read of a cache on another node leaves a key free, and hides no change',
   const [Till, Prices, Full, Front] = ['till', 'prices', 'full', 'front'].map((id) => protocol(id))
   const harmless = {
     read: (ctx, { prices }) => ctx.ask(prices, 'get', 'tea'),
+    async hitInBusyFrame(ctx, { prices, front }) {
+      front.tell('note')
+      await Promise.all([ctx.ask(prices, 'get', 'tea'), ctx.ask(prices, 'get', 'tea')])
+    },
     lateRead: (ctx, { prices }) => ctx.ask(prices, 'get', 'slow', { timeoutMs: 100 }),
   }
   const changing = {
@@ -414,8 +419,11 @@ test('a read of a cache on another node leaves a key free, and hides no change',
       ctx.ask(prices, 'delete', 'tea').then(() => ctx.ask(full, 'get', 'tea')),
   }
   const ways = { ...harmless, ...changing }
+  const errors = []
   world.add('back', async (node) => {
-    const system = await node.createSystem({ seeds: node.others, membership: true, log: false })
+    const log = (level, _path, line) => level === 'error' && errors.push(line)
+    const system = await node.createSystem({ seeds: node.others, membership: true, log })
+    traceWith(system, api)
     const load = (key) => (key === 'slow' ? new Promise(() => {}) : Promise.resolve(1))
     const prices = system.spawn(cache(new MemoryStore(), { load }))
     const full = system.spawn(cache(new MemoryStore(), { load }), {
@@ -430,7 +438,7 @@ test('a read of a cache on another node leaves a key free, and hides no change',
     )
     system.register(Prices, prices)
     system.register(Full, full)
-    system.register(Front, system.spawn(actor(Front, (ctx) => ({ get: () => ctx.forward(prices) }))))
+    system.register(Front, system.spawn(actor(Front, (ctx) => ({ get: () => ctx.forward(prices), note() {} }))))
   })
   const failures = []
   world.add('shop', async (node) => {
@@ -457,6 +465,7 @@ test('a read of a cache on another node leaves a key free, and hides no change',
     t.is(runs, way in harmless ? 2 : 1, way)
   }
   t.deepEqual(failures, ['timeout', 'timeout', 'mailbox-full'])
+  t.deepEqual(errors, [])
 })
 
 slowTest('an automatic key lasts 15 minutes, repeats a thrown error, and stores nothing for a query', async (t) => {

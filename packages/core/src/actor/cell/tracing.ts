@@ -26,7 +26,7 @@ export interface WorkSpan {
  * only while it is in use. What they throw is reported, and the message is handled all the same.
  */
 export interface Tracer {
-  /** Marks its contexts on the way to other nodes: 1 to 255, and never used again for another format. `ask-contexts.ts` uses 3 and 4. */
+  /** Marks its contexts on the way to other nodes. See `ContextKey`. */
   readonly key: number
   /** A message is about to be queued here, or sent to another node. @returns its context, null for none */
   sent(message: TracedMessage): Uint8Array | null

@@ -164,7 +164,7 @@ export class Receiver {
     const target = this.#targetOf(to)
     const isTracked = contexts !== undefined && !this.#scope.isStranger && tracksReads(contexts)
     if (isTracked && target !== null && onlyReads(target.ref, name))
-      this.#association.sender.pushSystem([Kind.onlyReads, correlation])
+      this.#association.sender.answer([Kind.onlyReads, correlation], 0, null)
     const origin = new RemoteReply(target ?? this.#scope.nameOf(to), name, link.route, clock, correlation, ttlMs)
     this.#deliver(to, name, encoded, origin, false, contexts)
   }

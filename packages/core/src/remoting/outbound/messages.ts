@@ -102,9 +102,10 @@ export class OutgoingMessage implements Parked {
 export class OutgoingAnswer {
   readonly envelope: Envelope
   readonly payloadBytes: number
-  readonly question: Question
+  /** Null for an envelope that only precedes the answer. */
+  readonly question: Question | null
 
-  constructor(envelope: Envelope, payloadBytes: number, question: Question) {
+  constructor(envelope: Envelope, payloadBytes: number, question: Question | null) {
     this.envelope = envelope
     this.payloadBytes = payloadBytes
     this.question = question

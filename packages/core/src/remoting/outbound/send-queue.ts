@@ -96,7 +96,7 @@ export class SendQueue {
     this.#items.push(new Notice(envelope, by))
   }
 
-  pushAnswer(envelope: Envelope, payloadBytes: number, question: Question): void {
+  pushAnswer(envelope: Envelope, payloadBytes: number, question: Question | null): void {
     const answer = new OutgoingAnswer(envelope, payloadBytes, question)
     this.backlog.add(answer)
     this.#items.push(answer)
@@ -201,7 +201,7 @@ export class SendQueue {
 
   /** The connection is lost. Answers are dropped, because their asks have failed, and so are incomplete messages. */
   disconnected(): Lost {
-    const questions: Question[] = []
+    const questions: (Question | null)[] = []
     const messages: OutgoingMessage[] = []
     const isAnswer = (item: object): boolean => item instanceof OutgoingAnswer
     for (const item of this.#chunks?.abort() ?? []) {
@@ -214,7 +214,7 @@ export class SendQueue {
       for (const item of this.#items.takeOut(isAnswer)) questions.push((item as OutgoingAnswer).question)
     this.backlog.forgetAnswers()
     this.lanes.disconnected()
-    return { messages, questions }
+    return { messages, questions: questions.filter((question) => question !== null) }
   }
 
   #queue(message: OutgoingMessage, lane: Lane): void {

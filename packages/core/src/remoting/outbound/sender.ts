@@ -9,7 +9,16 @@ import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import { DIALECT, Feature, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
-import { askOf, type Envelope, encodePayload, Kind, type SystemEnvelope, type To, tellOf } from '../wire/envelopes.ts'
+import {
+  askOf,
+  type Envelope,
+  encodePayload,
+  Kind,
+  type OnlyReads,
+  type SystemEnvelope,
+  type To,
+  tellOf,
+} from '../wire/envelopes.ts'
 import { marked, WITH_CALLER, type WithCaller } from '../wire/with-caller.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { Coalescer } from './coalescing.ts'
@@ -265,7 +274,7 @@ export class Sender {
     return this.log.resends === 0 && this.#wrote(this.#nextFrame.reply(correlation, value, question))
   }
 
-  answer(envelope: Answer, sizeBytes: number, question: Question): void {
+  answer(envelope: Answer | OnlyReads, sizeBytes: number, question: Question | null): void {
     this.#queue.pushAnswer(envelope, sizeBytes, question)
     if (this.#queue.backlog.answersOverflow) this.#association.answersOverflow()
     else this.#flushOrLater()

@@ -1,34 +1,33 @@
 // What an ask carries as contexts beside those of traces. Nodes of 0.3.0 skip them, as any unknown key.
+import { ContextKey } from '../../actor/cell/context-keys.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 
-/** `Origin.heldLimits`, with four bytes for each id. */
-const HELD_LIMITS = 3
-/** Empty. It requests the envelope `onlyReads`, so a node that does not know that envelope never gets one. */
-const TRACKS_READS = 4
 /** The key, and the length in two bytes. */
 const HEAD_BYTES = 3
 const ID_BYTES = 4
 /** A longer chain of limited types relies on spare slots. */
 const MAX_IDS = 32
 
+/** Adds `Origin.heldLimits`. */
 export function withHeldLimits(contexts: Encoded | undefined, heldLimits: readonly number[]): Encoded {
   const ids = heldLimits.slice(0, MAX_IDS).flatMap((id) => [id >>> 24, id >>> 16, id >>> 8, id])
-  return withContext(contexts, HELD_LIMITS, ids)
+  return withContext(contexts, ContextKey.heldLimits, ids)
 }
 
 export function heldLimitsIn(contexts: Encoded): readonly number[] | null {
-  const view = contextOf(contexts, HELD_LIMITS)
+  const view = contextOf(contexts, ContextKey.heldLimits)
   if (view === null) return null
   const length = Math.min(MAX_IDS, Math.floor(view.byteLength / ID_BYTES))
   return Array.from({ length }, (_, i) => view.getUint32(ID_BYTES * i))
 }
 
+/** Requests the envelope `onlyReads`, so a node that does not know that envelope never gets one. */
 export function withReadTracking(contexts: Encoded | undefined): Encoded {
-  return withContext(contexts, TRACKS_READS, [])
+  return withContext(contexts, ContextKey.tracksReads, [])
 }
 
 export function tracksReads(contexts: Encoded): boolean {
-  return contextOf(contexts, TRACKS_READS) !== null
+  return contextOf(contexts, ContextKey.tracksReads) !== null
 }
 
 /** @param content at most 255 bytes */

@@ -68,7 +68,7 @@ export type Envelope =
       contexts?: Encoded,
     ]
   | readonly [kind: typeof Kind.reply, correlation: number, payload: Encoded]
-  | readonly [kind: typeof Kind.onlyReads, correlation: number]
+  | OnlyReads
   | readonly [
       kind: typeof Kind.failure,
       correlation: number,
@@ -113,6 +113,7 @@ export type Packet = readonly [
   bytes: Encoded,
 ]
 
+export type OnlyReads = readonly [kind: typeof Kind.onlyReads, correlation: number]
 export type Tell = Extract<Envelope, readonly [typeof Kind.tell, ...unknown[]]>
 export type Ask = Extract<Envelope, readonly [typeof Kind.ask, ...unknown[]]>
 

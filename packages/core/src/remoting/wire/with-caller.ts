@@ -2,10 +2,11 @@
  * A message with a caller travels between nodes as a tell or an ask with these changes:
  * - Its name is a reserved one. A node of preview 2 rejects it as `unhandled`, and so never handles it without its caller.
  * - Its payload is `[caller, name, payload]`, so that flow control counts the caller's bytes.
- * - Its contexts start with an empty one of the key 0, which no tracer has. Programs cannot set contexts. So an actor that sends
+ * - Its contexts start with an empty one of a key that no tracer has. Programs cannot set contexts. So an actor that sends
  *   names and payloads of a client's choice cannot be made to forge a caller.
  */
 import type { Caller } from '../../actor/ask/caller.ts'
+import { ContextKey } from '../../actor/cell/context-keys.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../errors.ts'
 
@@ -13,7 +14,7 @@ export const WITH_CALLER = 'unhandled'
 
 export type WithCaller = readonly [caller: Caller, name: string, payload: unknown]
 
-const MARK: Encoded = { bytes: Uint8Array.of(0, 0, 0), start: 0, end: 3 }
+const MARK: Encoded = { bytes: Uint8Array.of(ContextKey.caller, 0, 0), start: 0, end: 3 }
 
 /** Adds the mark to the contexts of traces. */
 export function marked(contexts: Encoded | undefined): Encoded {
@@ -24,7 +25,7 @@ export function marked(contexts: Encoded | undefined): Encoded {
 
 export function hasCaller(name: string, contexts: Encoded | undefined): boolean {
   if (contexts === undefined || name !== WITH_CALLER) return false
-  return contexts.start < contexts.end && contexts.bytes[contexts.start] === 0
+  return contexts.start < contexts.end && contexts.bytes[contexts.start] === ContextKey.caller
 }
 
 /** @throws {MalformedFrameError} */
