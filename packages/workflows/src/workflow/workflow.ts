@@ -92,14 +92,7 @@ export interface StepFields {
 }
 
 /** The argument of a step. A unit test that makes one by hand may leave out `publish`, and a step still calls it without `?.`. */
-export type StepContext = Omissible<Omit<StepFields, 'publish'> & FakedPublish, 'publish'>
-
-/** A caller gets a promise, but a fake may return anything: the compiler erases the type parameters of overloads when it compares them. */
-interface FakedPublish {
-  /** Like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved. */
-  publish<Saved extends Promise<void>>(value: unknown): NoInfer<Saved>
-  publish<Saved extends Promise<void>>(value: unknown): NoInfer<Saved>
-}
+export type StepContext = Omissible<StepFields, 'publish'>
 
 /**
  * The function of a step, as a test's fake of `ctx.step` sees it: the fake may leave out `publish`. An implementation gets the constraint of
