@@ -16,7 +16,7 @@ import { resume, suspend } from '../actor/cell/visits.ts'
 import { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { Actor, AnyActor, FindOptions } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { Logger } from '../actor/logger.ts'
+import type { FieldLogger, Logger, LogSink } from '../actor/logger.ts'
 import { idOf, type Protocol } from '../actor/protocol.ts'
 import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
@@ -25,12 +25,13 @@ import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
-import type { Revoked } from '../remoting/clients/admission.ts'
+import type { Admit, Revoked } from '../remoting/clients/admission.ts'
+import type { Rules } from '../remoting/clients/exposure.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
-import { type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
-import { RequestAdmission } from '../remoting/clients/requests.ts'
+import { type ClientRate, type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
+import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
-import { firstUidOf, type Peer, type PeerEvent, returnedUid } from '../remoting/peers/peer.ts'
+import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
 import { runIsolated } from '../runtime/isolation.ts'
 import type { Task } from '../runtime/lane.ts'
@@ -42,21 +43,64 @@ import type { CertificateRefusal } from '../transport/certificate-refusals.ts'
 import { systemLogs } from './actor-log.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
-import { type Defaults, defaultsOf } from './defaults.ts'
+import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
 import type { Member } from './members.ts'
-import { systemHooks } from './message-hooks.ts'
+import { type HookSettings, systemHooks } from './message-hooks.ts'
 import { type ReadyOptions, ready } from './ready.ts'
 import { Receptionist, type Surroundings } from './receptionist.ts'
 import { RECEPTIONIST_NAME, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
-import type { Remote } from './remote.ts'
 import { Reports, type SystemStats } from './reports.ts'
 import { Revocations } from './revocations.ts'
 import { Shutdown } from './shutdown.ts'
 import { type StopPhase, StopPhases } from './stop-phases.ts'
-import type { SystemSettings } from './system-settings.ts'
+
+/** The checked options of `createSystem` that a system needs, with or without a transport. */
+interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
+  readonly name: string
+  readonly defaults?: DefaultsRelease
+  readonly role: 'node' | 'client'
+  readonly runtime: Runtime
+  readonly log?: LogSink | FieldLogger | boolean
+  readonly supervise?: Supervision
+  readonly diagnostics: boolean
+  readonly askTimeoutMs: number
+  readonly slowTurnMs: number
+  readonly stuckHandlerMs: number
+  readonly stopTimeoutMs: number
+  readonly stopPhaseTimeoutMs: number
+  readonly exitWhenDown: boolean
+  readonly seeds: readonly string[]
+  /** Null unless the seeds are looked up. */
+  readonly discovery: object | null
+  readonly exposeRules: ReadonlyMap<string, Rules | null>
+  readonly admit?: Admit
+  readonly clientRate: ClientRate | false
+  readonly clientErrors?: 'replied' | 'all'
+}
+
+/** The connections of a node, and its membership. */
+interface Remote {
+  readonly peers: readonly Peer[]
+  readonly members: readonly Member[]
+  /** Whether the node `uid` is connected or is dialled on demand, and its members do not miss it. */
+  isReachable(uid: string): boolean
+  /** Why the last attempt to connect has failed; null after a success. */
+  readonly lastFailure: string | null
+  readonly certificateRefusals: readonly CertificateRefusal[]
+  readonly lagMs: number
+  linkTrouble(uid?: string): string | null
+  declareDown(uid: string): void
+  lacksRoomReports(uid: string): boolean
+  stats(): RemoteStats
+  stakeChanged(): void
+  refTo(parts: RefParts): AnyRef
+  connect(address: string, timeoutMs: number): Promise<Peer>
+  /** Says goodbye to every peer and closes the transport. */
+  close(): Promise<void>
+}
 
 /** One node: its actors, and what they share. */
 export class LocalSystem implements ActorSystem, CellHost, Surroundings {

@@ -1,4 +1,4 @@
-// What an ask carries as contexts beside those of traces. Nodes of 0.3.0 skip them, as any unknown key.
+// An ask carries two contexts beside those of traces: its held limits, and a request to report a read. Nodes of 0.3.0 skip both.
 import { ContextKey } from '../../actor/cell/context-keys.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 
