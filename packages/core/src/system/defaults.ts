@@ -6,7 +6,7 @@ import { alwaysRestart, resumeAfterRequest } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 
 /** The releases that have changed defaults: the values of the option `defaults`. */
-export type DefaultsRelease = '0.3' | '0.4'
+export type DefaultsRelease = '0.3' | '0.4' | '0.5'
 
 export interface Defaults {
   /** The value of the option `defaults`. */
@@ -39,6 +39,8 @@ export interface Defaults {
   readonly countsOnlySeeds: boolean
   /** For a type that has no disk, no engine and no `inMemory`. */
   readonly memoryInProduction: 'allowed' | 'refused'
+  /** Whether every drill stops this node with a signal, restarts it in a realistic time, and fails for a fault that remains. */
+  readonly strictDrills: boolean
 }
 
 const ORIGINAL: Defaults = {
@@ -59,6 +61,7 @@ const ORIGINAL: Defaults = {
   minMembers: 'one',
   countsOnlySeeds: false,
   memoryInProduction: 'allowed',
+  strictDrills: false,
 }
 
 const OF_0_3: Defaults = {
@@ -79,6 +82,7 @@ const OF_0_3: Defaults = {
   minMembers: 'majority-of-seeds',
   countsOnlySeeds: false,
   memoryInProduction: 'refused',
+  strictDrills: false,
 }
 
 // A bundler could not leave a spread out of a page.
@@ -93,7 +97,12 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
   countsOnlySeeds: true,
 } as const)
 
-const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4 }
+const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
+  release: '0.5',
+  strictDrills: true,
+} as const)
+
+const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4, '0.5': OF_0_5 }
 
 /** All values of the option `defaults`, the oldest first. */
 export function defaultsReleases(): DefaultsRelease[] {
