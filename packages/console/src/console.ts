@@ -10,7 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { checkSystem, nodeOf, statusParts, within } from '@troupe/core/internal'
+import { checkSystem, nodeOf, statusParts, statusVerdict, within } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -21,6 +21,7 @@ import { type EntityQuery, findEntities, listEntities, viewEntity } from './enti
 import { followRequest } from './follow.ts'
 import { cookieOf, Guard } from './guard.ts'
 import type { Fault } from './health/fault.ts'
+import { isHealthy } from './health/verdict.ts'
 import { Live } from './live.ts'
 import { explain } from './manual.ts'
 import { faultMetrics, metricsOf } from './metrics.ts'
@@ -143,6 +144,7 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
 export function appearInConsole(system: ActorSystem): void {
   checkSystem('appearInConsole', system)
   system.extension(nodeAgent)
+  system.extension(statusVerdict).read = async () => (await faultsOf(system)).filter((fault) => !isHealthy([fault]))
 }
 
 /**

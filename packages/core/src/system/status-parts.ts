@@ -23,6 +23,17 @@ export interface StatusPart<Kind extends string = string, View = unknown> {
 
 export const statusParts: Extension<Set<StatusPart>> = extension('status-parts', () => new Set<StatusPart>())
 
+/** Gives a drill the console's verdict on the cluster. */
+export interface StatusVerdict {
+  /** Lists the faults that make the cluster unhealthy, the most severe first. Null unless the node appears in consoles. */
+  read: (() => Promise<readonly { readonly kind: string; readonly cause: string; readonly remedy: string }[]>) | null
+}
+
+export const statusVerdict: Extension<StatusVerdict> = extension(
+  'status-verdict',
+  (): StatusVerdict => ({ read: null }),
+)
+
 /** Finds actors by key. */
 export interface KeyedPart {
   /**
