@@ -1,5 +1,5 @@
 import type { DrillEvent, DrillOptions } from '@troupe/testkit'
-import { EVENTS, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
+import { EVENTS as ALL_EVENTS, isDeployment, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
 import { CONNECTIONS } from './database.ts'
 import { actors } from './programs/actors.ts'
 import { balanced, balancedBySettings } from './programs/balanced.ts'
@@ -18,6 +18,7 @@ export interface Cell {
   readonly create: (event: DrillEvent) => DrillOptions<unknown>
 }
 
+const EVENTS = ALL_EVENTS.filter((event): event is DrillEvent => !isDeployment(event))
 const WITHOUT_DISK = EVENTS.filter((event) => event !== 'full-disk')
 
 export const CELLS: readonly Cell[] = [

@@ -26,7 +26,7 @@ export { type ElementFate, elementFates, type SetFullOptions, setFull } from './
 export { type VersionedSessionOptions, versionedSessions } from './checkers/versioned-sessions.ts'
 export { drill } from './drill/drill.ts'
 export { DrillError } from './drill/drill-error.ts'
-export type { DrillEvent, DrillOptions } from './drill/drill-options.ts'
+export type { DeploymentEvent, DrillEvent, DrillOptions } from './drill/drill-options.ts'
 export type { DrillReport } from './drill/report.ts'
 export type { WorkMeter } from './drill/work-log.ts'
 export { type Caveat, caveatsOf, type Traits, traitsOf } from './explorer/caveats.ts'

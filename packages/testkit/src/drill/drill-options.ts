@@ -4,13 +4,23 @@ import type { WorkMeter } from './work-log.ts'
 
 const PLANNED = ['rolling-restart', 'surge-update', 'replace-machines', 'scale', 'rush', 'batch'] as const
 const UNPLANNED = ['crash', 'pause', 'slow-database', 'overload', 'full-disk'] as const
+const DEPLOYMENTS = ['rollback', 'surge-rollback', 'canary', 'full-restart'] as const
+
+/** A platform gives up on a rollout after ten minutes without a ready node. */
+const MAX_RESTART_MS = 300_000
 
 /** An event of an ordinary day. */
 export type DrillEvent = (typeof PLANNED)[number] | (typeof UNPLANNED)[number]
 
+/** An event that takes a program to its next version and back, or stops all nodes. Its drill is strict, whatever the `defaults`. */
+export type DeploymentEvent = (typeof DEPLOYMENTS)[number]
+
+/** Programs list all values of `DrillEvent` in a `Record`, so that type cannot grow. */
+export type AnyEvent = DrillEvent | DeploymentEvent
+
 /** A cluster and its load. `App` is the result of `start` on one node, such as the handles that its HTTP routes would use. */
 export interface DrillOptions<App> {
-  /** The program of each node. It must call `node.createSystem`. */
+  /** The program of each node. It must call `node.createSystem`. `node.version` is `'1'`, or `'2'` for the next release. */
   start(node: SimulatedNode, meter: WorkMeter): App | Promise<App>
   /** Handles one request on a ready node. It has failed if it rejects, or takes over a minute. `index` counts from 0. */
   request(app: App, index: number): Promise<unknown>
@@ -24,6 +34,8 @@ export interface DrillOptions<App> {
   prepare?(app: App): Promise<unknown>
   /** The bandwidth of each link. Lower it until the data take as long to copy as in production. Default: unlimited. */
   readonly bytesPerSecond?: number
+  /** The time from the exit of a process to the start of the next one. Default 10,000 in a strict drill, and otherwise 3,000. */
+  readonly restartMs?: number
   /** The program's own check of readiness, in addition to those of `/readyz`. */
   isReady?(app: App): boolean | Promise<boolean>
   /** Counts the acknowledged writes that are missing in the end. It gets the indexes of the answered requests. */
@@ -51,10 +63,14 @@ export interface DrillOptions<App> {
   mayFail?(request: { readonly index: number; readonly part: string; readonly afterMs: number }): boolean
 }
 
-export const EVENTS: readonly DrillEvent[] = [...PLANNED, ...UNPLANNED]
+export const EVENTS: readonly AnyEvent[] = [...PLANNED, ...UNPLANNED, ...DEPLOYMENTS]
+
+export function isDeployment(event: AnyEvent): event is DeploymentEvent {
+  return DEPLOYMENTS.some((one) => one === event)
+}
 
 /** The option without which an event cannot happen. */
-export const NEEDS: Readonly<Partial<Record<DrillEvent, 'capacity' | 'batch' | 'slowDatabase'>>> = {
+export const NEEDS: Readonly<Partial<Record<AnyEvent, 'capacity' | 'batch' | 'slowDatabase'>>> = {
   rush: 'capacity',
   overload: 'capacity',
   batch: 'batch',
@@ -62,7 +78,7 @@ export const NEEDS: Readonly<Partial<Record<DrillEvent, 'capacity' | 'batch' | '
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */
-export function checkDrill<App>(event: DrillEvent, options: DrillOptions<App>): void {
+export function checkDrill<App>(event: AnyEvent, options: DrillOptions<App>): void {
   requireOptions('drill', { event }, { event: is.oneOf(...EVENTS) })
   const required = { start: is.function, request: is.function, perSecond: is.number(1) }
   requireOptions('drill', options, required, {
@@ -70,6 +86,7 @@ export function checkDrill<App>(event: DrillEvent, options: DrillOptions<App>): 
     seed: (value) => (typeof value === 'number' ? is.integer(0)(value) : is.string(value)),
     prepare: is.function,
     bytesPerSecond: is.integer(1),
+    restartMs: is.integer(1, MAX_RESTART_MS),
     isReady: is.function,
     countLost: is.function,
     capacity: (value) => is.number(options.perSecond)(value),

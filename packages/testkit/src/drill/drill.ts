@@ -1,10 +1,10 @@
-import { is, requireOptions } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
+import { callAny, countLost, remainingFaults } from './audit.ts'
 import { DrillError } from './drill-error.ts'
-import { checkDrill, type DrillEvent, type DrillOptions } from './drill-options.ts'
-import { type DrillContext, SCRIPTS } from './events.ts'
+import { checkDrill, type DeploymentEvent, type DrillEvent, type DrillOptions, isDeployment } from './drill-options.ts'
+import { type DrillContext, type Script, stagesOf } from './events.ts'
 import { Platform } from './platform.ts'
-import { countByReason, type DrillReport, type Evidence, longestWaitMs, overBudget } from './report.ts'
+import { countByReason, type DrillReport, longestWaitMs, overBudget, withStage } from './report.ts'
 import { PROGRESS_DEADLINE_MS, type Request, Traffic } from './traffic.ts'
 
 /** Shards may have to split and move before they carry the usual load. */
@@ -35,41 +35,75 @@ interface Recovery {
  * Puts a simulated cluster through one event under load, and reports what that has cost.
  *
  * ```ts
- * const report = await drill('rolling-restart', { start, request: (carts, i) => carts.get(`${i}`).ask('add'), perSecond: 10 })
+ * const report = await drill('rollback', { start, request: (carts, i) => carts.get(`${i}`).ask('add'), perSecond: 10 })
  * t.deepEqual(report.overBudget, {})
  * ```
  * @returns rejects with {@link DrillError}, `InvalidOptionError`, `UnknownOptionError`, or a `ViolationError` for an uncaught error
  */
-export async function drill<App>(event: DrillEvent, options: DrillOptions<App>): Promise<DrillReport> {
+export async function drill<App>(
+  event: DrillEvent | DeploymentEvent,
+  options: DrillOptions<App>,
+): Promise<DrillReport> {
   checkDrill(event, options)
-  const platform = new Platform(options)
+  const platform = new Platform(options, isDeployment(event))
   const traffic = new Traffic(platform, options)
-  const { world, work } = platform
   await deploy(platform, options)
   const baseline = await measureBaseline(platform, traffic)
   const context: DrillContext<App> = { platform, traffic, options, busiest: baseline.busiest }
 
-  const startMs = world.nowMs
+  let report: DrillReport | null = null
+  for (const { name, script } of stagesOf(event)) {
+    const next: DrillReport = await runStage(context, script, baseline, report !== null)
+    report = report === null ? next : withStage(report, next)
+    if (name !== undefined && Object.keys(report.overBudget).length > 0)
+      return { ...report, overBudget: { stage: name, ...report.overBudget } }
+  }
+  return report!
+}
+
+/** Performs one script, waits for the recovery, and judges both. @param followsAudit whether the load has paused */
+async function runStage<App>(
+  context: DrillContext<App>,
+  script: Script,
+  baseline: Baseline,
+  followsAudit: boolean,
+): Promise<DrillReport> {
+  const { platform, traffic, options } = context
+  const { world, work } = platform
+  const countedMs = world.nowMs
+  const earlierRequests = followsAudit ? traffic.requests.length : 0
   work.reset()
   platform.sentBytes.clear()
-  const result = await SCRIPTS[event](context)
-  const { isStuck = false, quietMs = 0 } = result.kind === 'planned' ? result : {}
+  // The script must meet work in progress, which an audit may have waited for.
+  if (followsAudit) await traffic.run(2 * ROUND_MS)
+
+  const startMs = world.nowMs
+  const result = await script(context)
+  const isStuck = 'isStuck' in result && result.isStuck
+  const quietMs = 'quietMs' in result ? result.quietMs : 0
   const endMs = world.nowMs
   if (!isStuck) await traffic.until(() => platform.areAllReady)
   const { readyMs, answersMs, problems } = await watchRecovery(context, endMs, baseline)
   await traffic.drain()
 
-  const interactive = traffic.requests.filter(({ endedMs }) => endedMs >= startMs)
+  const interactive = traffic.requests.slice(earlierRequests).filter(({ endedMs }) => endedMs >= countedMs)
   const requests = [...interactive, ...traffic.batch]
   const failed = requests.filter(({ failure }) => failure !== null)
-  const usualMs = Math.max(world.nowMs - startMs - quietMs, (1_000 * requests.length) / options.perSecond)
+  const usualMs = Math.max(world.nowMs - countedMs - quietMs, (1_000 * requests.length) / options.perSecond)
   const copiedBytes = Math.max(0, Math.round(totalOf(platform.sentBytes) - baseline.bytesPerMs * usualMs))
   const { repeatedLoads } = work
 
   // The audit loads keys of its own, and may wait for steps that are yet to be repeated.
-  const audited = await audit(context)
+  platform.setLinksLimited(false)
+  const audited = await countLost(context)
   const { needlessSteps, repeatedSteps } = work
-  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs: answersMs - endMs, problems }
+  const status = await remainingFaults(platform, problems.length === 0)
+  platform.setLinksLimited(true)
+
+  const findings = { ...(platform.killed !== null && { killed: platform.killed }), ...status }
+  const [strict, warnings] = platform.isStrict ? [findings, {}] : [{}, findings]
+  const recoveryMs = answersMs - endMs
+  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs, problems, strict }
   return {
     requests: requests.length,
     failed: failed.length,
@@ -83,12 +117,13 @@ export async function drill<App>(event: DrillEvent, options: DrillOptions<App>):
     normalAfterMs: Math.round(Math.max(readyMs, answersMs) - startMs - quietMs),
     capacityShare: result.kind === 'overload' ? result.capacityShare : null,
     overBudget: overBudget(evidence, options.mayFail),
+    warnings,
   }
 }
 
 /** Starts all nodes together, and stores the initial data. */
 async function deploy<App>(platform: Platform<App>, options: DrillOptions<App>): Promise<void> {
-  const { nodes = 3, prepare, bytesPerSecond } = options
+  const { nodes = 3, prepare } = options
   const { world } = platform
   for (const name of Array.from({ length: nodes }, () => platform.add())) platform.start(name)
   await world.until(
@@ -101,7 +136,7 @@ async function deploy<App>(platform: Platform<App>, options: DrillOptions<App>):
   const prepared = prepare === undefined ? null : await callAny(platform, prepare)
   if (prepared?.status === 'rejected')
     throw new DrillError('not-prepared', `"prepare" has failed: ${toError(prepared.reason).message}`, prepared.reason)
-  if (bytesPerSecond !== undefined) world.network.setModel({ bytesPerSecond })
+  platform.setLinksLimited(true)
 }
 
 function requireReady<App>(platform: Platform<App>, when: string): void {
@@ -190,37 +225,6 @@ async function watchRecovery<App>(
     answersMs = Number.POSITIVE_INFINITY
   }
   return { readyMs, answersMs, problems }
-}
-
-/** Counts the lost writes, over unlimited links. */
-async function audit<App>({
-  platform,
-  traffic,
-  options,
-}: DrillContext<App>): Promise<Pick<Evidence, 'lost' | 'unreadable'>> {
-  const { countLost } = options
-  if (countLost === undefined) return { lost: null }
-  platform.world.network.setModel({})
-  const answered = (requests: readonly Request[]): readonly number[] =>
-    requests.filter(({ failure }) => failure === null).map(({ index }) => index)
-  const counted = await callAny(platform, (app) => countLost(app, answered(traffic.requests), answered(traffic.batch)))
-  if (counted.status === 'rejected') return { lost: null, unreadable: toError(counted.reason).message }
-  requireOptions('drill', { 'countLost()': counted.value }, { 'countLost()': is.integer(0) })
-  return { lost: counted.value }
-}
-
-/** Runs `work` on a ready node, without load. */
-async function callAny<App, T>(
-  platform: Platform<App>,
-  work: (app: App) => T | Promise<T>,
-): Promise<PromiseSettledResult<T>> {
-  const [instance] = platform.ready
-  if (instance === undefined) return { status: 'rejected', reason: new Error('no node is ready') }
-  const [result] = await platform.world.during(
-    Promise.allSettled([instance.call(work, PROGRESS_DEADLINE_MS)]),
-    2 * PROGRESS_DEADLINE_MS,
-  )
-  return result
 }
 
 function totalOf(bytes: ReadonlyMap<string, number>): number {

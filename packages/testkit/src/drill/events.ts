@@ -1,6 +1,6 @@
 import { InvalidOptionError, is, requireOptions } from '@troupe/core'
-import type { DrillEvent, DrillOptions } from './drill-options.ts'
-import { type Platform, RESTART_MS } from './platform.ts'
+import type { AnyEvent, DrillOptions } from './drill-options.ts'
+import type { Platform } from './platform.ts'
 import type { Traffic } from './traffic.ts'
 
 /** The duration of a crash, a pause, a slow database and a full disk. */
@@ -15,7 +15,8 @@ const QUIET_MS = 3_600_000
 const QUIET_PER_SECOND = 1 / 60
 /** The time for which a cluster keeps its added nodes. */
 const SCALED_MS = 120_000
-/** `node.version` after an update. */
+/** The values of `node.version`. */
+const OLD_VERSION = '1'
 const NEW_VERSION = '2'
 
 /** A cluster that is ready, and has served its usual load. */
@@ -30,17 +31,53 @@ export interface DrillContext<App> {
 /** The facts of an event that decide its budget. */
 export type EventResult =
   | { readonly kind: 'planned'; readonly isStuck?: boolean; readonly quietMs?: number }
+  | { readonly kind: 'outage'; readonly isStuck: boolean; readonly untilMs: number }
   | { readonly kind: 'fault'; readonly part: string; readonly downNode?: string }
   | { readonly kind: 'overload'; readonly capacityShare: number }
 
-/** Each performs an event under load, and resolves when its cause has ended. */
-export const SCRIPTS: Readonly<Record<DrillEvent, <App>(context: DrillContext<App>) => Promise<EventResult>>> = {
-  'rolling-restart': (context) =>
-    eachNode(context, async (name) => {
-      await context.traffic.during(context.platform.stop(name))
-      await context.traffic.run(RESTART_MS)
-      return start(context, [name], NEW_VERSION)
-    }),
+/** Performs an event under load, and resolves when its cause has ended. */
+export type Script = <App>(context: DrillContext<App>) => Promise<EventResult>
+
+export type StageName = 'update' | 'rollback' | 'second-update'
+
+/** A part of an event that is judged by itself. The only stage of an event has no name. */
+export interface Stage {
+  readonly name?: StageName
+  readonly script: Script
+}
+
+export function stagesOf(event: AnyEvent): readonly Stage[] {
+  if (!isRollback(event)) return [{ script: SCRIPTS[event] }]
+  const { update, rollback } = ROLLBACKS[event]
+  // Only the new version can tell whether its own data have survived the rollback.
+  return [
+    { name: 'update', script: update },
+    { name: 'rollback', script: rollback },
+    { name: 'second-update', script: restartAs(NEW_VERSION) },
+  ]
+}
+
+type Rollback = 'rollback' | 'surge-rollback' | 'canary'
+
+const ROLLBACKS: Readonly<Record<Rollback, { readonly update: Script; readonly rollback: Script }>> = {
+  rollback: { update: restartAs(NEW_VERSION), rollback: restartAs(OLD_VERSION) },
+
+  'surge-rollback': { update: replaceBy(NEW_VERSION), rollback: replaceBy(OLD_VERSION) },
+
+  canary: {
+    async update(context) {
+      const isReady = await start(context, [context.platform.add()], NEW_VERSION)
+      return { kind: 'planned', isStuck: !isReady }
+    },
+    async rollback(context) {
+      await retire(context, context.platform.names.at(-1)!)
+      return { kind: 'planned' }
+    },
+  },
+}
+
+const SCRIPTS: Readonly<Record<Exclude<AnyEvent, Rollback>, Script>> = {
+  'rolling-restart': restartAs(NEW_VERSION),
 
   'surge-update': (context) =>
     eachNode(context, async (name) => {
@@ -52,9 +89,20 @@ export const SCRIPTS: Readonly<Record<DrillEvent, <App>(context: DrillContext<Ap
   'replace-machines': (context) =>
     eachNode(context, async (name) => {
       await retire(context, name)
-      await context.traffic.run(RESTART_MS)
+      await context.traffic.run(context.platform.restartMs)
       return start(context, [context.platform.add()])
     }),
+
+  async 'full-restart'({ platform, traffic }) {
+    const { world, names, restartMs } = platform
+    await traffic.during(Promise.all(names.map((name) => platform.stop(name))))
+    await traffic.run(restartMs)
+    // Machines do not start at the same instant, and a node that starts alone must wait for the data of the others.
+    const random = world.random.stream('full-restart')
+    for (const name of names) world.at(world.nowMs + random.below(restartMs + 1), () => platform.start(name))
+    const isReady = await traffic.until(() => platform.areAllReady)
+    return { kind: 'outage', isStuck: !isReady, untilMs: world.nowMs }
+  },
 
   async scale(context) {
     const added = [context.platform.add(), context.platform.add()]
@@ -131,6 +179,36 @@ export const SCRIPTS: Readonly<Record<DrillEvent, <App>(context: DrillContext<Ap
   },
 }
 
+function isRollback(event: AnyEvent): event is Rollback {
+  return Object.hasOwn(ROLLBACKS, event)
+}
+
+/** Restarts each node with its disk, as a StatefulSet of Kubernetes does. */
+function restartAs(version: string): Script {
+  return (context) =>
+    eachNode(context, async (name) => {
+      await context.traffic.during(context.platform.stop(name))
+      await context.traffic.run(context.platform.restartMs)
+      return start(context, [name], version)
+    })
+}
+
+/** Replaces each machine, as a Deployment of Kubernetes does: the next new one starts while the old one still stops. */
+function replaceBy(version: string): Script {
+  return async (context) => {
+    const { platform, traffic } = context
+    const retirements: Promise<void>[] = []
+    const result = await eachNode(context, async (name) => {
+      await traffic.run(platform.restartMs)
+      if (!(await start(context, [platform.add()], version))) return false
+      retirements.push(platform.retire(name))
+      return true
+    })
+    await traffic.during(Promise.all(retirements))
+    return result
+  }
+}
+
 /** @param change resolves with false if the nodes have not become ready, which ends the rollout */
 async function eachNode<App>(
   { platform }: DrillContext<App>,
@@ -150,9 +228,8 @@ function start<App>(
   return traffic.until(() => platform.areAllReady)
 }
 
-async function retire<App>({ platform, traffic }: DrillContext<App>, name: string): Promise<void> {
-  await traffic.during(platform.stop(name))
-  platform.remove(name)
+function retire<App>({ platform, traffic }: DrillContext<App>, name: string): Promise<void> {
+  return traffic.during(platform.retire(name))
 }
 
 function victimOf<App>({ platform, options, busiest }: DrillContext<App>): string {

@@ -1,4 +1,4 @@
-import { toError } from '@troupe/core/internal'
+import { internalsOf, toError } from '@troupe/core/internal'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import { World } from '../simulation/world.ts'
@@ -9,8 +9,10 @@ import { WorkLog } from './work-log.ts'
 const PROBE_EVERY_MS = 1_000
 /** Probes would otherwise take much of the real time of a quiet hour. */
 const QUIET_PROBE_EVERY_MS = 10_000
-/** The time from the exit of a process to the start of the next one. */
-export const RESTART_MS = 3_000
+/** The default of `restartMs`: a platform schedules a container and attaches its disk, and Node loads the program. */
+const RESTART_MS = 10_000
+/** The same unless the drill is strict. */
+const LENIENT_RESTART_MS = 3_000
 /** A process is killed this long after it was told to stop, as in the manual's file for Kubernetes. */
 const GRACE_MS = 75_000
 const DISK_BYTES = 1e12
@@ -23,6 +25,8 @@ interface Slot<App> {
   /** The error with which its latest start has failed. */
   error: Error | null
   isDiskFull: boolean
+  /** Whether it is stopping permanently. The platform does not wait for it to be ready. */
+  isRetiring: boolean
 }
 
 /** Runs the nodes of a drill as Kubernetes or systemd would. It sees only readiness, liveness and exits. */
@@ -32,23 +36,32 @@ export class Platform<App> {
   /** The bytes that each node has sent to the others. */
   readonly sentBytes: Map<string, number> = new Map()
   isQuiet = false
+  /** Whether the drill is strict: from its start, or from the first node with strict `defaults`. */
+  isStrict: boolean
+  /** Describes the first process that a stop has killed, or would kill in a strict drill. */
+  killed: string | null = null
   readonly #options: DrillOptions<App>
   readonly #slots = new Map<string, Slot<App>>()
   #added = 0
 
-  constructor(options: DrillOptions<App>) {
+  constructor(options: DrillOptions<App>, isStrict: boolean) {
     this.#options = options
+    this.isStrict = isStrict
     this.world = new World({
       seed: options.seed ?? 1,
       // A random order of actors would change the latencies.
       mode: 'fifo',
-      restartMs: RESTART_MS,
+      restartMs: this.restartMs,
       observe: ({ kind, from, sizeBytes }) => {
         if (kind === 'sent') this.sentBytes.set(from, (this.sentBytes.get(from) ?? 0) + sizeBytes)
       },
     })
     this.work = new WorkLog(this.world)
     this.#probe()
+  }
+
+  get restartMs(): number {
+    return this.#options.restartMs ?? (this.isStrict ? RESTART_MS : LENIENT_RESTART_MS)
   }
 
   /** The machines, from the oldest. */
@@ -61,7 +74,7 @@ export class Platform<App> {
   }
 
   get areAllReady(): boolean {
-    return this.ready.length === this.#slots.size
+    return [...this.#slots.values()].every(({ instance, isRetiring }) => isRetiring || instance?.isReady)
   }
 
   /** The error of a program that has failed to start. */
@@ -70,7 +83,7 @@ export class Platform<App> {
   }
 
   whyNotReady(): string {
-    const unready = [...this.#slots].filter(([, { instance }]) => !instance?.isReady)
+    const unready = [...this.#slots].filter(([, { instance, isRetiring }]) => !isRetiring && !instance?.isReady)
     const reasons = unready.map(([name, { instance, error }]) => {
       if (error !== null) return `${name} fails to start (${error.message})`
       if (instance === null) return `${name} has not finished its start`
@@ -82,13 +95,16 @@ export class Platform<App> {
   /** Adds a machine with a new name and an empty disk, which is down. @returns its name */
   add(): string {
     const name = `n${++this.#added}`
-    const slot: Slot<App> = { instance: null, process: null, error: null, isDiskFull: false }
+    const slot: Slot<App> = { instance: null, process: null, error: null, isDiskFull: false, isRetiring: false }
     this.#slots.set(name, slot)
     this.world.add(name, (node) => this.#run(slot, node))
     return name
   }
 
-  remove(name: string): void {
+  /** Stops a node, and throws its disk away. Resolves when that is done. */
+  async retire(name: string): Promise<void> {
+    this.#slots.get(name)!.isRetiring = true
+    await this.stop(name)
     this.#slots.delete(name)
     this.world.retire(name)
   }
@@ -97,11 +113,18 @@ export class Platform<App> {
     void this.world.boot(name, version)
   }
 
-  /** Stops a node gracefully. Resolves when its process has ended. */
+  /** Stops a node with SIGTERM. Unless the drill is strict, it stops the node's system instead. Resolves when the process has ended. */
   async stop(name: string): Promise<void> {
-    const { process } = this.#slots.get(name)!
-    if (process !== null) process.stopAtMs = this.world.nowMs
-    await Promise.race([this.world.stop(name), this.world.sleep(GRACE_MS)])
+    const { world } = this
+    const { process, instance } = this.#slots.get(name)!
+    if (process !== null) process.stopAtMs = world.nowMs
+    if (instance?.hasExited === false && !world.handlesTerminate(name))
+      this.killed ??= `SIGTERM kills ${name}, which has no handler for it; pass "stopOnSignals: true" to createSystem, as startNode does`
+
+    const ended = this.isStrict ? world.terminate(name) : world.stop(name)
+    await Promise.race([ended, world.sleep(GRACE_MS)])
+    if (world.nodes.has(name))
+      this.killed ??= `${name} is killed, because it has not stopped within ${GRACE_MS / 1_000} s; shorten its stop`
     this.kill(name)
   }
 
@@ -115,6 +138,12 @@ export class Platform<App> {
     this.world.setDisk(name, { capacityBytes: isFull ? 0 : DEFAULT_DISK_MODEL.capacityBytes })
   }
 
+  /** Applies or lifts the option `bytesPerSecond`. */
+  setLinksLimited(isLimited: boolean): void {
+    const { bytesPerSecond } = this.#options
+    if (bytesPerSecond !== undefined) this.world.network.setModel(isLimited ? { bytesPerSecond } : {})
+  }
+
   async #run(slot: Slot<App>, node: SimulatedNode): Promise<void> {
     close(slot)
     slot.process = { node, stopAtMs: Number.POSITIVE_INFINITY }
@@ -124,6 +153,8 @@ export class Platform<App> {
       const app = await this.#options.start(node, this.work.meterOf(slot.process))
       slot.instance = new Instance(this.world, node, app, this.#options.isReady)
       slot.error = null
+      this.isStrict ||= internalsOf(node.system).defaults.strictDrills
+      this.world.setRestartMs(this.restartMs)
     } catch (thrown) {
       slot.error = toError(thrown)
       node.exit(slot.error.message)

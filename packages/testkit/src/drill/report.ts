@@ -1,6 +1,6 @@
 import { is, requireOptions } from '@troupe/core'
 import type { DrillOptions } from './drill-options.ts'
-import type { EventResult } from './events.ts'
+import type { EventResult, StageName } from './events.ts'
 import type { Request } from './traffic.ts'
 
 /** Answers must be normal this soon after the cause of an unplanned event has ended. */
@@ -33,16 +33,22 @@ export interface DrillReport {
     /** The failed requests that did not need a failed part. */
     readonly failed?: number
     readonly lost?: number
-    /** The error with which `countLost` has failed. */
+    /** The error with which `countLost` has failed, or the reason why the status cannot be read. */
     readonly unreadable?: string
     /** The steps that a planned event has repeated, although they have not outlasted the timeout of a stop. */
     readonly repeatedSteps?: number
     /** The time from the end of an unplanned event until the last failed or slow request was sent. */
     readonly recoveryMs?: number
     readonly capacityShare?: number
-    /** The problem that the cluster has not solved by itself. */
+    /** The problems that the cluster has not solved by itself, and the faults that remain in its status. */
     readonly operator?: string
+    /** The first process that a stop has killed, and why. */
+    readonly killed?: string
+    /** The stage of a rollback or a canary that has missed its budget. The drill has ended there. */
+    readonly stage?: StageName
   }
+  /** The problems that `defaults: '0.5'` would add to `overBudget`. It is empty in a strict drill. */
+  readonly warnings: Pick<DrillReport['overBudget'], 'killed' | 'operator' | 'unreadable'>
 }
 
 /** The observations by which an event is judged. */
@@ -56,12 +62,16 @@ export interface Evidence {
   /** `Infinity` if the answers never became normal, which is one of the `problems`. */
   readonly recoveryMs: number
   readonly problems: readonly string[]
+  /** Empty unless the drill is strict. */
+  readonly strict: DrillReport['warnings']
 }
 
 /** Applies the budget of a planned or an unplanned event. */
 export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['mayFail']): DrillReport['overBudget'] {
-  const { result, startMs, lost, unreadable, needlessSteps, recoveryMs, problems } = evidence
+  const { result, startMs, lost, unreadable, needlessSteps, recoveryMs, strict } = evidence
+  const problems = [...evidence.problems, ...(strict.operator === undefined ? [] : [strict.operator])]
   const isExcused = ({ index, node, sentMs }: Request): boolean => {
+    if (result.kind === 'outage') return sentMs < result.untilMs
     if (result.kind !== 'fault') return result.kind === 'overload'
     const needsPart = mayFail?.({ index, part: result.part, afterMs: sentMs - startMs }) ?? false
     requireOptions('drill', { 'mayFail()': needsPart }, { 'mayFail()': is.boolean })
@@ -70,6 +80,7 @@ export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['m
   const failed = evidence.failed.filter((request) => !isExcused(request)).length
   const isLate = result.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)
   return {
+    ...strict,
     ...(failed > 0 && { failed }),
     ...(lost !== null && lost > 0 && { lost }),
     ...(unreadable !== undefined && { unreadable }),
@@ -78,6 +89,19 @@ export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['m
     ...(result.kind === 'overload' &&
       result.capacityShare < MIN_CAPACITY_SHARE && { capacityShare: result.capacityShare }),
     ...(problems.length > 0 && { operator: problems.join('; ') }),
+  }
+}
+
+/** Adds the figures of the next stage to those of the earlier ones, which were within their budget. */
+export function withStage(earlier: DrillReport, next: DrillReport): DrillReport {
+  return {
+    ...next,
+    requests: earlier.requests + next.requests,
+    longestWaitMs: Math.max(earlier.longestWaitMs, next.longestWaitMs),
+    repeatedSteps: earlier.repeatedSteps + next.repeatedSteps,
+    repeatedLoads: earlier.repeatedLoads + next.repeatedLoads,
+    copiedBytes: earlier.copiedBytes + next.copiedBytes,
+    normalAfterMs: earlier.normalAfterMs + next.normalAfterMs,
   }
 }
 

@@ -30,7 +30,7 @@ export interface MachineContext {
   /** Whether the order of events at one instant is random. */
   readonly explores: boolean
   /** Delay before a process that has exited is started again, in ms; undefined: never. */
-  readonly restartMs: number | undefined
+  restartMs: number | undefined
   /** Returns the addresses of all other nodes of the cluster. */
   others(name: string): readonly string[]
   /** Runs a task after a delay, even if the machine has crashed by then. */
@@ -45,6 +45,8 @@ export interface MachineContext {
 
 /** Maximum difference between the clocks of processes that start at the same time, in µs. */
 const MAX_CLOCK_OFFSET_US = 1_000_000_000
+/** The only signal that arrives. */
+const TERMINATE = 'SIGTERM'
 
 /** A machine of a world. It persists when the process on it crashes. */
 export class Machine {
@@ -68,6 +70,8 @@ export class Machine {
   #starting: Promise<SimulatedNode> | null = null
   /** The scheduled restart of a process that has exited. */
   #restart: Task | null = null
+  /** The handlers of SIGTERM in its latest process. */
+  #onTerminate = new Set<(name: string) => Promise<number>>()
 
   /** @param number identifies the machine in the trace */
   constructor(
@@ -84,6 +88,10 @@ export class Machine {
     this.#program = program
     this.disk = disk
     this.isClient = isClient
+  }
+
+  get handlesTerminate(): boolean {
+    return this.#onTerminate.size > 0
   }
 
   /** @returns the node, when its program has started; pending for ever if the process ends before */
@@ -128,17 +136,15 @@ export class Machine {
 
   /** @returns resolves when the process has ended */
   stop(): Promise<void> {
-    const { process, node } = this
-    if (this.#stopping !== null) return this.#stopping.ended
+    const { node } = this
     // A process that is still starting has no handler of the signal.
-    if (process === null || node?.work == null) return Promise.resolve(this.crash())
-    const { loop } = this.#context
-    let end = (): void => {}
-    const ended = new Promise<void>((resolve) => (end = resolve))
-    this.#stopping = { ended, end }
-    this.#note('log', 'stops gracefully')
-    loop.at(process, loop.nowUs, () => void node.system.stop().then(() => this.process === process && this.crash()))
-    return ended
+    return this.#endAfter(node?.work == null ? null : () => node.system.stop())
+  }
+
+  /** Sends SIGTERM, which kills a process without a handler. @returns resolves when the process has ended */
+  terminate(): Promise<void> {
+    const runHandlers = (): Promise<unknown> => Promise.all(Array.from(this.#onTerminate, (end) => end(TERMINATE)))
+    return this.#endAfter(this.handlesTerminate ? runHandlers : null)
   }
 
   setClockError(errorMs: number): void {
@@ -174,6 +180,20 @@ export class Machine {
     if (restartMs !== undefined && !isWanted) this.#restart = later(restartMs, () => void this.boot())
   }
 
+  /** @param stop runs in the process before it ends; null kills it */
+  #endAfter(stop: (() => Promise<unknown>) | null): Promise<void> {
+    const { process } = this
+    if (this.#stopping !== null) return this.#stopping.ended
+    if (process === null || stop === null) return Promise.resolve(this.crash())
+    const { loop } = this.#context
+    let end = (): void => {}
+    const ended = new Promise<void>((resolve) => (end = resolve))
+    this.#stopping = { ended, end }
+    this.#note('log', 'stops gracefully')
+    loop.at(process, loop.nowUs, () => void stop().then(() => this.process === process && this.crash()))
+    return ended
+  }
+
   #run(
     node: SimulatedNode,
     process: Process,
@@ -207,9 +227,15 @@ export class Machine {
       const more = data instanceof Error ? `: ${data.message}` : ''
       this.#note('log', `${level} ${path} ${message}${more}`)
     }
+    const onTerminate = new Set<(name: string) => Promise<number>>()
+    this.#onTerminate = onTerminate
     const signals: Signals = {
-      // Signals never arrive; `world.crash` kills.
-      onSignal: () => () => {},
+      onSignal(names, end) {
+        // A new function, because the same one may be added twice.
+        const handler = (name: string): Promise<number> => end(name)
+        if (names.includes(TERMINATE)) onTerminate.add(handler)
+        return () => void onTerminate.delete(handler)
+      },
       exit: (end) => void end().then((status) => this.exit(process, `status ${status}`)),
     }
     const node = new SimulatedNode({

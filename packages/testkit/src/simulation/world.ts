@@ -158,6 +158,21 @@ export class World {
     return this.#machine(name).stop()
   }
 
+  /** Sends SIGTERM to a machine, which kills a process without a handler. Resolves when the process has ended. @internal */
+  terminate(name: string): Promise<void> {
+    return this.#machine(name).terminate()
+  }
+
+  /** Whether the process of a machine has a handler of SIGTERM. @internal */
+  handlesTerminate(name: string): boolean {
+    return this.#machine(name).handlesTerminate
+  }
+
+  /** Changes the option `restartMs`. @internal */
+  setRestartMs(restartMs: number): void {
+    this.#machineContext.restartMs = restartMs
+  }
+
   /** Wipes a machine, and leaves it out of the `others` of later starts. @internal */
   retire(name: string): void {
     this.wipe(name)
