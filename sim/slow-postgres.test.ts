@@ -7,7 +7,10 @@ import test from 'ava'
 import pg from 'pg'
 
 const KEYS = Array.from({ length: 50 }, (_, i) => `${i}`)
-const TITLE = 'a cache sends one query per key to a locked PostgreSQL table, and keeps the late rows (C5)'
+/** The table is locked for 28 s, and the default `loadTimeoutMs` is 10 s. */
+const PROBES = 2
+const TITLE =
+  'a cache sends a locked PostgreSQL table one query per key and one per loadTimeoutMs, and keeps the late rows (C5)'
 
 if (noPostgres === null) test.serial(TITLE, readLockedTable)
 else test.skip(`${TITLE} [${noPostgres}]`, readLockedTable)
@@ -46,7 +49,7 @@ async function readLockedTable(t) {
       await runtime.advance(7_000)
       t.true((await reads).every(({ status }) => status === 'rejected'))
     }
-    t.deepEqual([queries.length, pool.waitingCount], [sent, sent - 10])
+    t.deepEqual([queries.length, pool.waitingCount], [sent + PROBES, sent + PROBES - 10])
 
     await admin.query('COMMIT')
     const all = products.ask('getMany', KEYS)
@@ -55,7 +58,7 @@ async function readLockedTable(t) {
       await runtime.settle()
     }
     t.deepEqual(await within(runtime, all), KEYS)
-    t.is(queries.length, KEYS.length)
+    t.true(queries.length <= KEYS.length + PROBES)
     await within(runtime, system.stop())
   }
 }

@@ -105,6 +105,19 @@ export class CacheEntries {
     return { value, storedAtMs, freshUntilMs: this.now() + lifeMs * part, tags: tags?.length ? tags : null }
   }
 
+  /** Takes some time off the life of a new entry. @returns null if no read strategy would accept it any more */
+  aged(cached: Cached, ageMs: number): Cached | null {
+    const aged = { ...cached, freshUntilMs: cached.freshUntilMs - ageMs }
+    // By default an absence is not stored, but it may answer the waiting gets for as long as a value may.
+    const isRecentAbsence = cached.value === undefined && ageMs < this.#ttlMs
+    return isRecentAbsence || this.leftMs(aged) > 0 ? aged : null
+  }
+
+  /** For how long an entry is fresh, or a read strategy may still accept it. Negative once that has ended. */
+  leftMs({ freshUntilMs }: Cached): number {
+    return freshUntilMs + this.#keepMs - this.now()
+  }
+
   get(key: string): MaybeLater<Cached | undefined> {
     const found = this.#safely(key, () => this.store.get(key, this.now()))
     return found instanceof Promise ? found.then((later) => this.#valid(key, later)) : this.#valid(key, found)

@@ -37,8 +37,8 @@ export interface CacheOptions<V> {
   /** How long the error of a load is remembered and answers further gets, in ms. Default 0. */
   readonly errorTtlMs?: number
   /**
-   * The time after which a load is aborted, and its gets fail with CACHE_LOAD_TIMEOUT, in ms. If the loader continues, later gets
-   * wait for it, and its result is cached. A hung load is repeated after three times as long. Default 10,000.
+   * The time after which a load is aborted, and its gets fail with CACHE_LOAD_TIMEOUT, in ms. The next get loads again, unless the
+   * whole source is slow. A late result is cached, and its delay counts against `ttlMs`. Default 10,000.
    */
   readonly loadTimeoutMs?: number
   /**

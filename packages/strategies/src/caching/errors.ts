@@ -1,6 +1,6 @@
 import { TroupeError } from '@troupe/core'
 
-/** A load took longer than `loadTimeoutMs`. A late result is still cached. */
+/** A load took longer than `loadTimeoutMs`. A late result is still cached, for the rest of its time to live. */
 export class CacheLoadTimeoutError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.CacheLoadTimeoutError')
   override readonly name = 'CacheLoadTimeoutError'

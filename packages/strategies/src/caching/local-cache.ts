@@ -177,10 +177,13 @@ export class LocalCache {
     poll?: Poll,
   ): R | Deferred<R> | Forwarded {
     const { remainingMs, clock } = this.#ctx
+    const askedAtMs = clock.now()
     // A get without a caller, a tell, loads the key for later.
-    const untilMs = remainingMs === null ? Number.POSITIVE_INFINITY : clock.now() + remainingMs
-    const context = captureContext(this.#ctx)
-    const gathering = new Gathering(found, untilMs, context, poll && ((key) => this.#polls.reserve(key, poll)))
+    const untilMs = askedAtMs + (remainingMs ?? Number.POSITIVE_INFINITY)
+    // A poll is repeated, so its deadline is not that of the get.
+    const dueAtMs = poll === undefined && Number.isFinite(untilMs) ? untilMs : undefined
+    const get = { context: captureContext(this.#ctx), askedAtMs, dueAtMs }
+    const gathering = new Gathering(found, untilMs, get, poll && ((key) => this.#polls.reserve(key, poll)))
     this.finder.launch(loader)
     return gathering.answer(this.#ctx, shape)
   }

@@ -235,23 +235,30 @@ export class Finder {
     })
   }
 
-  /** A loader has returned the value of each flight. */
-  loaded({ flights, loader }: LoadCall, values: readonly unknown[]): void {
+  /** A loader has returned the value of each flight. @param lateMs by how much it has exceeded `loadTimeoutMs` */
+  loaded({ flights, loader }: LoadCall, values: readonly unknown[], lateMs: number): void {
     const results: LoadResult[] = []
-    flights.forEach((flight, i) => {
-      if (flight.isLoaded) return
-      flight.isLoaded = true
+    for (const [i, flight] of flights.entries()) {
+      if (flight.isLoaded) continue
       const loaded = values[i]
       const { value, options } = loaded instanceof Loaded ? loaded : new Loaded(loaded)
       try {
-        results.push({ flight, cached: this.#entries.entry(value, options, flight.startedAtMs) })
+        const entry = this.#entries.entry(value, options, flight.startedAtMs)
+        const cached = lateMs === 0 ? entry : this.#late(flight.key, entry, lateMs)
+        if (cached === null) {
+          this.#count('discarded', flight.key, 1)
+          continue
+        }
+        flight.isLoaded = true
+        results.push({ flight, cached })
         this.#backoffs.release(flight.key)
         this.#errors.release(flight.key)
       } catch (error) {
+        flight.isLoaded = true
         this.#loads.land(flight)
         this.failed(flight, error)
       }
-    })
+    }
     if (results.length === 0) return
     const { shared } = this.#entries
     if (shared !== null) return void this.#finishShared(shared, results, loader)
@@ -263,6 +270,17 @@ export class Finder {
       else void this.#finish(result, cached, loader)
     }
     this.launch(loader)
+  }
+
+  /** The source may have been read at the start of the load, so the delay counts as age. @returns null if the value is too old */
+  #late(key: string, cached: Cached, lateMs: number): Cached | null {
+    if (!this.#loads.isSlow(key)) return this.#entries.aged(cached, lateMs)
+    // No load of this key would ever be new enough.
+    warnLimited(
+      this.#ctx,
+      'the loads of a key are always late, so its values can be older than ttlMs allows; raise loadTimeoutMs',
+    )
+    return cached
   }
 
   /** Answers with the entry that a write has stored during the load. The source may have a later write, which the next get would miss. */
@@ -362,8 +380,8 @@ export class Finder {
     const { errorTtlMs = 0 } = this.#options
     this.#count('loadFailures', key, 1)
     if (this.#backoffMs > 0) this.#backoffs.hold(key, error, now + this.#backoffMs)
-    if (fallback !== null) return void this.#fallBack(flight, fallback)
-    if (errorTtlMs > 0) this.#errors.hold(key, error, now + errorTtlMs)
+    if (fallback !== null) this.#fallBack(flight, fallback)
+    else if (errorTtlMs > 0) this.#errors.hold(key, error, now + errorTtlMs)
     this.#count('misses', key, flight.waiting)
     for (const waiter of flight.takeWaiting()) waiter.failed(error)
   }
@@ -381,9 +399,12 @@ export class Finder {
     this.#count('misses', flight.key, flight.takeWaiting().length)
   }
 
+  /** The grace period may have ended during the load. Gets from after its end keep waiting, unless no load would be in time. */
   #fallBack(flight: Flight, fallback: Cached): void {
-    this.#countStale(flight.key, flight.waiting)
-    for (const waiter of flight.takeWaiting()) waiter.found(fallback)
+    const leftMs = this.#loads.isSlow(flight.key) ? Number.POSITIVE_INFINITY : this.#entries.leftMs(fallback)
+    const waiters = flight.takeWaiting(this.#ctx.clock.now() + leftMs)
+    this.#countStale(flight.key, waiters.length)
+    for (const waiter of waiters) waiter.found(fallback)
   }
 
   #countStale(key: string, askers: number): void {

@@ -3,9 +3,17 @@ import type { Cached } from '../cached.ts'
 import type { Ticket } from '../stores/shared/shared-store.ts'
 import type { LoadCall } from './loads.ts'
 
+/** A get. Its times are those of the actor's clock. */
+export interface Get {
+  readonly context: RequestContext
+  readonly askedAtMs: number
+  /** When its caller gives up. Undefined if that is unknown. */
+  readonly dueAtMs: number | undefined
+}
+
 /** A get that waits for a key. */
 interface Waiter {
-  readonly context: RequestContext
+  readonly get: Get
   found(cached: Cached): void
   failed(error: unknown): void
 }
@@ -54,7 +62,12 @@ export class Flight {
 
   /** The context of the first get that waits. */
   get context(): RequestContext | undefined {
-    return this.#waiting[0]?.context
+    return this.#waiting[0]?.get.context
+  }
+
+  /** The deadline of the first get that waits. */
+  get dueAtMs(): number | undefined {
+    return this.#waiting[0]?.get.dueAtMs
   }
 
   get isOver(): boolean {
@@ -87,12 +100,12 @@ export class Flight {
     else this.found(found)
   }
 
-  /** Removes the gets that wait now. The load continues, and further gets can join it. */
-  takeWaiting(): readonly Waiter[] {
-    const waiting = this.#waiting
-    this.#waiting = []
-    if (this.#early !== Number.POSITIVE_INFINITY) this.#early = 0
-    return waiting
+  /** Removes the gets that wait now, or those from before a time. The load continues, and further gets can join it. */
+  takeWaiting(beforeMs: number = Number.POSITIVE_INFINITY): readonly Waiter[] {
+    const firstLater = this.#waiting.findIndex(({ get }) => get.askedAtMs >= beforeMs)
+    const taken = this.#waiting.splice(0, firstLater === -1 ? this.#waiting.length : firstLater)
+    this.#early = Math.max(0, this.#early - taken.length)
+    return taken
   }
 
   /** The first load starts after a wait, so its value is newer than all changes until now. */

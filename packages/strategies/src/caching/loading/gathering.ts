@@ -1,7 +1,6 @@
 import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
-import type { RequestContext } from '@troupe/core/internal'
 import type { Cached } from '../cached.ts'
-import { Flight } from './flight.ts'
+import { Flight, type Get } from './flight.ts'
 
 /** The values of keys that were requested together, in their order. If one fails, all fail. */
 export class Gathering {
@@ -17,7 +16,7 @@ export class Gathering {
   constructor(
     found: readonly (Cached | Flight)[],
     untilMs: number,
-    context: RequestContext,
+    get: Get,
     placeOf?: (key: string) => { cached: Cached | null },
   ) {
     this.#found = [...found]
@@ -30,7 +29,7 @@ export class Gathering {
         this.#found[i] = cached
         if (--this.#missing === 0) this.#whenDone?.()
       }
-      each.join({ context, found: arrived, failed: (error) => this.#fail(error) }, untilMs)
+      each.join({ get, found: arrived, failed: (error) => this.#fail(error) }, untilMs)
     })
   }
 

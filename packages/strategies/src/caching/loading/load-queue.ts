@@ -2,11 +2,17 @@ import type { Context } from '@troupe/core'
 import { RenewedMap, RenewedSet } from '@troupe/core/internal'
 import type { CacheOptions } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
+import { Lateness } from './lateness.ts'
+import { SlotQueue } from './slot-queue.ts'
 
 /** One call of the user's `load` or `loadMany`. */
 export interface QueuedLoad {
   readonly keys: readonly string[]
-  /** Calls the loader. Report its end, in a later microtask, with {@link LoadQueue.ended}. */
+  /** The time that its first get has left when it is added, in ms. */
+  readonly budgetMs: number
+  /** All its gets have timed out. */
+  readonly abandoned: boolean
+  /** Calls the loader. Report its end, in a later microtask, with {@link LoadQueue.answered} and {@link LoadQueue.ended}. */
   start(nowMs: number): void
   /** Whether another load of the key would only repeat this running one. */
   covers(key: string): boolean
@@ -18,47 +24,51 @@ export type LoadLimits = Pick<CacheOptions<unknown>, 'loadTimeoutMs' | 'maxLoads
 
 /** The default of `loadTimeoutMs`. */
 export const LOAD_TIMEOUT_MS = 10_000
-/** The load from before a change of the key, and one for the gets after it. */
-const MAX_LOADS_PER_KEY = 2
-/** A load may count as hung after this multiple of `loadTimeoutMs`. */
-const HUNG_FACTOR = 3
+/** So many loads of a key start without a wait: the one from before a change, and one for the gets after it. */
+const PROMPT_LOADS_PER_KEY = 2
+/** A further load waits at least this part of its get's time, which limits the loads of a key that keeps changing. */
+const MIN_WAIT_PART = 1 / 20
+/** The part that it waits while the duration of the key's loads is unknown. */
+const BLIND_WAIT_PART = 1 / 10
+/** The weight that the longest load of a key keeps with each further load. */
+const DECAY = 0.95
 /** While loads wait, the running ones are checked so often in each `loadTimeoutMs`. */
 const CHECKS_PER_TIMEOUT = 10
 
+/** The running loads of a key, the oldest first, and the duration of those that have ended since it last had none. */
+interface KeyLoads {
+  running: readonly QueuedLoad[]
+  tookMs: { readonly last: number; readonly longest: number } | null
+}
+
 /**
- * Decides when a load may call the source. A load occupies its keys, and one of `maxLoadsInFlight` slots, until the loader returns.
- * A timeout frees neither, because most database clients cannot abort a query.
+ * Decides when a load may call the source. A load occupies its keys, and one of `maxLoadsInFlight` slots, until the loader returns or
+ * the load counts as hung. A timeout alone frees neither, because most database clients cannot abort a query.
  */
 export class LoadQueue {
   readonly timeoutMs: number
+  readonly lateness: Lateness
   readonly #ctx: Context<CacheTimer>
   readonly #slots: number
-  readonly #hungMs: number
   /** The start of each running load, the oldest first. */
   readonly #running = new RenewedMap<QueuedLoad, number>()
-  readonly #runningByKey = new RenewedMap<string, readonly QueuedLoad[]>()
+  readonly #byKey = new RenewedMap<string, KeyLoads>()
+  /** The start of each hung load. */
+  readonly #hung = new WeakMap<QueuedLoad, number>()
   /** Each waiting load is also in either `#awaitingKey` or `#awaitingSlot`. */
   readonly #waiting = new RenewedSet<QueuedLoad>()
   readonly #awaitingKey = new RenewedMap<string, Set<QueuedLoad>>()
-  readonly #awaitingSlot = new SlotQueue()
-  #answeredAtMs = Number.NEGATIVE_INFINITY
-  /** The latest start of a load that has succeeded. */
-  #answeredStartMs = Number.NEGATIVE_INFINITY
-  /** The last load that has succeeded after its timeout. */
-  #lateAnswer: { readonly startedMs: number; readonly endedMs: number } | null = null
+  readonly #awaitingSlot = new SlotQueue<QueuedLoad>()
+  /** The loads whose gets cannot wait any longer for the outdated loads of their keys. */
+  readonly #urgent = new WeakSet<QueuedLoad>()
   #probedAtMs = Number.NEGATIVE_INFINITY
   #isCheckScheduled = false
 
   constructor(ctx: Context<CacheTimer>, limits: LoadLimits) {
     this.#ctx = ctx
     this.timeoutMs = limits.loadTimeoutMs ?? LOAD_TIMEOUT_MS
+    this.lateness = new Lateness(this.timeoutMs)
     this.#slots = limits.maxLoadsInFlight ?? Number.POSITIVE_INFINITY
-    this.#hungMs = HUNG_FACTOR * this.timeoutMs
-  }
-
-  /** When a load has last succeeded. */
-  get answeredAtMs(): number {
-    return this.#answeredAtMs
   }
 
   /** Whether a running load has exceeded its timeout. */
@@ -68,16 +78,18 @@ export class LoadQueue {
   }
 
   /** Whether a new load of the key has to wait for a running one. */
-  isBusy(key: string): boolean {
-    const running = this.#runningByKey.get(key)
+  isBusy(key: string, isUrgent = false): boolean {
+    const running = this.#byKey.get(key)?.running
     if (running === undefined) return false
-    return running.length >= MAX_LOADS_PER_KEY || running.some((load) => load.covers(key))
+    if (running.length >= PROMPT_LOADS_PER_KEY && !isUrgent) return true
+    return running.some((load) => load.covers(key) && !this.#mayBeLost(load, key))
   }
 
   /** Starts a load now, or when its keys and a slot are free. */
   add(load: QueuedLoad, nowMs: number = this.#ctx.clock.now()): void {
     this.#admit(load, nowMs)
     if (this.#waiting.has(load)) this.#check(load)
+    if (this.#waiting.has(load)) this.#limitWait(load)
   }
 
   /** Removes a load that has not started. */
@@ -87,29 +99,31 @@ export class LoadQueue {
     for (const key of load.keys) this.#awaitingKey.get(key)?.delete(load)
   }
 
-  ended(load: QueuedLoad, hasSucceeded: boolean): void {
-    const startedMs = this.#running.get(load)
-    if (startedMs === undefined) return
-    if (hasSucceeded) {
-      const endedMs = this.#ctx.clock.now()
-      this.#answeredAtMs = endedMs
-      this.#answeredStartMs = Math.max(this.#answeredStartMs, startedMs)
-      if (endedMs >= startedMs + this.timeoutMs) this.#lateAnswer = { startedMs, endedMs }
+  /** The loader has returned a result. */
+  answered(load: QueuedLoad): void {
+    const startedMs = this.#running.get(load) ?? this.#hung.get(load)!
+    const nowMs = this.#ctx.clock.now()
+    const last = nowMs - startedMs
+    this.lateness.answered(load.keys, startedMs, nowMs)
+    if (!this.#running.has(load)) return
+    if (last >= this.timeoutMs) this.lateness.blame(load.keys, startedMs)
+    for (const key of load.keys) {
+      const loads = this.#byKey.get(key)!
+      loads.tookMs = { last, longest: Math.max(last, DECAY * (loads.tookMs?.longest ?? 0)) }
     }
-    this.#release(load)
   }
 
-  /** Releases the suspect loads that a later load has overtaken. They cannot be waiting in the source's queue. */
-  releaseHung(): void {
-    for (const [load, startedMs] of this.#running.entries()) {
-      if (startedMs >= this.#answeredStartMs || !this.#isSuspect(load)) return
-      load.hung?.()
-      this.#release(load)
-    }
+  ended(load: QueuedLoad): void {
+    if (this.#running.has(load)) this.#release(load)
+  }
+
+  /** Releases the loads that count as hung, and repeats that while any load waits. */
+  check(): void {
+    this.#check(this.#longestBlocked())
   }
 
   #admit(load: QueuedLoad, nowMs: number): void {
-    const busyKey = load.keys.find((key) => this.isBusy(key))
+    const busyKey = load.keys.find((key) => this.isBusy(key, this.#urgent.has(load)))
     if (busyKey === undefined && this.#running.size < this.#slots) return void this.#start(load, nowMs)
     this.#waiting.add(load)
     if (busyKey === undefined) this.#awaitingSlot.add(load)
@@ -118,20 +132,20 @@ export class LoadQueue {
 
   #start(load: QueuedLoad, nowMs: number): void {
     this.#running.set(load, nowMs)
-    for (const key of load.keys) this.#runningByKey.set(key, this.#runningByKey.get(key)?.concat(load) ?? [load])
+    for (const key of load.keys) {
+      const loads = this.#byKey.get(key)
+      if (loads === undefined) this.#byKey.set(key, { running: [load], tookMs: null })
+      else loads.running = [...loads.running, load]
+    }
     load.start(nowMs)
   }
 
   #release(load: QueuedLoad): void {
     this.#running.delete(load)
     for (const key of load.keys) {
-      const running = this.#runningByKey.get(key) ?? []
-      if (running.every((other) => other === load)) this.#runningByKey.delete(key)
-      else
-        this.#runningByKey.set(
-          key,
-          running.filter((other) => other !== load),
-        )
+      const loads = this.#byKey.get(key)
+      if (loads === undefined || loads.running.every((other) => other === load)) this.#byKey.delete(key)
+      else loads.running = loads.running.filter((other) => other !== load)
       const awaiting = this.#awaitingKey.get(key)
       if (awaiting === undefined) continue
       for (const next of awaiting) this.#awaitingSlot.add(next)
@@ -144,38 +158,70 @@ export class LoadQueue {
     }
   }
 
-  /** Checks whether a load waits for hung ones, and repeats that while any load waits. */
-  #check(waiting: QueuedLoad): void {
-    this.releaseHung()
-    if (this.#waiting.has(waiting)) this.#probeWith(waiting)
-    if (this.#isCheckScheduled || !Number.isFinite(this.timeoutMs)) return
+  /** Lets a load start beside the outdated loads of its keys, when its get has used half of the time that it can spare. */
+  #limitWait(load: QueuedLoad): void {
+    const { budgetMs } = load
+    const blocking = load.keys.filter((key) => this.isBusy(key)).map((key) => this.#byKey.get(key)!)
+    if (blocking.length === 0) return
+    const waitMs = blocking.reduce((shortestMs, { tookMs }) => {
+      const ms = tookMs === null ? BLIND_WAIT_PART * budgetMs : (budgetMs - tookMs.longest) / 2
+      return Math.min(shortestMs, ms)
+    }, budgetMs)
+    this.#ctx.after(Math.max(waitMs, MIN_WAIT_PART * budgetMs), '$lapsed', () => {
+      if (!this.#waiting.has(load) || load.keys.some((key) => this.#isTooSlow(key, budgetMs))) return
+      this.#urgent.add(load)
+      if (!load.keys.some((key) => this.#awaitingKey.get(key)?.has(load))) return
+      this.cancel(load)
+      this.#admit(load, this.#ctx.clock.now())
+    })
+  }
+
+  /** Whether the loads of a key take longer than a get waits, so that a further one would answer nobody. */
+  #isTooSlow(key: string, budgetMs: number): boolean {
+    const loads = this.#byKey.get(key)
+    // The oldest load may be lost.
+    const second = loads?.running[1]
+    if (second === undefined) return false
+    return Math.max(loads!.tookMs?.last ?? 0, this.#ctx.clock.now() - this.#running.get(second)!) >= budgetMs
+  }
+
+  #check(waiting: QueuedLoad | undefined): void {
+    this.#releaseOvertaken()
+    if (waiting !== undefined && this.#waiting.has(waiting)) this.#probeWith(waiting)
+    if (this.#waiting.size === 0 || this.#isCheckScheduled || !Number.isFinite(this.timeoutMs)) return
     this.#isCheckScheduled = true
     this.#ctx.after(this.timeoutMs / CHECKS_PER_TIMEOUT, '$lapsed', () => {
       this.#isCheckScheduled = false
-      const waiting = this.#longestBlocked()
-      if (waiting !== undefined) this.#check(waiting)
+      this.check()
     })
+  }
+
+  #releaseOvertaken(): void {
+    for (const [load, startedMs] of this.#running.entries()) {
+      const isOverdue = this.#ctx.clock.now() >= startedMs + this.timeoutMs
+      if (!isOverdue || !this.lateness.isOvertaken(startedMs)) return
+      if (this.#isSuspect(load)) this.#giveUp(load)
+    }
   }
 
   /** A silent source has either stalled or lost its loads. One further load tells which, because its answer overtakes them all. */
   #probeWith(waiting: QueuedLoad): void {
     const nowMs = this.#ctx.clock.now()
-    if (nowMs < this.#probedAtMs + this.#hungMs) return
-    const busyKeys = waiting.keys.filter((key) => this.isBusy(key))
+    if (nowMs < this.#probedAtMs + this.timeoutMs) return
+    if (this.#running.size >= this.#slots && this.lateness.isWorkingSlowly(nowMs)) return
     const [oldest] = this.#running.keys()
-    const blockers = busyKeys.length === 0 ? [oldest!] : busyKeys.flatMap((key) => this.#runningByKey.get(key)!)
+    const ofKeys = waiting.keys.flatMap((key) => (this.isBusy(key) ? this.#byKey.get(key)!.running : []))
+    const blockers = ofKeys.length === 0 ? [oldest!] : ofKeys
     if (!blockers.every((load) => this.#isSuspect(load))) return
     // A key that always hangs must not take every probe, so keys with older loads get one more timeout to come first.
-    if (!blockers.includes(oldest!) && nowMs < this.#probedAtMs + this.#hungMs + this.timeoutMs) return
+    if (!blockers.includes(oldest!) && nowMs < this.#probedAtMs + 2 * this.timeoutMs) return
     this.#probedAtMs = nowMs
-    for (const load of new Set(blockers)) {
-      load.hung?.()
-      this.#release(load)
-    }
+    for (const load of new Set(blockers)) this.#giveUp(load)
   }
 
   /** The load that waits for the oldest suspect one, or else the oldest waiting load. */
   #longestBlocked(): QueuedLoad | undefined {
+    if (this.#waiting.size === 0) return undefined
     for (const running of this.#running.keys()) {
       if (!this.#isSuspect(running)) break
       for (const key of running.keys) {
@@ -187,61 +233,20 @@ export class LoadQueue {
     return oldest
   }
 
-  /** Whether a running load is old enough to be hung, and the source is not working through a backlog ahead of it. */
+  /** Whether a load has outlasted its gets, although the source answers. A second load may then run beside it. */
+  #mayBeLost(load: QueuedLoad, key: string): boolean {
+    return load.abandoned && this.lateness.isOvertaken(this.#running.get(load)!) && !this.lateness.isSlow(key)
+  }
+
   #isSuspect(load: QueuedLoad): boolean {
+    return this.#ctx.clock.now() >= this.#running.get(load)! + this.lateness.patienceMs(load.keys)
+  }
+
+  #giveUp(load: QueuedLoad): void {
     const startedMs = this.#running.get(load)!
-    const late = this.#lateAnswer
-    // A pool answers only roughly in order, so slightly later loads count as ahead too.
-    const isBehind = late !== null && late.startedMs < startedMs + this.timeoutMs
-    const progressMs = isBehind ? Math.max(startedMs, late.endedMs) : startedMs
-    return this.#ctx.clock.now() >= progressMs + this.#hungMs
-  }
-}
-
-/** In an overload, the oldest load gets one of so many slots, so that no key starves. */
-const OLDEST_EVERY = 10
-
-/**
- * The loads that wait for a slot, the oldest first. After one has waited in vain, the newest go first until the queue is empty.
- * Otherwise each load of an overload would start just before its gets time out.
- */
-class SlotQueue {
-  readonly #loads = new RenewedMap<number, QueuedLoad>()
-  readonly #positions = new RenewedMap<QueuedLoad, number>()
-  /** `first <= position < end` for each load. Cancelled loads leave gaps. */
-  #first = 0
-  #end = 0
-  #taken = 0
-  #isOverloaded = false
-
-  get size(): number {
-    return this.#loads.size
-  }
-
-  add(load: QueuedLoad): void {
-    if (this.size === 0) this.#isOverloaded = false
-    this.#positions.set(load, this.#end)
-    this.#loads.set(this.#end++, load)
-  }
-
-  cancel(load: QueuedLoad): void {
-    if (!this.#positions.has(load)) return
-    this.#isOverloaded = true
-    this.#remove(load)
-  }
-
-  /** The queue must not be empty. */
-  take(): QueuedLoad {
-    this.#taken++
-    const takesNewest = this.#isOverloaded && this.#taken % OLDEST_EVERY !== 0
-    let load: QueuedLoad | undefined
-    while (load === undefined) load = this.#loads.get(takesNewest ? --this.#end : this.#first++)
-    this.#remove(load)
-    return load
-  }
-
-  #remove(load: QueuedLoad): void {
-    this.#loads.delete(this.#positions.get(load)!)
-    this.#positions.delete(load)
+    this.#hung.set(load, startedMs)
+    this.lateness.blame(load.keys, startedMs)
+    load.hung?.()
+    this.#release(load)
   }
 }

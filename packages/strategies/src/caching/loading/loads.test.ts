@@ -3,7 +3,7 @@ import { manualRuntime } from '@troupe/core/testing'
 import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { within } from '../../testing/within.ts'
-import { cache, distributedCache, Grace, Loaded, MemoryStore } from '../index.ts'
+import { cache, distributedCache, Grace, Loaded, MemoryStore, StaleWhileRevalidate } from '../index.ts'
 import { ServerStore } from '../stores/server-store.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -15,8 +15,10 @@ const KINDS = {
     return KINDS.local(system, { ...options, loadMany })
   },
   distributed: (system, options) => system.spawn(distributedCache({ caches: { a: KINDS.local(system, options) } })),
-  borrowing: (system, { load, ...options }) =>
-    system.spawn(distributedCache({ caches: { a: KINDS.local(system, options) }, load, ...options })),
+  borrowing(system, { load, ttlMs, ...limits }) {
+    const owner = KINDS.local(system, { ttlMs, ...limits })
+    return system.spawn(distributedCache({ caches: { a: owner }, load, ...limits }))
+  },
   shared(system, { prolong = async () => {}, ...options }, runtime) {
     const items = new Map()
     const server = {
@@ -39,12 +41,17 @@ const KINDS = {
 async function stage(tookMs, options = {}, kind = KINDS.local, systemOptions = {}) {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false, ...systemOptions })
-  const source = { value: 1, loads: 0, running: 0, maxRunning: 0 }
+  const source = { value: 1, loads: 0, running: 0, maxRunning: 0, maxInTime: 0 }
+  const starts = new Set()
   const load = async () => {
     const { value } = source
     const ms = tookMs(++source.loads)
     source.maxRunning = Math.max(source.maxRunning, ++source.running)
+    const start = { overdueAtMs: runtime.clock.now() + (options.loadTimeoutMs ?? 10_000) }
+    const inTime = [...starts.add(start)].filter(({ overdueAtMs }) => runtime.clock.now() < overdueAtMs)
+    source.maxInTime = Math.max(source.maxInTime, inTime.length)
     await new Promise((resolve) => ms === NEVER || runtime.scheduler.after(ms, resolve))
+    starts.delete(start)
     source.running--
     return new Loaded(value, { tags: ['all'] })
   }
@@ -59,16 +66,82 @@ async function stage(tookMs, options = {}, kind = KINDS.local, systemOptions = {
     }
     return Promise.all(answers)
   }
-  return { runtime, ref, source, get, poll }
+  /** Reads one key every 100 ms. The value of the source is the time. @returns the answers, with the time of their get */
+  const read = async (forMs, before = () => {}) => {
+    const answers = []
+    for (let atMs = 0; atMs < forMs; atMs += 100) {
+      source.value = atMs
+      before(atMs)
+      answers.push(get('k').then((value) => ({ atMs, value })))
+      await runtime.advance(100)
+    }
+    await runtime.advance(6_000)
+    return Promise.all(answers)
+  }
+  return { runtime, ref, source, get, poll, read }
 }
 
 const keysOf = (length) => Array.from({ length }, (_, i) => `key ${i}`)
 
 for (const [name, kind] of Object.entries(KINDS)) {
-  test(`a ${name} cache loads a slow key once, and stores the late result (C5)`, async (t) => {
-    const { source, poll } = await stage(() => 25_000, {}, kind)
-    t.deepEqual(await poll(['k'], 6), [1])
-    t.is(source.loads, 1)
+  test(`a ${name} cache repeats no load within loadTimeoutMs, and stores a late result (C5)`, async (t) => {
+    for (const [tookMs, loads] of [
+      [9_000, 1],
+      [25_000, 3],
+    ]) {
+      const { source, poll } = await stage(() => tookMs, {}, kind)
+      t.deepEqual([await poll(['k'], 6), source.loads], [[1], loads])
+    }
+  })
+
+  test(`each lost load costs the readers of a ${name} cache at most loadTimeoutMs (C5)`, async (t) => {
+    for (const [loadTimeoutMs, lost] of [
+      [400, 1],
+      [400, 6],
+      [10_000, 2],
+    ]) {
+      const tookMs = (n) => (n > 1 && n <= 1 + lost ? NEVER : 10)
+      const { read } = await stage(tookMs, { loadTimeoutMs, ttlMs: 100 }, kind)
+      const failed = (await read(lost * loadTimeoutMs + 3_000)).filter(({ value }) => value === 'failed')
+      t.true(failed.length > 0)
+      t.true(failed.at(-1).atMs - failed[0].atMs <= lost * (loadTimeoutMs + 100), `${lost} of ${loadTimeoutMs} ms`)
+    }
+  })
+
+  test(`a ${name} cache counts the delay of a late result against its time to live (C7)`, async (t) => {
+    for (const [tookMs, atMs, expected] of [
+      [1_400, 1_900, 1],
+      [1_400, 2_100, 2],
+      [2_500, 2_600, 2],
+    ]) {
+      const { runtime, ref, source, get } = await stage(
+        (n) => (n === 1 ? tookMs : 10),
+        { loadTimeoutMs: 1_000, ttlMs: 1_000 },
+        kind,
+      )
+      ref.tell('get', 'k')
+      await runtime.advance(atMs)
+      source.value = 2
+      t.is(await within(runtime, get('k')), expected, `${atMs} ms`)
+    }
+  })
+
+  test(`a ${name} cache returns no value that is too old while its source is slow (C7)`, async (t) => {
+    const { read } = await stage((n) => (n > 1 && n < 8 ? 3_000 : 10), { loadTimeoutMs: 500, ttlMs: 200 }, kind)
+    const answers = await read(8_000)
+    t.deepEqual(
+      answers.filter(({ atMs, value }) => atMs - value > 700),
+      [],
+    )
+    t.not(answers.at(-1).value, 'failed')
+  })
+
+  test(`a ${name} cache serves a key whose loads are always too late, and warns`, async (t) => {
+    const lines = []
+    const log = (_level, _path, line) => lines.push(line)
+    const { read } = await stage(() => 1_400, { loadTimeoutMs: 500, ttlMs: 500 }, kind, { log })
+    t.true((await read(8_000)).filter(({ value }) => value !== 'failed').length > 20)
+    t.regex(lines.join(), /older than ttlMs allows; raise loadTimeoutMs/)
   })
 
   test(`a ${name} cache discards a late result after a change (C2)`, async (t) => {
@@ -115,7 +188,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
       }
       t.deepEqual(await poll(keysOf(3), 4), Array(3).fill(source.value), `seed ${seed}`)
       t.true(Math.max(...(await Promise.all(ages))) <= 0, `seed ${seed}`)
-      t.true(source.maxRunning <= 3, `seed ${seed}`)
+      t.true(source.maxInTime <= 3, `seed ${seed}`)
     }
   })
 }
@@ -136,19 +209,19 @@ test('a borrowed loader is aborted after the loadTimeoutMs of its owner, which f
   t.is(await within(runtime, reader.ask('get', 'k')), 1)
 })
 
-test('a cold cache loads each key once behind a backlog of two minutes (C5)', async (t) => {
+test('a cold cache adds one load in each loadTimeoutMs to a backlog of two minutes (C5)', async (t) => {
   const { source, poll } = await stage((n) => n * 6_000)
   t.false((await poll(keysOf(20), 21)).includes('failed'))
-  t.is(source.loads, 20)
+  t.true(source.loads <= 20 + 12)
 })
 
-test('a silent source gets one extra load in 30 s (C5)', async (t) => {
+test('a silent source gets one extra load in each loadTimeoutMs (C5)', async (t) => {
   const { source, poll } = await stage(() => NEVER)
   await poll(keysOf(10), 17)
-  t.is(source.loads, 13)
+  t.is(source.loads, 10 + 10)
 })
 
-test('a key that keeps changing has at most two loads, and each get has a current value (C5)', async (t) => {
+test('a fast key that keeps changing has at most three loads, and each get has a current value (C5)', async (t) => {
   const { runtime, ref, source, get } = await stage(() => 1_000)
   const answers = []
   for (source.value = 0; source.value < 50; source.value++) {
@@ -157,7 +230,71 @@ test('a key that keeps changing has at most two loads, and each get has a curren
     await runtime.advance(100)
   }
   t.true((await within(runtime, Promise.all(answers))).every((value, i) => value >= i))
-  t.is(source.maxRunning, 2)
+  t.true(source.maxRunning <= 3)
+})
+
+test('a key that keeps changing stays readable if its loads take most of the timeout (C5)', async (t) => {
+  for (const [tookMs, everyMs, maxLoads] of [
+    [2_000, 100, 5],
+    [3_500, 1_000, 4],
+    [4_400, 100, 16],
+  ]) {
+    const { ref, source, read } = await stage(() => tookMs)
+    const answers = await read(15_000, (atMs) => atMs % everyMs === 0 && ref.tell('delete', 'k'))
+    t.deepEqual(
+      answers.filter(({ atMs, value }) => !(value > atMs - everyMs)),
+      [],
+      `${tookMs} ms`,
+    )
+    t.true(source.maxRunning <= maxLoads, `${source.maxRunning} loads of ${tookMs} ms`)
+  }
+})
+
+test('a key that keeps changing gets no pile of loads that no get could wait for (C5)', async (t) => {
+  const { ref, source, read } = await stage(() => 8_000)
+  await read(30_000, () => ref.tell('delete', 'k'))
+  t.true(source.loads <= 20, `${source.loads} loads`)
+})
+
+test('a slow key beside fast ones is repeated only twice in a row after loadTimeoutMs (C5)', async (t) => {
+  const mixed = (system, { load }) =>
+    KINDS.local(system, { load: (key) => (key === 'k' ? load() : 1), loadTimeoutMs: 500 })
+  const { ref, source, read } = await stage(() => NEVER, {}, mixed)
+  await read(7_000, (atMs) => ref.tell('get', `fast ${atMs}`))
+  t.is(source.loads, 2 + 4)
+})
+
+test('stale-while-revalidate serves a late result for the rest of staleMs (C7)', async (t) => {
+  const options = { loadTimeoutMs: 500, ttlMs: 100, reads: new StaleWhileRevalidate({ staleMs: 2_000 }) }
+  for (const [atMs, expected] of [
+    [2_500, 1],
+    [2_700, 2],
+  ]) {
+    const { runtime, ref, source, get } = await stage((n) => (n === 1 ? 2_000 : 10), options)
+    ref.tell('get', 'k')
+    await runtime.advance(atMs)
+    source.value = 2
+    t.is(await within(runtime, get('k')), expected)
+  }
+})
+
+test('grace does not answer a get that joins a load after graceMs (C7)', async (t) => {
+  const { runtime, ref, get } = await stage(() => 3_000, { reads: new Grace({ graceMs: 1_000, patienceMs: 2_000 }) })
+  ref.tell('set', { key: 'k', value: 0, ttlMs: 1 })
+  await runtime.advance(500)
+  const early = get('k')
+  await runtime.advance(1_000)
+  t.deepEqual(await within(runtime, Promise.all([early, get('k')])), [0, 1])
+})
+
+test('a get repeats a load whose gets have timed out, if later loads have succeeded (C5)', async (t) => {
+  const { runtime, get, poll } = await stage((n) => (n === 1 ? NEVER : 10))
+  void get('k')
+  await runtime.advance(1)
+  await poll(['other'], 1)
+  const retry = get('k')
+  await runtime.advance(10)
+  t.is(await Promise.race([retry, null]), 1)
 })
 
 test('a remembered timeout does not discard the late result (C5)', async (t) => {
@@ -172,7 +309,7 @@ test('grace serves while loads are overdue or queued, and hung ones are repeated
   for (const key of keysOf(2)) ref.tell('set', { key, value: 0, ttlMs: 1 })
   await runtime.advance(5)
   await poll(keysOf(2), 1)
-  for (let i = 0; i < 4; i++) t.deepEqual(await poll(keysOf(2), 1), [0, 0], `round ${i}`)
+  t.deepEqual(await poll(keysOf(2), 1), [0, 0])
   t.deepEqual(await poll(keysOf(2), 4), [1, 1])
 })
 
@@ -254,8 +391,10 @@ test('a reader without owners limits its own loads, and does not repeat a runnin
     [{}, 3],
     [{ maxLoadsInFlight: 2 }, 2],
   ]) {
-    const { source, poll } = await stage((n) => (n <= loads ? NEVER : 10), options, alone)
-    await poll(keysOf(3), 4)
+    const { runtime, source, get, poll } = await stage((n) => (n <= loads ? NEVER : 10), options, alone)
+    await poll(keysOf(3), 1)
+    for (const key of keysOf(3)) void get(key)
+    await runtime.advance(3_000)
     t.is(source.loads, loads)
     t.deepEqual(await poll(keysOf(3), 3), [1, 1, 1])
   }

@@ -47,7 +47,7 @@ const POOL_ADVICE = 'if loads queue in a connection pool, set maxLoadsInFlight t
 
 /**
  * The pending value of each key, and the calls that load it. A call is aborted when it takes too long, when all its gets have timed
- * out, and when the actor stops. Its flights stay until the loader returns, so a late result is stored. A later get queues another
+ * out, and when the actor stops. Its flights stay until the loader returns, so a late result can be stored. A later get queues another
  * call, which reaches the source only if the first one fails or hangs.
  */
 export class Loads {
@@ -126,6 +126,11 @@ export class Loads {
     for (const batch of [free, busy]) if (batch.length > 0) this.#call(batch, loader)
   }
 
+  /** Whether the loads of a key always exceed `loadTimeoutMs`, as far as the cache can tell. */
+  isSlow(key: string): boolean {
+    return this.#queue.lateness.isSlow(key)
+  }
+
   /** Checks a call for time-outs. */
   check(call: LoadCall): void {
     if (call.over) return
@@ -147,6 +152,7 @@ export class Loads {
       loader,
       context: flights[0]!.context ?? captureContext(this.#ctx),
       abort: new AbortController(),
+      budgetMs: (flights[0]!.dueAtMs ?? nowMs + this.#askTimeoutMs) - nowMs,
       createdMs: nowMs,
       impatientAtMs: nowMs + Math.min(this.#patienceFor(flights, nowMs), this.#queue.timeoutMs),
       startedMs: null,
@@ -213,12 +219,26 @@ export class Loads {
       error = thrown
     }
     if (this.#ctx.signal.aborted || (call.over && call.loader.request !== undefined)) return
-    if (call.over) this.#hung.delete(call)
+    this.#hung.delete(call)
     this.#end(call)
     for (const flight of call.flights) flight.loaders--
     if (values === null) this.#failed(call, error)
-    else this.#finder.loaded(call, values)
-    this.#queue.ended(call, values !== null)
+    else this.#loaded(call, values)
+    this.#queue.ended(call)
+  }
+
+  #loaded(call: LoadCall, values: readonly unknown[]): void {
+    if (call.loader.request !== undefined) return void this.#finder.loaded(call, values, 0)
+    this.#queue.answered(call)
+    const lateMs = this.#ctx.clock.now() - call.startedMs! - this.#queue.timeoutMs
+    this.#finder.loaded(call, values, Math.max(0, lateMs))
+    if (lateMs <= 0) return
+    // A value that was too old has answered nobody. Its gets still wait for it if the timer of the call has not fired yet.
+    for (const flight of servedBy(call)) {
+      this.#finder.failed(flight, new CacheLoadTimeoutError(flight.key, this.#queue.timeoutMs))
+      this.#detach(flight)
+    }
+    for (const flight of call.flights) this.#landIfIdle(flight)
   }
 
   /** The error of an aborted loader reaches no get. */
@@ -255,7 +275,7 @@ export class Loads {
       if (flight.waiting > 0 && isPatient(flight)) this.#finder.impatient(flight)
     }
     warnLimited(this.#ctx, `a load takes longer than ${timeoutMs} ms (loadTimeoutMs); ${POOL_ADVICE}`)
-    this.#queue.releaseHung()
+    this.#queue.check()
   }
 
   #abandon(call: LoadCall): void {
@@ -292,7 +312,7 @@ export class Loads {
   #sweepHung(nowMs: number): void {
     const { timeoutMs } = this.#queue
     this.#sweepAtMs = nowMs + timeoutMs
-    this.#queue.releaseHung()
+    this.#queue.check()
     for (const call of this.#hung) if (nowMs >= call.startedMs! + FORGET_FACTOR * timeoutMs) this.#forgetHung(call)
   }
 
@@ -302,11 +322,11 @@ export class Loads {
   }
 
   #timeoutAtMs({ startedMs, createdMs, flights }: LoadCall): number {
-    const { timeoutMs, answeredAtMs } = this.#queue
+    const { timeoutMs, lateness } = this.#queue
     if (startedMs !== null) return startedMs + timeoutMs
     if (flights.some(({ loaders }) => loaders > 0)) return createdMs + timeoutMs
     // The wait for a slot does not count while the source answers.
-    return Math.max(createdMs, answeredAtMs) + timeoutMs
+    return Math.max(createdMs, lateness.answeredAtMs) + timeoutMs
   }
 
   #arm(call: LoadCall, nowMs: number): void {

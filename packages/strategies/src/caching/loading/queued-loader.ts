@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { onAbort } from '@troupe/core/internal'
+import { askTimeoutOf, onAbort } from '@troupe/core/internal'
 import type { Loader } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { type LoadLimits, LoadQueue, type QueuedLoad } from './load-queue.ts'
@@ -18,6 +18,7 @@ export function queuedLoader(
   lentTimeoutMs: () => number,
 ): Loader {
   const queue = new LoadQueue(ctx, options)
+  const budgetMs = askTimeoutOf(ctx) ?? 5_000
   const cancellations = new WeakMap<AbortSignal, Set<() => void>>()
 
   /** Many loads can share a signal, and Node warns of more than ten listeners. */
@@ -28,7 +29,7 @@ export function queuedLoader(
     cancellations.set(signal, all)
     signal.addEventListener('abort', () => {
       for (const cancel of all) cancel()
-      if (!ctx.signal.aborted) queue.releaseHung()
+      if (!ctx.signal.aborted) queue.check()
     })
     return all
   }
@@ -36,6 +37,7 @@ export function queuedLoader(
   async function run<T>(keys: readonly string[], signal: AbortSignal, call: Call<T>): Promise<T> {
     signal.throwIfAborted()
     const waiting = cancellationsOf(signal)
+    const isLent = signal === ctx.signal
     const started = await new Promise<QueuedLoad>((resolve, reject) => {
       const cancel = (): void => {
         queue.cancel(queued)
@@ -45,17 +47,23 @@ export function queuedLoader(
         waiting.delete(cancel)
         resolve(queued)
       }
-      const queued: QueuedLoad = { keys, start, covers: () => signal.aborted }
+      // An owner decides itself when a key is loaded again, so its loads only take a slot.
+      const queued: QueuedLoad = {
+        keys: isLent ? [] : keys,
+        budgetMs,
+        abandoned: false,
+        start,
+        covers: () => signal.aborted,
+      }
       waiting.add(cancel)
       queue.add(queued)
     })
     try {
-      const result = await (signal === ctx.signal ? withTimeout(ctx, lentTimeoutMs(), call) : call(signal))
-      queue.ended(started, true)
+      const result = await (isLent ? withTimeout(ctx, lentTimeoutMs(), call) : call(signal))
+      queue.answered(started)
       return result
-    } catch (error) {
-      queue.ended(started, false)
-      throw error
+    } finally {
+      queue.ended(started)
     }
   }
 

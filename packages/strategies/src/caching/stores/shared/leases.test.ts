@@ -55,7 +55,7 @@ for (const isChanged of [false, true])
   test(`a shared store ${isChanged ? 'discards a changed' : 'keeps an unchanged'} load of 20 minutes (C3)`, async (t) => {
     const { runtime, sleep, open, names } = await stage()
     const load = () => sleep(1_200_000).then(() => new Loaded(1, { tags: ['t'] }))
-    const [a, b] = [open({ load, ttlMs: 5_000 }), open({})]
+    const [a, b] = [open({ load, ttlMs: 5_000, loadTimeoutMs: 1_199_000 }), open({})]
     a.tell('get', 'k')
     await runtime.advance(1_000)
     if (isChanged) b.tell('delete', 'k')
