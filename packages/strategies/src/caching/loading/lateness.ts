@@ -69,6 +69,17 @@ export class Lateness {
     return startedMs < this.#inTimeStartMs || startedMs < this.#lateStartMs - this.#timeoutMs
   }
 
+  /**
+   * Whether it is too early to repeat a load for a get. Until the source has answered once, all that is known is that it can need
+   * `loadTimeoutMs`, so a much shorter get is unlikely to gain from another query.
+   *
+   * @param budgetMs the time that the get waits
+   */
+  isPremature(runningMs: number, budgetMs: number): boolean {
+    const isUnknown = this.#answeredAtMs === Number.NEGATIVE_INFINITY
+    return isUnknown && SLOW_FACTOR * budgetMs < this.#timeoutMs && runningMs < SLOW_FACTOR * this.#timeoutMs
+  }
+
   /** The time after which a running load may be hung. */
   patienceMs(keys: readonly string[]): number {
     return keys.some((key) => this.isSlow(key)) ? SLOW_FACTOR * this.#timeoutMs : this.#timeoutMs

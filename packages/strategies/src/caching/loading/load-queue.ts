@@ -210,6 +210,7 @@ export class LoadQueue {
     if (nowMs < this.#probedAtMs + this.timeoutMs) return
     if (this.#running.size >= this.#slots && this.lateness.isWorkingSlowly(nowMs)) return
     const [oldest] = this.#running.keys()
+    if (this.lateness.isPremature(nowMs - this.#running.get(oldest!)!, waiting.budgetMs)) return
     const ofKeys = waiting.keys.flatMap((key) => (this.isBusy(key) ? this.#byKey.get(key)!.running : []))
     const blockers = ofKeys.length === 0 ? [oldest!] : ofKeys
     if (!blockers.every((load) => this.#isSuspect(load))) return

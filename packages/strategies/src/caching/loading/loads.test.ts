@@ -297,6 +297,21 @@ test('a get repeats a load whose gets have timed out, if later loads have succee
   t.is(await Promise.race([retry, null]), 1)
 })
 
+test('a cache without any answer yet repeats a load after loadTimeoutMs, but later for a very short get (C5)', async (t) => {
+  for (const [timeoutMs, atMs, loads] of [
+    [5_000, 10_500, 2],
+    [1_000, 10_500, 1],
+    [1_000, 30_500, 2],
+  ]) {
+    const { runtime, ref, source } = await stage(() => NEVER)
+    ref.tell('get', 'k')
+    await runtime.advance(atMs)
+    ref.ask('get', 'k', { timeoutMs }).catch(() => {})
+    await runtime.advance(1_000)
+    t.is(source.loads, loads)
+  }
+})
+
 test('a remembered timeout does not discard the late result (C5)', async (t) => {
   const { ref, source, poll } = await stage(() => 15_000, { errorTtlMs: 60_000 })
   ref.tell('get', 'k')
