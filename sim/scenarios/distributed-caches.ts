@@ -14,6 +14,9 @@ import { scenario } from '../scenario.ts'
 const NAMES = ['n1', 'n2', 'n3'] as const
 const KEYS = ['x', 'y'] as const
 
+/** A value is its row plus this multiple of the `version` of the program that has loaded it. 0 stands for no version. */
+const SHAPE = 1_000_000
+
 /** One protocol for each cache: all clients must place keys on the same ones. */
 const tokens: ReadonlyMap<string, Protocol<Cache<number>>> = new Map(
   NAMES.map((name) => [name, protocol<Cache<number>>(`cache-${name}`)]),
@@ -32,11 +35,11 @@ class Database {
     this.#rows = node.outside(rows)
   }
 
-  async read(key: string): Promise<number> {
+  async read(key: string, shape: number): Promise<number> {
     await this.#way()
     const version = this.#rows.get(key) ?? 0
     await this.#way()
-    return version
+    return version + shape * SHAPE
   }
 
   async write(key: string): Promise<number> {
@@ -56,27 +59,30 @@ class Database {
 interface User {
   readonly database: Database
   readonly cache: Ref<Cache<number>>
+  readonly shape: number
 }
 
 const users = new WeakMap<SimulatedClient, User>()
 
 /** Returns null until all caches are known, because each client must place keys alike. */
-function userOf(client: SimulatedClient, failover: boolean): User | null {
+function userOf(client: SimulatedClient, failover: boolean, shapes: readonly number[]): User | null {
   const known = users.get(client)
   if (known !== undefined) return known
   if ([...tokens.values()].some((token) => client.system.findAll(token).length === 0)) return null
   const database = new Database(client)
+  const shape = shapes[client.random.stream('shape').below(shapes.length)]!
   const front = distributedCache<number>({
     // A cache that is down keeps its keys until it is back.
     caches: () => Object.fromEntries([...tokens].map(([name, token]) => [name, client.system.findAll(token)[0]])),
-    load: (key) => database.read(key),
+    load: (key) => database.read(key, shape),
+    version: shape || undefined,
     loadTimeoutMs: 300,
     timeoutMs: 100,
     awayTimeoutMs: 200,
     nearAfter: 1,
     failover,
   })
-  const user = { database, cache: client.system.spawn(front) }
+  const user = { database, cache: client.system.spawn(front), shape }
   users.set(client, user)
   return user
 }
@@ -113,8 +119,26 @@ const neverOlder: Checker = {
   },
 }
 
-/** @param failover whether the next owner takes changes of one that is out of reach */
-export function cachesUnder(name: string, kinds: readonly FaultKind[], failover: boolean): Scenario {
+/** A read returns only values of its client's version. Answers have `isForeign`. */
+const ownVersion: Checker = {
+  name: 'values of the own version',
+  check(history) {
+    const read = history.find(({ type, value }) => type === 'ok' && (value as { isForeign?: true }).isForeign)
+    if (read === undefined) return { verdict: 'ok' }
+    return { verdict: 'illegal', message: `${read.process} read a value of another version`, conflict: [read] }
+  },
+}
+
+/**
+ * @param failover whether the next owner takes changes of one that is out of reach
+ * @param shapes the versions of values, from which each client and each start of a node draws one
+ */
+export function cachesUnder(
+  name: string,
+  kinds: readonly FaultKind[],
+  failover: boolean,
+  shapes: readonly number[] = [0],
+): Scenario {
   return scenario({
     name,
     nodes: NAMES,
@@ -127,19 +151,23 @@ export function cachesUnder(name: string, kinds: readonly FaultKind[], failover:
     async start(node) {
       const system = await node.createSystem({ seeds: node.others, disconnectGraceMs: 600_000 })
       const database = new Database(node)
+      const shape = shapes[node.random.stream('shape').below(shapes.length)]!
       // Some caches load rows themselves, others let the client load them.
-      const load = node.random.stream('loader').below(2) === 0 ? {} : { load: (key: string) => database.read(key) }
-      const owner = cache<number>(() => new MemoryStore(), { lendMs: 3_000, ...load })
+      const load =
+        node.random.stream('loader').below(2) === 0 ? {} : { load: (key: string) => database.read(key, shape) }
+      const owner = cache<number>(() => new MemoryStore(), { lendMs: 3_000, version: shape || undefined, ...load })
       system.register(tokens.get(node.name)!, system.spawn(owner))
     },
     async client(client) {
-      const user = userOf(client, failover)
+      const user = userOf(client, failover, shapes)
       if (user === null) return
       const key = KEYS[client.random.below(KEYS.length)]!
       if (client.random.below(8) > 0) {
-        await client.operation('read', { key, read: true }, async () => ({
-          version: (await user.cache.ask('get', key)) ?? 0,
-        }))
+        await client.operation('read', { key, read: true }, async () => {
+          const value = (await user.cache.ask('get', key)) ?? user.shape * SHAPE
+          const isForeign = Math.floor(value / SHAPE) !== user.shape
+          return { version: value % SHAPE, ...(isForeign && { isForeign }) }
+        })
         return
       }
       await client.operation('write', { key }, async () => {
@@ -149,7 +177,7 @@ export function cachesUnder(name: string, kinds: readonly FaultKind[], failover:
         return { version }
       })
     },
-    checkers: [versionedSessions(), neverOlder],
+    checkers: [versionedSessions(), neverOlder, ownVersion],
   })
 }
 

@@ -25,6 +25,11 @@ export interface CacheOptions<V> {
   readonly reads?: ReadStrategy | readonly ReadStrategy[]
   /** When `save` is called, and what the cache keeps. Default: `new WriteThrough()`. */
   readonly writes?: WriteStrategy
+  /**
+   * Names the shape of the values. Change it with that shape: an entry of another version, or of none, is a miss. A change of a key
+   * reaches all versions. `2` and `'2'` are the same version. Default: none.
+   */
+  readonly version?: string | number | undefined
   /** How long a value is fresh, in ms. Default: until it is evicted. */
   readonly ttlMs?: number
   /**
@@ -89,6 +94,16 @@ export type LoadedMany<V> = ReadonlyMap<string, Loadable<V>>
 
 const isReadStrategy = is.objectWith('a read strategy, such as new Grace({ graceMs: 60_000 }), or a list', 'judge')
 
+export const isVersion: OptionCheck = (value) =>
+  (typeof value === 'string' && value !== '') || Number.isFinite(value)
+    ? null
+    : 'a number, or a string that is not empty'
+
+/** The version as entries and messages name it. */
+export function versionOf({ version }: Pick<CacheOptions<unknown>, 'version'>): string | undefined {
+  return version?.toString()
+}
+
 const CHECKS: Readonly<Record<keyof CacheOptions<unknown>, OptionCheck>> = {
   load: is.function,
   loadMany: is.function,
@@ -99,6 +114,7 @@ const CHECKS: Readonly<Record<keyof CacheOptions<unknown>, OptionCheck>> = {
     typeof (value as Partial<WriteStrategy> | null)?.keeps === 'boolean'
       ? null
       : 'a write strategy, such as new WriteBehind()',
+  version: isVersion,
   ttlMs: is.number(0),
   ttlJitter: is.number(0, 1),
   absentTtlMs: is.number(0),

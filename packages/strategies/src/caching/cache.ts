@@ -14,6 +14,7 @@ import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
 import { areKeys, CACHE_READS, Cache, refuseMalformed } from './cache-protocol.ts'
 import type { StoreFor } from './cached.ts'
+import { localVersions } from './distributed/local-versions.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import type { OwnerMessages } from './distributed/owner/handover.ts'
 import { OwnerService } from './distributed/owner/owner-service.ts'
@@ -57,6 +58,7 @@ interface CacheMessages extends Cache<unknown>, OwnerMessages, LoadTimer {}
 
 function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<CacheMessages> {
   const owner = new OwnerService(ctx, local)
+  if (local.version !== undefined) localVersions.set(ctx.self, local.version)
   const invalidate = (invalidation: Invalidation): void | Deferred<void> => {
     const done = local.invalidate(invalidation)
     if (done instanceof Promise) return answerLater(ctx, done)

@@ -22,6 +22,9 @@ export interface ValueOptions {
   readonly tags?: readonly string[]
 }
 
+/** No read strategy accepts such a value, and it removes the previous one from a store. Troupe 0.4.0 treats it alike. */
+export const NOT_KEPT: ValueOptions = { ttlMs: Number.NEGATIVE_INFINITY }
+
 /**
  * A value as a loader may give it, where there is more to say than the value:
  *

@@ -2,7 +2,7 @@ import type { Context, Deferred, Forwarded } from '@troupe/core'
 import { captureContext, warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { CacheEntries } from './cache-entries.ts'
-import type { CacheOptions, Loader } from './cache-options.ts'
+import { type CacheOptions, type Loader, versionOf } from './cache-options.ts'
 import {
   type CacheCause,
   type CacheCounts,
@@ -11,7 +11,7 @@ import {
   type CacheWrite,
   noCounts,
 } from './cache-protocol.ts'
-import type { Cached, StoreFor } from './cached.ts'
+import { type Cached, NOT_KEPT, type StoreFor } from './cached.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import { Lending } from './distributed/owner/lending.ts'
 import { type Poll, Polls } from './distributed/owner/polls.ts'
@@ -23,6 +23,7 @@ import type { LoadTimer } from './loading/loads.ts'
 import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
 import { type SaveFirst, Saves } from './saving/saves.ts'
 import { Source } from './saving/source.ts'
+import { versioned } from './stores/versioned.ts'
 
 /** The values of one actor. It combines the store, the loads, the saves and the leases of readers, and answers the present message. */
 export class LocalCache {
@@ -35,9 +36,12 @@ export class LocalCache {
   /** When a write is acknowledged. Null without a `save`. */
   readonly writes: WriteStrategy['acknowledges'] | null
   readonly loadTimeoutMs: number
+  readonly version: string | undefined
   readonly #ctx: Context<LoadTimer & CacheTimer>
   readonly #polls: Polls
   readonly #counts: CacheCounts = noCounts()
+  /** The writes of readers with another `version`. They are saved, but answer no get. */
+  readonly #foreign = new WeakSet<Cached>()
 
   constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown> & Loader) {
     const { save, saveTimeoutMs = 10_000, writes = new WriteThrough(), onEvent } = options
@@ -60,8 +64,10 @@ export class LocalCache {
     this.loader = options
     this.loadTimeoutMs = options.loadTimeoutMs ?? LOAD_TIMEOUT_MS
     this.lending = new Lending(ctx, options.lendMs ?? 0)
-    this.entries = new CacheEntries(ctx, store, options, strategiesOf(options), count)
-    this.finder = new Finder(ctx, this.entries, options, count)
+    this.version = versionOf(options)
+    const ownStore = this.version === undefined ? store : versioned(store, this.version)
+    this.entries = new CacheEntries(ctx, ownStore, options, strategiesOf(options), count)
+    this.finder = new Finder(ctx, this.entries, options, count, (keys) => this.#whenForeignSaved(keys))
     this.writes = save === undefined ? null : writes.acknowledges
     const source = new Source(
       ctx,
@@ -101,12 +107,19 @@ export class LocalCache {
   /**
    * @param answer acknowledges the write
    * @param saveFirst applies to write-behind
+   * @param isForeign whether the value has another `version`
    */
-  set<R>(write: CacheWrite<unknown>, answer: R, saveFirst: SaveFirst | null = null): R | Deferred<R> | Forwarded {
+  set<R>(
+    write: CacheWrite<unknown>,
+    answer: R,
+    saveFirst: SaveFirst | null = null,
+    isForeign = false,
+  ): R | Deferred<R> | Forwarded {
     const { key, value } = write
     let done: void | Promise<void>
     try {
-      const cached = this.entries.entry(value, write, this.entries.stamp())
+      const cached = this.entries.entry(value, isForeign ? NOT_KEPT : write, this.entries.stamp())
+      if (isForeign) this.#foreign.add(cached)
       if (this.writes === 'taken') this.saves!.write(key, cached, null)
       done =
         this.writes === 'saved'
@@ -161,7 +174,16 @@ export class LocalCache {
 
   /** The last acknowledged write of a key that is not saved yet. The store may have evicted it, and the source has an older value. */
   unsaved(key: string): Cached | null {
-    return this.writes === 'taken' ? this.saves!.latest(key) : null
+    const written = this.writes === 'taken' ? this.saves!.latest(key) : null
+    return written !== null && this.#foreign.has(written) ? null : written
+  }
+
+  /** A load must not read the source before it has the unsaved write of another version. @returns null if there is none */
+  #whenForeignSaved(keys: readonly string[]): Promise<void> | null {
+    if (this.writes !== 'taken') return null
+    const saves = this.saves!
+    const behind = keys.filter((key) => saves.latest(key) !== null && this.unsaved(key) === null)
+    return behind.length === 0 ? null : saves.flush(behind)
   }
 
   #hitUnsaved(key: string): Cached | null {
@@ -192,7 +214,8 @@ export class LocalCache {
   #replace(key: string, cached: Cached | null): void | Promise<void> {
     this.finder.forget(key)
     this.#polls.results.delete(key)
-    const stored = cached === null ? this.entries.delete(key) : this.entries.put(key, cached)
+    const stored =
+      cached === null || this.#foreign.has(cached) ? this.entries.delete(key) : this.entries.put(key, cached)
     const recalled = this.lending.recall(key)
     return recalled === null ? stored : Promise.all([stored, recalled]).then(() => {})
   }

@@ -42,6 +42,8 @@ interface Stage {
   readonly b: CacheRef
   readonly row: Row
   readonly store: CacheStore
+  /** Opens one more cache on the server. Its values are the row times its version. */
+  withVersion(version: number): Promise<CacheRef>
   /** Reads a key twice, so that the server has stored it. */
   warm(ref: CacheRef): Promise<unknown>
 }
@@ -53,8 +55,13 @@ function rule(check: (t: Assertions, stage: Stage) => Promise<void>, options: Ca
     const source: CacheOptions<number> = { load: () => row.load(), save: (_key, value) => row.save(value), ...options }
     const open = async (): Promise<CacheRef> =>
       system.spawn(cache<number>(await connect(), options === null ? {} : source))
+    const withVersion = async (version: number): Promise<CacheRef> => {
+      const load = (): Promise<Loaded<number>> =>
+        row.load().then(({ value, options }) => new Loaded(value! * version, options))
+      return system.spawn(cache<number>(await connect(), { ...source, load, version }))
+    }
     const warm = (ref: CacheRef): Promise<unknown> => ref.ask('get', 'k').then(() => ref.ask('get', 'k'))
-    await check(t, { a: await open(), b: await open(), row, store: await connect(), warm })
+    await check(t, { a: await open(), b: await open(), row, store: await connect(), warm, withVersion })
     await system.stop()
   }
 }
@@ -112,6 +119,18 @@ export const sharedCacheRules: Record<string, Rule> = {
     t.deepEqual(await b.ask('getMany', keys), [undefined, undefined, 2])
   }, null),
 
+  'a write-behind write is saved although another version has replaced its entry': rule(
+    async (t, { a, warm, withVersion }) => {
+      const tens = await withVersion(10)
+      await a.ask('set', { key: 'k', value: 2 })
+      await warm(tens)
+      t.is(await a.ask('get', 'k'), 2)
+      await a.ask('flush')
+      t.is(await tens.ask('get', 'k'), 20)
+    },
+    { writes: new WriteBehind({ delayMs: 600_000 }) },
+  ),
+
   'an entry of 0.2.0 is a hit until it is deleted': rule(async (t, { a, b, store }) => {
     const never = Number.POSITIVE_INFINITY
     await store.set('k', { value: 0, storedAtMs: 1, freshUntilMs: never, tags: null }, never, 0)
@@ -129,6 +148,18 @@ for (const [name, change] of Object.entries(CHANGES)) {
     await change(b)
     t.is(await a.ask('get', 'k'), 2)
   })
+
+  sharedCacheRules[`${name} ends the value of another version, which is a miss for all others`] = rule(
+    async (t, { a, row, warm, withVersion }) => {
+      const [tens, hundreds] = [await withVersion(10), await withVersion(100)]
+      t.deepEqual([await warm(a), await warm(hundreds), await warm(tens), row.loads], [1, 100, 10, 3])
+      row.value = 2
+      await change(hundreds)
+      t.is(await warm(tens), 20)
+      await change(a)
+      t.deepEqual([await tens.ask('get', 'k'), row.loads], [20, 5])
+    },
+  )
 
   sharedCacheRules[`${name} ends the value that another cache is loading`] = rule(async (t, { a, b, row }) => {
     const early = a.ask('get', 'k')

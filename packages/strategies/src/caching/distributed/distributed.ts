@@ -1,5 +1,6 @@
 import {
   type Actor,
+  AskError,
   actor,
   alwaysResume,
   type Context,
@@ -7,12 +8,13 @@ import {
   type Forwarded,
   is,
   type Protocol,
+  relayed,
   requireOptions,
   type Terminated,
 } from '@troupe/core'
 import { warnLimited, withReads } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
-import type { CacheOptions, LoadedMany } from '../cache-options.ts'
+import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
 import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
@@ -28,6 +30,11 @@ import { type Caches, Owners } from './reader/owners.ts'
 /** The owners of a distributed cache, and what happens when one of them is unreachable. */
 export interface DistributedCacheOptions<V>
   extends Pick<CacheOptions<V>, 'load' | 'loadMany' | 'loadTimeoutMs' | 'maxLoadsInFlight' | 'onEvent'> {
+  /**
+   * The version of the values that this reader loads, writes and expects. It takes no value from an owner of another version.
+   * Default: the `version` of an owner on the same node, or else none.
+   */
+  readonly version?: string | number | undefined
   /** The cache actors by name. The names must be the same for every reader. Give a function if the actors change. */
   readonly caches: Caches<V> | (() => Caches<V>)
   /** How long an owner may take to answer, in ms. Then it counts as unreachable. Default 500. */
@@ -76,6 +83,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
     loadTimeoutMs: is.number(1),
     maxLoadsInFlight: is.integer(1),
     onEvent: is.function,
+    version: isVersion,
   }
   const ofOwners = { timeoutMs: is.number(1), awayTimeoutMs: is.number(0), failover: is.boolean }
   const ofNear = { nearEntries: is.integer(1), nearAfter: is.integer(1, 255) }
@@ -87,6 +95,8 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
 
 interface Messages extends Cache<unknown>, ReaderMessages, LoadTimer {}
 
+type Lent = Deferred<ReadonlyMap<string, LentValue>> | Forwarded
+
 class DistributedCache {
   readonly #ctx: Context<Messages>
   readonly #timeoutMs: number
@@ -97,7 +107,14 @@ class DistributedCache {
   readonly #near: LocalCache
 
   constructor(ctx: Context<Messages>, options: DistributedCacheOptions<unknown>) {
-    const { load: _load, loadMany: _loadMany, nearEntries = 1_000, nearAfter = 2, ...others } = options
+    const {
+      load: _load,
+      loadMany: _loadMany,
+      version: _version,
+      nearEntries = 1_000,
+      nearAfter = 2,
+      ...others
+    } = options
     const { caches, timeoutMs = 500, awayTimeoutMs = 1_000, failover = true, ...ofNear } = others
     this.#ctx = ctx
     this.#timeoutMs = timeoutMs
@@ -106,6 +123,7 @@ class DistributedCache {
       timeoutMs,
       awayTimeoutMs,
       failover,
+      version: versionOf(options),
       loads: canLoad(options),
       dropHeld: (invalidation) => void this.#near.invalidate(invalidation),
     })
@@ -181,7 +199,22 @@ class DistributedCache {
     return this.#ctx.forward(to, '$claim', claim)
   }
 
-  $load(keys: readonly string[]): Deferred<ReadonlyMap<string, LentValue>> {
+  $load(keys: readonly string[]): Lent {
+    return this.$loadVersion({ keys, version: undefined })
+  }
+
+  $loadVersion({ keys, version }: { readonly keys: readonly string[]; readonly version: string | undefined }): Lent {
+    if (version !== this.#owners.valueVersion) {
+      // After such an error, the owner asks another reader.
+      const error = new AskError(
+        this.#ctx.self.path,
+        'get',
+        'not-sent',
+        'unreachable',
+        'its values have another version',
+      )
+      return this.#ctx.replyError(relayed(error))
+    }
     const lent = this.#loader
       .load(keys, this.#ctx.signal)
       .then((values) => new Map([...values].map(([key, { value, options }]) => [key, { value, ...options }])))

@@ -17,6 +17,11 @@ export interface Pingable {
 export interface Borrowing extends Pingable {
   /** Loads values for a cache that has no loader, and for all readers that wait there. */
   $load: (keys: readonly string[]) => ReadonlyMap<string, LentValue>
+  /** The same for a cache with a version. An owner of 0.4.0 may send `$load` to any reader that has greeted it. */
+  $loadVersion: (request: {
+    readonly keys: readonly string[]
+    readonly version: string
+  }) => ReadonlyMap<string, LentValue>
   /** Returns when the reader no longer holds the value of the key, or any value if `key` is null. */
   $drop: (key: string | null) => void
   /** Passes on the claim of an owner that cannot reach another one. */
@@ -68,6 +73,8 @@ export interface Question {
   readonly missed?: Invalidation | undefined
   /** Whether the last answer was null. A reader of 0.3.0 omits it, and does not understand `Kept`. */
   readonly isRepeated?: boolean
+  /** The version of the reader's values. A reader of 0.4.0 has none, and also asks owners of another version for values. */
+  readonly version?: string
 }
 
 /** Null says that a value is being loaded: ask again without `fresh`. */
@@ -111,6 +118,8 @@ export interface OwnerFacts {
   readonly loads: boolean
   /** An owner of 0.3.0 omits it. */
   readonly loadTimeoutMs?: number
+  /** The version of its values. An owner of 0.4.0 has none, and ignores that of a reader. */
+  readonly version?: string
 }
 
 export interface NamedOwner {
@@ -156,6 +165,8 @@ export interface SetRequest {
   readonly isInDoubt: boolean
   /** Whether another listed name ranks first for the key. A reader of 0.3.0 omits it, and does not understand `Kept`. */
   readonly isStandIn?: boolean
+  /** The version of the value. */
+  readonly version?: string
 }
 
 /** Only a stamp says that the write was taken. `refused` says that another owner has not handed the key over yet. */
@@ -191,6 +202,11 @@ export interface Grant extends NamedOwner {
   /** The owners that have ended. One that is not known to have stopped was marked as down. */
   readonly ended: readonly (readonly [name: string, hasStopped: boolean])[]
   readonly peers: readonly NamedOwner[]
+}
+
+/** The field `version` of a message, which is omitted without one. */
+export function versionField(version: string | undefined): { readonly version?: string } {
+  return version === undefined ? {} : { version }
 }
 
 /** Whether an ask has failed because its target did not answer, and not because of the message. */

@@ -12,6 +12,9 @@ import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
 
 const NOTHING = { value: undefined, freshUntilMs: 0, tags: null } as const
 
+/** Returns when the source has the acknowledged writes of some keys; null if it has them now. */
+type WhenSaved = (keys: readonly string[]) => Promise<void> | null
+
 interface LoadResult {
   readonly flight: Flight
   readonly cached: Cached
@@ -23,6 +26,7 @@ export class Finder {
   readonly #entries: CacheEntries
   readonly #options: CacheOptions<unknown>
   readonly #count: Count
+  readonly #whenSaved: WhenSaved
   readonly #reads: readonly ReadStrategy[]
   readonly #backoffMs: number
   readonly #loads: Loads
@@ -35,7 +39,14 @@ export class Finder {
   #wanted: Flight[] = []
   #overlaps: Overlaps | null = null
 
-  constructor(ctx: Context<LoadTimer>, entries: CacheEntries, options: CacheOptions<unknown>, count: Count) {
+  constructor(
+    ctx: Context<LoadTimer>,
+    entries: CacheEntries,
+    options: CacheOptions<unknown>,
+    count: Count,
+    whenSaved: WhenSaved,
+  ) {
+    this.#whenSaved = whenSaved
     this.#ctx = ctx
     this.#entries = entries
     this.#options = options
@@ -224,6 +235,11 @@ export class Finder {
   /** The loader is called when the result has settled. */
   beforeLoad(flights: readonly Flight[]): Promise<void> | undefined {
     if (flights.length === 0) return undefined
+    const saving = this.#whenSaved(flights.map(({ key }) => key))
+    return saving === null ? this.#takeTickets(flights) : saving.then(() => this.#takeTickets(flights))
+  }
+
+  #takeTickets(flights: readonly Flight[]): Promise<void> | undefined {
     const { signal } = this.#ctx
     const isRunning = (flight: Flight): boolean => !signal.aborted && this.#loads.pending(flight.key) === flight
     return this.#entries.shared?.beforeLoad(flights, isRunning).then((tickets) => {

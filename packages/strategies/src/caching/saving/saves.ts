@@ -110,9 +110,10 @@ export class Saves {
     this.#enqueue(key, { cached, writers, context: captureContext(this.#ctx), isRepair: false }, delayMs)
   }
 
-  /** Saves all pending writes without their delay. @returns when all earlier writes are saved */
-  async flush(): Promise<void> {
-    const saved = [...this.#lines.entries()].map(([key, line]) => {
+  /** Saves pending writes without their delay, by default all. @returns when the earlier writes of these keys are saved */
+  async flush(pendingKeys: readonly string[] = [...this.#lines.keys()]): Promise<void> {
+    const saved = pendingKeys.map((key) => {
+      const line = this.#lines.get(key)!
       const last = new Promise<void>((resolve, reject) => lastOf(line).writers.push({ resolve, reject }))
       this.#due(key)
       return last

@@ -2,7 +2,7 @@ import type { Clock, Ref } from '@troupe/core'
 import { isOverloaded } from '@troupe/core/internal'
 import type { Loader } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
-import { type Borrowing, isUnanswered } from '../messages.ts'
+import { type Borrowing, isUnanswered, type LentValue } from '../messages.ts'
 
 /** Longer than the backlog of a slow source, because a timeout loses the result and repeats the load. */
 const LENT_LOAD_TIMEOUT_MS = 600_000
@@ -10,10 +10,12 @@ const LENT_LOAD_TIMEOUT_MS = 600_000
 /** The loaders of readers, for an owner that has none. */
 export class BorrowedLoaders {
   readonly #clock: Clock
+  readonly #version: string | undefined
   /** Readers that asked recently and can load, the latest last. */
   readonly #askers = new Map<string, { readonly ref: Ref<Borrowing>; readonly untilMs: number }>()
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, version: string | undefined) {
+    this.#version = version
     this.#clock = clock
   }
 
@@ -32,7 +34,7 @@ export class BorrowedLoaders {
       for (let ref = first; ; ) {
         tried.add(ref.id)
         try {
-          const lent = await ref.ask('$load', keys, { timeoutMs: LENT_LOAD_TIMEOUT_MS })
+          const lent = await this.#ask(ref, keys)
           return new Map([...lent].map(([key, { value, ...options }]) => [key, new Loaded(value, options)]))
         } catch (error) {
           const next = [...askers.values()].find((asker) => !tried.has(asker.ref.id))
@@ -44,5 +46,11 @@ export class BorrowedLoaders {
       }
     }
     return { loadMany }
+  }
+
+  #ask(ref: Ref<Borrowing>, keys: readonly string[]): Promise<ReadonlyMap<string, LentValue>> {
+    const version = this.#version
+    const options = { timeoutMs: LENT_LOAD_TIMEOUT_MS }
+    return version === undefined ? ref.ask('$load', keys, options) : ref.ask('$loadVersion', { keys, version }, options)
   }
 }

@@ -1,9 +1,10 @@
-import type { Context, Deferred, Forwarded } from '@troupe/core'
+import { AskError, type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
 import { answerLater } from '../../../relay.ts'
 import type { Cached } from '../../cached.ts'
 import { canLoad } from '../../loading/finder.ts'
 import type { LocalCache } from '../../local-cache.ts'
 import type { FetchReply, InvalidationRequest, Lease, Question, SetReply, SetRequest, Stamped } from '../messages.ts'
+import { versionField } from '../messages.ts'
 import { BorrowedLoaders } from './borrowed-loaders.ts'
 import { Handover, type OwnerMessages, type Standing } from './handover.ts'
 
@@ -26,13 +27,14 @@ export class OwnerService {
   constructor(ctx: Context<OwnerMessages>, cache: LocalCache) {
     this.#ctx = ctx
     this.#cache = cache
-    this.#loaders = new BorrowedLoaders(ctx.clock)
+    this.#loaders = new BorrowedLoaders(ctx.clock, cache.version)
     this.handover = new Handover(ctx, cache, () => this.#resume())
   }
 
   fetch(question: Question): Reply<FetchReply> {
     const { keys, by, roster, missed, isAlone = false, isFailover } = question
     const { handover } = this
+    if (keys.length > 0 && question.version !== this.#cache.version) return this.#rejectOtherVersion(question)
     this.#cache.finder.keepReadsMonotonic()
     handover.loads ||= question.loads
     handover.mayBeBypassed ||= !isAlone
@@ -63,7 +65,7 @@ export class OwnerService {
     return this.#answer(question, standing !== 'refused' && isFailover !== true)
   }
 
-  set({ write, epoch, untilMs, passed, unknown, isInDoubt, isStandIn }: SetRequest): Reply<SetReply> {
+  set({ write, epoch, untilMs, passed, unknown, isInDoubt, isStandIn, version }: SetRequest): Reply<SetReply> {
     const { handover } = this
     const { writes, lending, entries } = this.#cache
     if (epoch !== lending.epoch || this.#ctx.clock.now() > untilMs) return 'late'
@@ -83,7 +85,8 @@ export class OwnerService {
     const halfMs = (this.#ctx.remainingMs ?? 0) / 2
     const waitMs = isRequired ? halfMs : Math.min(SAVE_FIRST_MS, halfMs)
     const savesFirst = (isRequired || isStandIn === true) && waitMs > 0
-    return this.#cache.set(write, { askedAtMs: entries.stamp() }, savesFirst ? { waitMs, isRequired } : null)
+    const saveFirst = savesFirst ? { waitMs, isRequired } : null
+    return this.#cache.set(write, { askedAtMs: entries.stamp() }, saveFirst, version !== this.#cache.version)
   }
 
   invalidate({ invalidation, reached, unknown, isApplied }: InvalidationRequest): Reply<Stamped> {
@@ -93,6 +96,13 @@ export class OwnerService {
     const forwarded = this.handover.forward(invalidation, reached, unknown)
     const stamped = Promise.all([applied, forwarded]).then(() => ({ askedAtMs }))
     return answerLater(this.#ctx, stamped)
+  }
+
+  /** Only a reader of 0.4.0 asks. After `unreachable` it loads the values itself, and after `link-lost` it tries the next owner. */
+  #rejectOtherVersion({ loads }: Question): Forwarded {
+    const reason = loads && !this.handover.writesBehind ? 'unreachable' : 'link-lost'
+    const detail = `this cache has values of version ${this.#cache.version}; give the reader the same \`version\``
+    return this.#ctx.replyError(relayed(new AskError(this.#ctx.self.path, 'get', 'not-sent', reason, detail)))
   }
 
   /** Whether another owner may have acknowledged writes that the source lacks. */
@@ -110,7 +120,10 @@ export class OwnerService {
     this.#state = 'serving'
   }
 
-  #answer({ keys, fresh, by, loads, patienceMs, isRepeated = false }: Question, mayLend: boolean): Reply<FetchReply> {
+  #answer(
+    { keys, fresh, by, loads, patienceMs, isRepeated = false, version }: Question,
+    mayLend: boolean,
+  ): Reply<FetchReply> {
     const cache = this.#cache
     const { entries, lending, writes, loadTimeoutMs } = cache
     // A load in progress may be new enough. Otherwise the reader asks again.
@@ -118,7 +131,8 @@ export class OwnerService {
     const askedAtMs = entries.stamp()
     const unsaved = keys.map((key) => cache.unsaved(key) !== null)
     // Without a loader of its own, the cache lets the first reader that asks load for all.
-    const loader = canLoad(cache.loader) || !loads ? cache.loader : this.#loaders.of(by, 2 * patienceMs)
+    const borrows = !canLoad(cache.loader) && loads && version === cache.version
+    const loader = borrows ? this.#loaders.of(by, 2 * patienceMs) : cache.loader
     const lent = mayLend ? keys : []
     let earlier: Lease | null = null
     const shape = (all: readonly Cached[]): FetchReply => {
@@ -133,7 +147,13 @@ export class OwnerService {
         ttlMs: mayHold ? freshUntilMs - now : 0,
         tags: lease.ms === 0 ? null : tags,
       }))
-      const owner = { nowMs: this.#ctx.clock.now(), writes, loads: this.handover.loads, loadTimeoutMs }
+      const owner = {
+        nowMs: this.#ctx.clock.now(),
+        writes,
+        loads: this.handover.loads,
+        loadTimeoutMs,
+        ...versionField(cache.version),
+      }
       return { found, askedAtMs, lease, owner }
     }
     // Time in the stash counts too.

@@ -60,6 +60,11 @@ export class OwnerLoader {
       if (owner === undefined) return this.#withoutOwner(some, reading, passed)
       const missing = await this.#fetchFrom(owner, some, reading, passed.length === 0 ? 'first' : 'stand-in')
       if (missing.length === 0) return
+      if (owner.isForeign) {
+        warnLimited(this.#ctx, `${owner.mismatch}, so it caches nothing for this reader`)
+        // Without a source, a value of another version is a plain miss.
+        if (!owner.facts!.loads) return
+      }
       if (this.#mayLoadHere) return this.#loadHere(missing, reading)
       return this.#fetchAll(missing, reading, [...passed, owner])
     })
@@ -81,6 +86,7 @@ export class OwnerLoader {
         if (await owner.greet()) continue
         break
       }
+      if (owner.isForeign) break
       const sent = floors.now()
       const { source } = owner
       try {
@@ -149,9 +155,11 @@ export class OwnerLoader {
 
   async #withoutOwner(keys: readonly string[], reading: Reading, passed: readonly Owner[]): Promise<void> {
     const { terms, writeBehind, former } = this.#owners
-    const isSourceCurrent = !writeBehind || [...passed, ...former].every(({ hasEnded }) => hasEnded)
-    if (terms.loads && isSourceCurrent) return this.#loadHere(keys, reading)
-    this.#missWithout(passed[0])
+    const mayHaveWrites = writeBehind ? [...passed, ...former].filter(({ hasEnded }) => !hasEnded) : []
+    if (!terms.loads || !mayHaveWrites.every(({ isForeign }) => isForeign)) return void this.#missWithout(passed[0])
+    // An owner of another version cannot serve its unsaved writes, but it can save them.
+    if (mayHaveWrites.length > 0) await Promise.all(mayHaveWrites.map(({ ref }) => ref.ask('flush')))
+    return this.#loadHere(keys, reading)
   }
 
   /** @throws unless the cache is known to have no source, so that undefined only means "not cached" */

@@ -1,9 +1,10 @@
 import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
 import { ActorRef, retry, runUntraced, warnLimited, whenSilent } from '@troupe/core/internal'
 import type { Cache, CacheTimer, CacheWrite } from '../../cache-protocol.ts'
+import { NOT_KEPT } from '../../cached.ts'
 import { Backlog } from '../backlog.ts'
 import type { Borrowing, FetchReply, Invalidation, Lease, Lender, OwnerFacts, Question, SetReply } from '../messages.ts'
-import { DRIFT, hasEnded, isUnanswered, RETRY_MS } from '../messages.ts'
+import { DRIFT, hasEnded, isUnanswered, RETRY_MS, versionField } from '../messages.ts'
 import type { Owners } from './owners.ts'
 
 export interface ReaderMessages extends Borrowing, CacheTimer {
@@ -75,6 +76,16 @@ export class Owner {
     return this.#owners.mayFailOver && this.#owners.all.some((other) => other !== this && !other.isOut)
   }
 
+  /** Whether its values have another version than those of this reader. */
+  get isForeign(): boolean {
+    return this.facts !== null && this.facts.version !== this.#owners.valueVersion
+  }
+
+  get mismatch(): string {
+    const { valueVersion = 'none' } = this.#owners
+    return `the cache "${this.name}" has the version ${this.facts?.version ?? 'none'}, but this reader has ${valueVersion}`
+  }
+
   get isOut(): boolean {
     return this.#outUntilMs > this.#ctx.clock.now()
   }
@@ -134,6 +145,7 @@ export class Owner {
       loads: terms.loads,
       patienceMs,
       isAlone: !mayFailOver,
+      ...versionField(this.#owners.valueVersion),
     }
     const reply = await this.ref.ask('$fetch', missed === undefined ? read : { ...read, roster, missed }, { timeoutMs })
     this.#outUntilMs = 0
@@ -152,8 +164,21 @@ export class Owner {
     const before = this.#owners.namesBefore(write.key, this)
     const passed = before.filter((name) => all.find((owner) => owner.name === name)?.state !== 'stopped')
     const { epoch } = this.lease!
-    const request = { write, epoch, untilMs, passed, unknown, isInDoubt, isStandIn: before.length > 0 }
-    return this.ref.ask('$set', request, options)
+    const request = { epoch, untilMs, passed, unknown, isInDoubt, isStandIn: before.length > 0 }
+    const version = versionField(this.#owners.valueVersion)
+    if (!this.isForeign) return this.ref.ask('$set', { ...request, ...version, write }, options)
+    // An owner of 0.4.0 would keep the value as one of its own, and serves it for as long as it is unsaved.
+    const asking = this.ref.ask('$set', { ...request, ...version, write: { ...write, ...NOT_KEPT } }, options)
+    const mayServeIt = this.facts!.writes === 'taken' && this.facts!.version === undefined
+    if (!mayServeIt) return asking
+    const { timeoutMs } = this.#owners.terms
+    // The write is acknowledged even if its save is slow.
+    return asking.then((reply) =>
+      this.ref.ask('flush', undefined, { timeoutMs }).then(
+        () => reply,
+        () => reply,
+      ),
+    )
   }
 
   /**
@@ -207,6 +232,10 @@ export class Owner {
 
   /** The error of a request that no owner has handled. */
   unreachable(message: string): AskError {
+    if (this.isForeign && message === 'get' && this.state === 'answering') {
+      const detail = `${this.mismatch}, and no other owner can stand in; give the reader a \`load\`, or the same \`version\``
+      return relayed(new AskError(this.ref.path, message, 'not-sent', 'unreachable', detail))
+    }
     const { all, former, unknown } = this.#owners
     const silent = [...all, ...former].filter(({ isOut }) => isOut).map(({ name }) => name)
     const missing = this.state === 'answering' ? [...unknown, ...silent] : [this.name]

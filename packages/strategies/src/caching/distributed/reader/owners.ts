@@ -2,6 +2,7 @@ import type { Ref, Terminated } from '@troupe/core'
 import { ActorRef } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import type { Cache } from '../../cache-protocol.ts'
+import { localVersions } from '../local-versions.ts'
 import type { Invalidation, NamedOwner, Roster } from '../messages.ts'
 import { SLOTS, slotOf } from '../slots.ts'
 import { Floors } from './floors.ts'
@@ -16,6 +17,7 @@ interface Terms {
   readonly timeoutMs: number
   readonly awayTimeoutMs: number
   readonly failover: boolean
+  readonly version: string | undefined
   /** Whether the reader has a loader. */
   readonly loads: boolean
   /** Drops values that the reader holds. */
@@ -33,6 +35,8 @@ export class Owners {
   unknown: readonly string[] = []
   /** Counts the changes of the list. */
   version = 0
+  /** The version of the reader's values: the stated one, or else that of an owner on its node. */
+  valueVersion: string | undefined
   readonly #ctx: ReaderContext
   #placedFor: Caches<unknown> | null = null
   /** Over all listed names. */
@@ -43,6 +47,7 @@ export class Owners {
   constructor(ctx: ReaderContext, terms: Terms) {
     this.#ctx = ctx
     this.terms = terms
+    this.valueVersion = terms.version
     this.floors = new Floors(ctx.clock)
   }
 
@@ -124,6 +129,7 @@ export class Owners {
     const previous = [...this.former, ...this.all]
     this.former = previous.filter((owner) => !owners.includes(owner) && !owner.hasEnded)
     this.all = owners
+    for (const { ref } of owners) this.valueVersion = this.terms.version ?? localVersions.get(ref) ?? this.valueVersion
     this.unknown = names.filter((name) => !owners.some((owner) => owner.name === name))
     this.#placement = names.length === 0 ? null : new RendezvousSharding(names)
     this.#ranked = new Array(SLOTS).fill(undefined)
