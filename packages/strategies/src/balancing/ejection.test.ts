@@ -63,6 +63,33 @@ for (const [way, handle] of Object.entries(FAILURES))
     for (const isFar of [false, true]) t.is(await run(handle, { isFar }), 1, `far: ${isFar}`)
   })
 
+/** Sends 20 requests a second for a minute. Each target is a function that returns the time of its next request. */
+async function runTimed(targetsMs, options) {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const targetOf = (tookMs) => node(actor('prices', (ctx) => ({ get: () => ctx.sleep(tookMs(ctx.random)) }), options))
+  const targets = targetsMs.map((tookMs) => system.spawn(targetOf(tookMs)))
+  const front = system.spawn(balancer({ strategy: new RoundRobin(), targets }))
+  for (let i = 0; i < 1_200; i++) {
+    front.ask('get').catch(() => {})
+    await runtime.advance(50)
+  }
+  return (await within(runtime, front.ask('$report'))).ejections
+}
+
+test('a balancer ejects a target that answers some requests just in time, while the others are idle', async (t) => {
+  const sick = (random) => 3_000 + random.below(9_000)
+  t.true((await runTimed([sick, () => 5], { interleave: ['get'] })) > 0)
+  t.true((await runTimed([sick, () => 5, () => 5, () => 5], { interleave: ['get'] })) > 0)
+})
+
+test('a balancer keeps targets that are all slow, or all overloaded', async (t) => {
+  const uneven = (random) => 100 + random.below(400)
+  t.is(await runTimed([uneven, uneven, uneven]), 0)
+  const slow = (random) => 3_000 + random.below(5_000)
+  t.is(await runTimed([slow, slow, slow], { interleave: ['get'] }), 0)
+})
+
 const REFUSALS = {
   'refuses with replyError': refusing('EXPIRED'),
   'passes a refusal on through a deferred reply': nested(refusing('ERR_SOLD_OUT')),

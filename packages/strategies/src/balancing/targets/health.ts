@@ -68,15 +68,23 @@ export function changesAtMs(members: readonly Member[], nowMs: number): number {
 const EVIDENCE_MS = 1_000
 
 /** Whether the end of a request says something about the service of its target. */
-function isEvidence(target: Member, verdict: Verdict, hadMs: number, nowMs: number): boolean {
-  if (verdict === 'silent' || verdict === 'unread') {
-    // An overloaded target answers just in time, or just too late. Its ejection would add to the load of the others.
-    const isOverloaded = nowMs - target.overloadedAtMs < hadMs
-    return !isOverloaded && Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS
-  }
+function isEvidence(target: Member, targets: TargetSet, verdict: Verdict, hadMs: number, nowMs: number): boolean {
+  if (verdict === 'silent' || verdict === 'unread')
+    return Math.max(hadMs, target.silence.ms(nowMs)) >= EVIDENCE_MS && !sharesOverload(target, targets, hadMs, nowMs)
   // All requests that one restart or one broken connection takes with it count as one failure.
   if (verdict === 'lost') return !target.capacity.isAway(nowMs)
   return isAnswer(verdict) || verdict === 'failed'
+}
+
+/**
+ * Whether a target and at least half of the other available ones have been overloaded during a request. Its ejection would add to their
+ * load. A sick target looks overloaded too, because it answers just in time or just too late, but the others then have room.
+ */
+function sharesOverload(target: Member, targets: TargetSet, hadMs: number, nowMs: number): boolean {
+  const isOverloaded = ({ overloadedAtMs }: Member): boolean => nowMs - overloadedAtMs < hadMs
+  if (!isOverloaded(target)) return false
+  const others = targets.available(nowMs).filter((other) => other !== target)
+  return 2 * others.filter(isOverloaded).length >= others.length
 }
 
 /**
@@ -112,7 +120,7 @@ export class Health {
    * @param key the key that has tied the request to this target, if any
    */
   ended(target: Member, verdict: Verdict, isTrial: boolean, hadMs: number, nowMs: number, key?: string): void {
-    if (isEvidence(target, verdict, hadMs, nowMs)) this.#judge(target, verdict, nowMs, key)
+    if (isEvidence(target, this.#targets, verdict, hadMs, nowMs)) this.#judge(target, verdict, nowMs, key)
     if (verdict === 'full') target.capacity.refused(target.openAsks, nowMs)
     if (verdict === 'overloaded' || (verdict === 'answered' && target.lastTookMs > hadMs / 2))
       target.overloadedAtMs = nowMs
