@@ -59,6 +59,29 @@ const KINDS = {
   },
 }
 
+/** The two ways of the manual. Each returns a setup and its options, for handlers that also wait for an API. */
+const ADVICE = {
+  'a limit scaled by the time of its handlers': ({ query, sleep }, apiMs) => [
+    () => ({ load: () => query().then(() => sleep(apiMs)) }),
+    { maxInFlight: Math.ceil((2 * (QUERY_MS + apiMs)) / QUERY_MS) },
+  ],
+  'a limit on one actor for the queries': ({ system, query, sleep }, apiMs) => {
+    const db = system.spawn(actor('db', () => ({ query }), { interleave: ['query'], maxInFlight: 2 }))
+    return [(ctx) => ({ load: () => ctx.ask(db, 'query').then(() => sleep(apiMs)) }), {}]
+  },
+}
+
+for (const [way, advise] of Object.entries(ADVICE))
+  for (const apiMs of [50, 400, 1_200])
+    test.serial(`${way} fails no healthy request, and keeps the pool busy, beside an API of ${apiMs} ms`, async (t) => {
+      const scene = await start()
+      const refOf = await KINDS.entities(scene, 'user', ...advise(scene, apiMs))
+      const request = (index) => refOf(index).ask('load')
+      t.deepEqual((await scene.world.offer({ perSecond: 19, forMs: 42_000, request })).failures, {})
+      const peak = await scene.world.offer({ perSecond: 40, warmUpMs: 20_000, forMs: 30_000, request })
+      t.true(peak.perSecond >= 18, JSON.stringify(peak))
+    })
+
 for (const [kind, define] of Object.entries(KINDS)) {
   test.serial(`${kind} with maxInFlight keep a shared pool at its capacity, and recover (law 22)`, async (t) => {
     const scene = await start()

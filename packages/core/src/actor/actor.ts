@@ -70,8 +70,10 @@ export interface ActorOptions<P> {
    */
   readonly overdueHandlerMs?: number
   /**
-   * The maximum number of pending handlers of all these actors on one node, such as the size of their database's pool. Further
-   * messages wait in their mailboxes, in the order of their arrival. Default: no limit.
+   * The maximum number of pending handlers of all these actors on one node. Further messages wait in their mailboxes, in the order of
+   * their arrival. Default: no limit.
+   *
+   * Choose the size of their database's pool, times the duration of a handler, divided by the time for which it holds a connection.
    *
    * A handler that waits for an ask lends its slot to the asks that such handlers cause, so these actors may ask each other.
    */
