@@ -170,6 +170,51 @@ for (const [target, latencyMs, ms] of [
     },
   )
 
+for (const target of ['a local actor', 'a remote actor', 'a hot entity', 'a balancer of nodes'])
+  for (const factor of [1.05, 1.3, 3])
+    test.serial(
+      `${target} at ${factor} times its capacity leaves callers a quarter of their timeout (law 20)`,
+      async (t) => {
+        const scene = await start({ hasEngine: true })
+        const refOf = await TARGETS[target](scene, scene.handlerOf('awaits'))
+        const { clock } = scene.a.system
+        const request = async (index) => {
+          const sentMs = clock.now()
+          await refOf(index).ask('work', { index, ms: 30 })
+          if (clock.now() - sentMs > 0.75 * TIMEOUT_MS) throw new Error('too late')
+        }
+        const warmUpMs = TIMEOUT_MS * (4 + 1 / (factor - 1))
+        const report = await scene.world.offer({ perSecond: (factor * 1_000) / 30, warmUpMs, forMs: 30_000, request })
+        t.true(report.answered >= 900, JSON.stringify(report))
+      },
+    )
+
+test.serial('a batch that fits is served whole again soon after a rush (law 20)', async (t) => {
+  const scene = await start()
+  const { world, a } = scene
+  const target = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
+  const request = () => target.ask('work', {})
+  let [rows, failedAtMs] = [0, 0]
+  const sendRows = async () => {
+    while (rows++ < 2_000) await request().catch(() => (failedAtMs = a.system.clock.now()))
+  }
+  // Each ask waits for 80 % of its timeout.
+  const batch = Promise.all(Array.from({ length: 40 }, sendRows))
+  await world.offer({ perSecond: 25, forMs: 6_000, request })
+  const calmFromMs = a.system.clock.now()
+  await world.during(batch, 200_000)
+  t.true(failedAtMs > 0 && failedAtMs < calmFromMs + 3 * TIMEOUT_MS, `${failedAtMs - calmFromMs} ms`)
+})
+
+test.serial('a least-connections pool keeps both overloaded routees busy (law 20)', async (t) => {
+  const scene = await start({ askTimeoutMs: 5_000 })
+  const workers = pool(serviceOf(scene.handlerOf('awaits')), { size: 2, strategy: new LeastConnections() })
+  const target = local(scene, workers)()
+  const request = () => target.ask('work', { ms: 20 })
+  const report = await scene.world.offer({ perSecond: 380, warmUpMs: 10_000, forMs: 15_000, request })
+  t.true(report.perSecond >= 95, JSON.stringify(report))
+})
+
 test.serial('an overloaded actor leaves its callers time for work after the answer (law 20)', async (t) => {
   const scene = await start()
   const target = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
@@ -184,7 +229,8 @@ test.serial('refusals do not use up the restarts of an actor that asks from a te
   const target = TARGETS['a local actor'](scene, scene.handlerOf('awaits'))()
   const setup = (ctx) => ({ order: () => ctx.ask(target, 'work', { ms: 10 }), ping() {} })
   const bystander = scene.a.system.spawn(actor('bystander', setup), { supervise: oneForOne({ maxRestarts: 2 }) })
-  const request = async (index) => (index % 230 === 0 ? bystander.tell('order') : target.ask('work', { ms: 10 }))
+  // One in five asks is admitted, so a multiple of five would always hit the same outcome.
+  const request = async (index) => (index % 229 === 0 ? bystander.tell('order') : target.ask('work', { ms: 10 }))
   await scene.world.offer({ perSecond: 500, forMs: 10_000, request })
   await scene.world.advance(20_000)
   t.true(scene.a.system.stats().failures > 2)

@@ -1,9 +1,10 @@
 import type { Clock } from './runtime.ts'
+import { Shedding, SheddingPeriod } from './shedding.ts'
 
 /** The last share of an ask's timeout, which is left for the way back. An answer within it is late. */
 export const MARGIN = 0.05
-/** A backlog beyond the timeout widens the margin by up to this share, because a caller may have work left after the answer. */
-const MAX_EXTRA_MARGIN = 0.25
+/** A caller may have up to this share of its timeout of work left after the answer. */
+const LATER_WORK = 0.25
 /** An overload lasts for this many timeouts after its latest late answers, or for this many handlers if that is longer. */
 const OVERLOAD_TIMEOUTS = 2
 const OVERLOAD_HANDLERS = 50
@@ -28,32 +29,50 @@ export function hasWaited(remainingMs: number, timeoutMs: number): boolean {
  * has given up.
  *
  * A queue refuses asks only after two late answers in a row. So it equals a plain queue for any program that a plain queue serves in
- * time. Only answers change its state, and refusals never do.
+ * time. It then refuses the asks whose answer would be late, and those that `Shedding` finds too old. Its evidence is answers and the
+ * length of the backlog, never a refusal.
  */
 export class Admission {
   readonly #clock: Clock
-  /** The time of the latest handler if its answer was late; otherwise null. */
-  #lateMs: number | null = null
+  readonly #shedding: Shedding
+  /** The time of the latest timed handler, and whether its answer was late. */
+  #tookMs = 0
+  #wasLate = false
   #overload: Measurements | null = null
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, period: SheddingPeriod = new SheddingPeriod()) {
     this.#clock = clock
+    this.#shedding = new Shedding(period)
   }
 
   /** Whether it has no recent late answer. */
   get isCalm(): boolean {
-    return this.#lateMs === null && this.#current() === null
+    return !this.#wasLate && this.#current() === null
   }
 
   /** @param behind the number of messages that would gain from a refusal */
   refuses(ask: DueAsk, behind: number): boolean {
     const overload = this.#current()
     const { name, timeoutMs, remainingMs, roundTripMs } = ask
-    if (overload === null || !hasWaited(remainingMs, timeoutMs)) return false
+    const isShed = this.#shedding.sheds(timeoutMs, remainingMs - roundTripMs - this.#tookMs, behind, this.#clock.now())
+    if (!hasWaited(remainingMs, timeoutMs)) return false
+    if (isShed) return true
+    if (overload === null) return false
     const handlerMs = overload.handlerMs.get(name) ?? overload.firstMs
     const isEndOfBurst = behind * handlerMs < remainingMs - roundTripMs
+    // A limit before the queue can keep the backlog from growing. One that exceeds the timeout is no batch that fits.
     const excessMs = Math.max(0, behind * overload.paceMs - timeoutMs)
-    return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, MAX_EXTRA_MARGIN * timeoutMs)
+    return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
+  }
+
+  /** The time that a later queue has to leave the caller. That queue gets a constant number of asks, so it looks like a batch there. */
+  laterWorkMs(timeoutMs: number): number {
+    return this.#current() === null ? 0 : LATER_WORK * timeoutMs
+  }
+
+  /** Asks keep leaving the queue without a turn, because they have waited for as long as it allows. */
+  expired(timeoutMs: number): void {
+    this.#shedding.alert(timeoutMs, this.#clock.now())
   }
 
   /** Call it when the handler of an ask starts. @returns a function to call when it has ended; null if its time does not matter */
@@ -66,13 +85,15 @@ export class Admission {
   #record(ask: DueAsk, sinceMs: number): void {
     const nowMs = this.#clock.now()
     const tookMs = nowMs - sinceMs
-    const previousMs = this.#lateMs
+    const previousMs = this.#wasLate ? this.#tookMs : null
     const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs > spareMs(ask)
-    this.#lateMs = isLate ? tookMs : null
+    this.#tookMs = tookMs
+    this.#wasLate = isLate
     this.#current()?.add(ask, tookMs, nowMs)
     if (!isLate || previousMs === null) return
     // One slow handler makes the next ask late too, so the quicker of the two counts.
     const handlerMs = Math.min(previousMs, tookMs)
+    this.#shedding.alert(ask.timeoutMs, nowMs)
     this.#overload ??= new Measurements(handlerMs, nowMs)
     this.#overload.untilMs = nowMs + Math.max(OVERLOAD_TIMEOUTS * ask.timeoutMs, OVERLOAD_HANDLERS * handlerMs)
   }
@@ -102,8 +123,10 @@ class Measurements {
 
   add({ name, timeoutMs, remainingMs }: DueAsk, tookMs: number, nowMs: number): void {
     if (this.handlerMs.size > MAX_NAMES) this.handlerMs.clear()
-    const knownMs = this.handlerMs.get(name) ?? tookMs
-    this.handlerMs.set(name, knownMs + (tookMs - knownMs) / (tookMs > knownMs ? 2 : 16))
+    const knownMs = this.handlerMs.get(name) ?? Math.min(tookMs, this.firstMs)
+    // One slow call would otherwise have a whole round of quick ones refused.
+    const sampleMs = Math.min(tookMs, Math.max(2 * knownMs, MARGIN * timeoutMs))
+    this.handlerMs.set(name, knownMs + (sampleMs - knownMs) / (sampleMs > knownMs ? 2 : 16))
     // The queue may have been idle before this ask arrived.
     const ageMs = hasWaited(remainingMs, timeoutMs) ? timeoutMs - remainingMs + tookMs : tookMs
     this.paceMs += (Math.min(ageMs, nowMs - this.#answeredMs) - this.paceMs) / ++this.#answers

@@ -4,7 +4,7 @@ import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'
 import type { BalancingStrategy, Target } from './strategy.ts'
-import { isAgainst, isAnswer, type Verdict, verdictOf } from './verdict.ts'
+import { isAgainst, isAnswer, isTooLate, type Verdict, verdictOf } from './verdict.ts'
 
 /** A target that can be asked. */
 export interface Askable extends Target, Recorded {
@@ -218,8 +218,8 @@ export class Chooser<T extends Askable> {
   #failed(target: T, sentMs: number, verdict: Verdict, isComparable: boolean): number {
     const nowMs = this.#clock.now()
     const tookMs = nowMs - sentMs
-    // A target that is silent until the deadline has not failed fast, so it attracts no requests.
-    const isError = isComparable && verdict !== 'withdrawn' && verdict !== 'silent' && verdict !== 'unread'
+    // A request that has waited for most of its timeout has not failed fast, so its target attracts no requests.
+    const isError = isComparable && verdict !== 'withdrawn' && !isTooLate(verdict)
     const countsMs = isError ? this.#errorLoad?.failed(target, tookMs, nowMs) : tookMs
     this.#ended(target, nowMs, countsMs ?? tookMs, isAgainst(verdict), null)
     return nowMs

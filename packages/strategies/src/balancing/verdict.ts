@@ -56,6 +56,11 @@ export function isAgainst(verdict: Verdict): boolean {
   return !isAnswer(verdict) && verdict !== 'withdrawn' && verdict !== 'failed'
 }
 
+/** Whether the request has run out of time at its target, or would have. */
+export function isTooLate(verdict: Verdict): boolean {
+  return verdict === 'silent' || verdict === 'unread' || verdict === 'overloaded'
+}
+
 /** Whether a handler has seen the request, or may have. */
 export function isSeen(verdict: Verdict): boolean {
   return verdict === 'failed' || verdict === 'silent' || verdict === 'lost'

@@ -3,6 +3,7 @@ import { Admission, type DueAsk, hasWaited, MARGIN, spareMs } from '../../runtim
 import type { Lanes } from '../../runtime/lanes.ts'
 import type { Cancellable, Runtime } from '../../runtime/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
+import { SheddingPeriod } from '../../runtime/shedding.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import { type AskOptions, WAY_BACK } from './ask.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
@@ -33,6 +34,8 @@ export class Overload {
   readonly #log: OverloadLog
   /** By `maxInFlight`, and then by the id of the protocol. */
   readonly #limits = new Map<number, Map<string, InFlightLimit>>()
+  /** By the id of the protocol. */
+  readonly #periods = new Map<string, SheddingPeriod>()
   #cause: ReplyError | null = null
 
   constructor(lanes: Lanes, runtime: Runtime, timers: TimerQueue, warn: (line: string) => void) {
@@ -71,7 +74,7 @@ export class Overload {
   /** See `Admission.time`. */
   time(kind: Kind, mailbox: AskQueue, ask: DueAsk): (() => void) | null {
     if (mailbox.queued > 0 && hasWaited(ask.remainingMs, ask.timeoutMs))
-      mailbox.admission ??= new Admission(this.#runtime.clock)
+      mailbox.admission ??= new Admission(this.#runtime.clock, this.#periodOf(kind))
     const ofMailbox = mailbox.admission?.time(ask) ?? null
     const ofKind = this.#admissionOf(kind)?.time(ask) ?? null
     if (ofMailbox === null || ofKind === null) return ofMailbox ?? ofKind
@@ -92,6 +95,11 @@ export class Overload {
   limitWait(ask: DueAsk, refuse: () => void): Cancellable | null {
     const waitMs = spareMs(ask)
     return waitMs > 0 ? this.#timers.after(waitMs, refuse) : null
+  }
+
+  #periodOf({ id }: Kind): SheddingPeriod {
+    if (!this.#periods.has(id)) this.#periods.set(id, new SheddingPeriod())
+    return this.#periods.get(id)!
   }
 
   #admissionOf(kind: Kind): Admission | undefined {

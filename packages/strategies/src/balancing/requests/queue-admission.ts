@@ -22,6 +22,8 @@ export class QueueAdmission {
   readonly #ctx: Pick<Context<object>, 'self' | 'clock'>
   readonly #admission: Admission
   readonly #node: ReturnType<typeof overloadOf>
+  #servedAtMs = Number.NEGATIVE_INFINITY
+  #expiredAtMs = Number.NEGATIVE_INFINITY
 
   constructor(ctx: Pick<Context<object>, 'self' | 'clock'>) {
     this.#ctx = ctx
@@ -34,13 +36,30 @@ export class QueueAdmission {
     request.arrival = { timeoutMs: request.dueMs - this.#ctx.clock.now(), roundTripMs: this.#node.roundTripMs() }
   }
 
+  /**
+   * Call it for a request that has waited for as long as the queue allows. That limit may prevent late answers, so repeated expiries
+   * stand for them. A queue that serves nothing between two expiries has an outage, not an overload.
+   */
+  expired({ arrival }: QueuedRequest): void {
+    if (arrival === null) return
+    const previousMs = this.#expiredAtMs
+    this.#expiredAtMs = this.#ctx.clock.now()
+    const isRepeated = this.#expiredAtMs - previousMs < arrival.timeoutMs
+    if (isRepeated && this.#servedAtMs > previousMs) this.#admission.expired(arrival.timeoutMs)
+  }
+
   /** Call it for a request that leaves the queue. @returns false if it has refused the request */
   admit(request: QueuedRequest, behind: number): boolean {
     const { name, reply, dueMs, arrival } = request
     if (arrival === null) return true
     const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), ...arrival }
     if (!this.#admission.refuses(ask, behind)) {
+      this.#servedAtMs = this.#ctx.clock.now()
       request.onEnd = this.#admission.time(ask)
+      request.arrival = {
+        ...arrival,
+        roundTripMs: arrival.roundTripMs + this.#admission.laterWorkMs(arrival.timeoutMs),
+      }
       return true
     }
     const { overload, kind } = this.#node

@@ -260,14 +260,17 @@ export class Sender {
 
   /**
    * One other target is tried, unless a key ties the request to the first. More attempts would multiply the load of a whole cluster.
-   * A refusal leaves little time, so a target whose latest request took longer counts as tried.
+   * A refusal leaves little time, so a target counts as tried if its latest request took longer, or if it is overloaded too.
    */
   #findSecondChoice(request: Request): boolean {
     const { tried, key, dueMs } = request
     if (tried.length > 1 || (this.#isByKey && key !== undefined)) return false
     const nowMs = this.#ctx.clock.now()
+    const leftMs = dueMs - nowMs
     const others = this.#targets.available(nowMs).filter((target) => !tried.includes(target))
-    const slow = others.filter(({ lastTookMs }) => nowMs + lastTookMs >= dueMs)
+    const slow = others.filter(
+      ({ lastTookMs, overloadedAtMs }) => lastTookMs >= leftMs || nowMs - overloadedAtMs < leftMs,
+    )
     request.tried = [...tried, ...slow]
     return slow.length < others.length
   }
