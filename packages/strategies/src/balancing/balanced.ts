@@ -7,6 +7,7 @@ import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from './key-of
 import { RecentErrors } from './recent-errors.ts'
 import { type BalancingChoice, chosen, isChoice } from './strategy.ts'
 import { placeOfRef, type WeightedTarget } from './targets/member.ts'
+import { MissingHandlers } from './targets/missing-handlers.ts'
 import { areTargets } from './targets/target-set.ts'
 import type { Verdict } from './verdict.ts'
 
@@ -132,7 +133,7 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
   send(asked: Asked): void {
     const { name, payload, options, dueMs } = asked
     const nowMs = this.#clock.now()
-    const target = this.#pick(name, payload, nowMs)
+    const target = this.#pick(name, payload, nowMs, asked.unhandledBy)
     if (target === undefined) return void asked.reject(asked.lastError ?? new NoRouteesError('balanced'))
     asked.target = target
     const left = dueMs === Number.POSITIVE_INFINITY ? options : { ...options, timeoutMs: Math.max(0, dueMs - nowMs) }
@@ -153,9 +154,18 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     target.openAsks--
   }
 
-  #pick(name: string, payload: unknown, nowMs: number): BalancedTarget | undefined {
+  #pick(
+    name: string,
+    payload: unknown,
+    nowMs: number,
+    unhandledBy?: readonly BalancedTarget[],
+  ): BalancedTarget | undefined {
     if (nowMs >= this.#changesAtMs) this.#refresh(nowMs)
-    return this.#chooser.pick(this.#available, keyBy(this.#key, name, payload), nowMs)
+    const targets =
+      unhandledBy === undefined
+        ? this.#available
+        : this.#available.filter((target) => !target.missing.has(name, nowMs) && !unhandledBy.includes(target))
+    return this.#chooser.pick(targets, keyBy(this.#key, name, payload), nowMs)
   }
 
   #refresh(nowMs: number): void {
@@ -174,6 +184,7 @@ class BalancedTarget implements Askable {
   zone: string | undefined = undefined
   openAsks = 0
   readonly recent: RecentErrors = new RecentErrors()
+  readonly missing: MissingHandlers = new MissingHandlers()
   reports: boolean | null = null
   outUntilMs = 0
 
@@ -205,6 +216,9 @@ class Asked implements OutcomeListener {
   rejections = 0
   target: BalancedTarget | null = null
   lastError: unknown = null
+  readonly findsHandler = true
+  /** Targets that have no handler for it; undefined before the first one. */
+  unhandledBy: readonly BalancedTarget[] | undefined = undefined
 
   constructor(owner: BalancedRef, ask: Pick<Asked, 'name' | 'payload' | 'options' | 'dueMs' | 'answered' | 'reject'>) {
     this.#owner = owner
@@ -221,11 +235,15 @@ class Asked implements OutcomeListener {
     this.#owner.send(this)
   }
 
-  failed(error: unknown, verdict: Verdict): void {
+  failed(error: unknown, verdict: Verdict, nowMs: number): void {
     const isUnseen = verdict === 'away' || verdict === 'full' || verdict === 'draining'
     if (isUnseen || verdict === 'lost') this.#owner.takeOut(this.target!)
     this.lastError = error
-    if (isUnseen) this.#owner.send(this)
+    if (verdict === 'unhandled') {
+      this.target!.missing.add(this.name, nowMs)
+      this.unhandledBy = [...(this.unhandledBy ?? []), this.target!]
+    }
+    if (isUnseen || verdict === 'unhandled') this.#owner.send(this)
     else this.reject(error)
   }
 }

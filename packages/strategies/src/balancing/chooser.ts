@@ -30,6 +30,8 @@ export interface Choices<T extends Askable> {
 export interface OutcomeListener {
   /** How often targets have rejected its request; after {@link MAX_REJECTIONS} times the next one has to take it. */
   readonly rejections: number
+  /** Whether it sends the request to another target if this one has no handler. Otherwise that counts as a fast error. */
+  readonly findsHandler?: boolean
   answered(value: unknown, nowMs: number): void
   failed(error: unknown, verdict: Verdict, nowMs: number): void
   /** The target has more load than the strategy assumed, and did not handle the request: send it to another one. */
@@ -200,7 +202,8 @@ export class Chooser<T extends Askable> {
     answer
       .then(answered, (error) => {
         const verdict = error instanceof AskError ? verdictOf(error) : 'answered'
-        listener.failed(error, verdict, this.#failed(target, sentMs, verdict, isComparable))
+        const isPassedOn = verdict === 'unhandled' && listener.findsHandler === true
+        listener.failed(error, verdict, this.#failed(target, sentMs, verdict, isComparable && !isPassedOn))
       })
       // The strategy threw when it was told the outcome: the asker has to get an answer all the same.
       .catch((error) => listener.failed(this.#failure(error), 'answered', this.#clock.now()))
@@ -220,8 +223,10 @@ export class Chooser<T extends Askable> {
     const tookMs = nowMs - sentMs
     // A request that has waited for most of its timeout has not failed fast, so its target attracts no requests.
     const isError = isComparable && verdict !== 'withdrawn' && !isTooLate(verdict)
-    const countsMs = isError ? this.#errorLoad?.failed(target, tookMs, nowMs) : tookMs
-    this.#ended(target, nowMs, countsMs ?? tookMs, isAgainst(verdict), null)
+    const errorMs = isError ? this.#errorLoad?.failed(target, tookMs, nowMs) : undefined
+    // A missing handler must not make its target look quick.
+    const usualMs = verdict === 'unhandled' ? Math.max(tookMs, target.recent.meanMs) : tookMs
+    this.#ended(target, nowMs, errorMs ?? usualMs, isAgainst(verdict), null)
     return nowMs
   }
 
@@ -261,7 +266,8 @@ export class Chooser<T extends Askable> {
         },
         (error) => {
           // An actor without this message never reports. One that could not be reached is asked again.
-          if (error instanceof AskError && isAnswer(verdictOf(error))) target.reports = false
+          const verdict = error instanceof AskError ? verdictOf(error) : 'lost'
+          if (isAnswer(verdict) || verdict === 'unhandled') target.reports = false
         },
       )
       .finally(() => this.#asked.delete(target))

@@ -14,6 +14,7 @@ import { refusalOf } from '../relay.ts'
  * - `unread`: the deadline passed before the request reached a handler.
  * - `full`, `draining`: it refused the request unseen.
  * - `overloaded`: it refused the request unseen, because it could not have answered in time.
+ * - `unhandled`: nothing; it has no handler for the message, as during an update. Another target may have one.
  * - `away`: it was not reached, so no handler saw the request.
  * - `lost`: the connection or the target ended before the answer. The request may have been handled.
  */
@@ -27,6 +28,7 @@ export type Verdict =
   | 'full'
   | 'draining'
   | 'overloaded'
+  | 'unhandled'
   | 'away'
   | 'lost'
 
@@ -34,6 +36,7 @@ export function verdictOf(error: AskError): Verdict {
   const { outcome, reason } = error
   if (outcome === 'failed') return verdictOfAnswer(error)
   if (outcome === 'not-sent' && isOverloaded(error.cause)) return 'overloaded'
+  if (outcome === 'not-sent' && reason === 'unhandled') return 'unhandled'
   // The target has answered: it can be reached, whatever it could not reach itself.
   if (outcome === 'unknown' && reason !== 'not-serializable' && error.cause instanceof ReplyError) return 'silent'
   if (reason === 'timeout') return outcome === 'unknown' ? 'silent' : 'unread'
@@ -53,7 +56,7 @@ export function isAnswer(verdict: Verdict): boolean {
 
 /** Whether strategies count it against the target: another one might have answered. */
 export function isAgainst(verdict: Verdict): boolean {
-  return !isAnswer(verdict) && verdict !== 'withdrawn' && verdict !== 'failed'
+  return !isAnswer(verdict) && verdict !== 'withdrawn' && verdict !== 'failed' && verdict !== 'unhandled'
 }
 
 /** Whether the request has run out of time at its target, or would have. */

@@ -43,6 +43,8 @@ export class Request implements Queued, QueuedRequest {
   hedge: Cancellable | null = null
   /** Targets that it was sent to, or that are too slow for it. */
   tried: readonly Member[] = NOTHING
+  /** Targets that have no handler for it. */
+  unhandledBy: readonly Member[] = NOTHING
   copies: readonly Sent[] = NOTHING
   /** The error after which it may have been handled; null while it surely was not. The asker gets this one rather than later ones. */
   doubt: unknown = null

@@ -184,6 +184,10 @@ export class Sender {
   failed(copy: Copy, error: unknown, verdict: Verdict, nowMs: number): void {
     const { request, target } = copy
     this.#ended(copy, verdict, nowMs)
+    if (verdict === 'unhandled') {
+      target.missing.add(request.name, nowMs)
+      request.unhandledBy = [...request.unhandledBy, target]
+    }
     if (request.copies.includes(copy)) {
       request.copies = request.copies.filter((other) => other !== copy)
       if (isSeen(verdict)) request.doubt = error
@@ -248,6 +252,7 @@ export class Sender {
    */
   #obstacle(request: Request, verdict: Verdict): string | null {
     if (verdict === 'full' || verdict === 'draining' || verdict === 'away') return null
+    if (verdict === 'unhandled') return this.#selection.mayHandle(request, this.#ctx.clock.now()).length > 0 ? null : ''
     if (verdict === 'overloaded') return this.#findSecondChoice(request) ? null : ''
     if (!isSeen(verdict) || !request.idempotent) return ''
     const { budget, limits } = this.#parts
@@ -264,10 +269,12 @@ export class Sender {
    */
   #findSecondChoice(request: Request): boolean {
     const { tried, key, dueMs } = request
-    if (tried.length > 1 || (this.#isByKey && key !== undefined)) return false
+    if (tried.length - request.unhandledBy.length > 1 || (this.#isByKey && key !== undefined)) return false
     const nowMs = this.#ctx.clock.now()
     const leftMs = dueMs - nowMs
-    const others = this.#targets.available(nowMs).filter((target) => !tried.includes(target))
+    const others = this.#targets
+      .available(nowMs)
+      .filter((target) => !tried.includes(target) && !target.missing.has(request.name, nowMs))
     const slow = others.filter(
       ({ lastTookMs, overloadedAtMs }) => lastTookMs >= leftMs || nowMs - overloadedAtMs < leftMs,
     )
@@ -325,6 +332,7 @@ class Copy implements OutcomeListener {
   readonly abort: AbortController | null
   readonly isTrial: boolean
   readonly sentMs: number
+  readonly findsHandler = true
   readonly #sender: Sender
 
   constructor(

@@ -126,7 +126,7 @@ export class Health {
       target.overloadedAtMs = nowMs
     if (verdict === 'draining') target.draining = true
     if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
-    if (isAnswer(verdict) || verdict === 'failed') {
+    if (isAnswer(verdict) || verdict === 'failed' || verdict === 'unhandled') {
       target.capacity.reached(nowMs)
       target.silence.end(nowMs)
     }

@@ -3,6 +3,7 @@ import type { AnyProtocol } from '../../relay.ts'
 import type { Askable } from '../chooser.ts'
 import { RecentErrors } from '../recent-errors.ts'
 import { Capacity, Circuit, Silence } from './health.ts'
+import { MissingHandlers } from './missing-handlers.ts'
 
 /** A target with its weight. */
 export interface WeightedTarget<P> {
@@ -39,6 +40,7 @@ export class Member implements Askable {
   /** The time of its latest refusal because of an overload, or answer in the second half of a timeout. */
   overloadedAtMs: number = Number.NEGATIVE_INFINITY
   readonly recent: RecentErrors = new RecentErrors()
+  readonly missing: MissingHandlers = new MissingHandlers()
   reports: boolean | null = null
   /** Whether it was found by the receptionist, which also removes it. */
   readonly followed: boolean

@@ -40,9 +40,22 @@ export class Selection {
     const { key, tried } = request
     const available = this.#targets.available(nowMs)
     if (available.length === 0) return undefined
+    const handlers = request.unhandledBy.length > 0 ? this.mayHandle(request, nowMs) : []
+    if (handlers.length > 0) {
+      const free = handlers.filter((member) => available.includes(member))
+      return free.length === 0 ? undefined : this.#another(request, free, nowMs)
+    }
     if (tried.length > 0) return this.#another(request, available, nowMs)
     if (this.#affinity === null || key === undefined) return this.#pick(available, request, nowMs)
     return this.#atHome(this.#affinity, request, available, nowMs)
+  }
+
+  /** The targets in service that may have the handler for a request. A full one is worth the wait. */
+  mayHandle({ name, unhandledBy }: Request, nowMs: number): readonly Member[] {
+    const available = new Set(this.#targets.available(nowMs))
+    return [...this.#targets.all]
+      .filter((member) => available.has(member) || ['up', 'full'].includes(member.standing(nowMs)))
+      .filter((member) => !member.missing.has(name, nowMs) && !unhandledBy.includes(member))
   }
 
   /** Returns a target that has not had the request, or the same one if no other is available. */
