@@ -7,7 +7,6 @@ import { Guard } from './remoting/handshake/proofs.ts'
 import type { Peer, PeerEvent } from './remoting/peers/peer.ts'
 import { Remoting } from './remoting/remoting.ts'
 import { DIALECT, type Dialect, Feature } from './remoting/wire/dialect.ts'
-import { runIsolated } from './runtime/isolation.ts'
 import type { ActorSystem } from './system/actor-system.ts'
 import { mustBeAwaited } from './system/awaited.ts'
 import { defaultsOf } from './system/defaults.ts'
@@ -26,11 +25,7 @@ import type { Transport } from './transport/transport.ts'
  * @throws {AddressInUseError | ListenError} when the transport cannot listen on its address
  */
 export function createSystem(options: CreateSystemOptions): Promise<ActorSystem> {
-  // The node's sockets outlive the request that starts it.
-  return mustBeAwaited(
-    'createSystem',
-    runIsolated(() => createSystemSpeaking(options, DIALECT)),
-  )
+  return mustBeAwaited('createSystem', createSystemSpeaking(options, DIALECT))
 }
 
 /** Starts a node that speaks the protocol of another version, for tests of clusters with several versions. */
@@ -51,7 +46,8 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
       options.seeds,
     )
   const system = new LocalSystem(settings)
-  if (transport !== undefined) await connect(system, transport, settings, dialect)
+  // The node's sockets outlive the request that starts it.
+  if (transport !== undefined) await system.taskContext.start(() => connect(system, transport, settings, dialect))
   else acceptRevocations(system, null)
   system.shutdown.onSignals(settings.stopOnSignals)
   return system

@@ -161,6 +161,12 @@ export interface CreateSystemOptions {
   readonly messages?: MessagePassing
   /** Interceptors for the messages of this node, in this order. Default none, which costs nothing. */
   readonly interceptors?: readonly Interceptor[]
+  /**
+   * Lets setups, handlers, jobs, steps and timers see the asynchronous context around this call, such as the values of an
+   * `AsyncLocalStorage`. Use it for msw's `boundary`, MikroORM and test runners, and never for a system that a request starts.
+   * Default false: they start in an empty context.
+   */
+  readonly inheritContext?: boolean
   /** A turn that blocks the process for longer is reported as `slow-turn`, in ms. Default 50. */
   readonly slowTurnMs?: number
   /**
@@ -262,6 +268,7 @@ const KNOWN = {
   reconnectMinMs: is.number(1),
   messages: is.oneOf('by-reference', 'frozen', 'encoded'),
   interceptors: listOf('interceptors', is.object),
+  inheritContext: is.boolean,
   slowTurnMs: is.number(1, Number.POSITIVE_INFINITY),
   stuckHandlerMs: is.number(1, Number.POSITIVE_INFINITY),
   stopPhaseTimeoutMs: is.number(0),
@@ -327,6 +334,7 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
     reconnectMinMs: 100,
     messages: 'by-reference',
     interceptors: [],
+    inheritContext: false,
     slowTurnMs: 50,
     stuckHandlerMs: 20_000,
     stopPhaseTimeoutMs: 5_000,

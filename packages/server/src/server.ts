@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import type { Server } from 'node:net'
 import { resolve } from 'node:path'
 import { type ActorSystem, type CreateSystemOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { mustBeAwaited, runIsolated } from '@troupe/core/internal'
+import { internalsOf, mustBeAwaited } from '@troupe/core/internal'
 import type { Engine } from '@troupe/data'
 import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { DEFAULT_PATH, defaultOrigins, httpHandler } from './http/handler.ts'
@@ -133,12 +133,12 @@ async function start({
         if (http ?? options.clientSecret === undefined)
           mount(server, (url) => isOwnPath(DEFAULT_PATH, url), httpHandler(system).node)
         drainOnStop(system, server, drainTimeoutMs)
-        await once(
-          runIsolated(() => server.listen(port, host)),
-          'listening',
-        ).catch((error) => {
-          throw listenError(error, 'PORT', { host, port })
-        })
+        const listen = (): Promise<unknown> => once(server.listen(port, host), 'listening')
+        await internalsOf(system)
+          .taskContext.start(listen)
+          .catch((error) => {
+            throw listenError(error, 'PORT', { host, port })
+          })
       }
       const data = engine?.name ?? resolve(settings.folder(port))
       if (options.log !== false) console.log(`page: ${origins[0]}\ndata: ${data}\ndashboard: ${url}`)

@@ -1,8 +1,8 @@
-// [slow] [own thread] `AsyncLocalStorage` slows down each promise of its thread.
-import { AsyncLocalStorage } from 'node:async_hooks'
+// [slow] [own thread] Asynchronous hooks slow down each promise of their thread.
 import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { entities, entity, job } from '@troupe/data'
+import { CARRIERS } from '@troupe/test-tools/context-carriers'
 import test from 'ava'
 import { queue, workflow, workflows } from './index.ts'
 
@@ -10,20 +10,23 @@ const PATIENT = { timeoutMs: 60_000 }
 const PLACES = ['setup', 'handler', 'job', 'alarm', 'step', 'parallel step', 'worker', 'hook']
 const NAMES = Array.from({ length: 20 }, (_, i) => `tenant ${i}`)
 
-for (const [how, within] of [
-  ['run', (storage, name, task) => storage.run(name, task)],
-  ['enterWith', (storage, name, task) => Promise.resolve().then(() => storage.enterWith(name) ?? task())],
-]) {
-  test(`no handler, job, step or hook sees the values of a request or of another one, after ${how} [real time]`, async (t) => {
-    const tenant = new AsyncLocalStorage()
-    const system = await within(tenant, 'starter', () => createSystem({ name: 'a', log: false }))
+const CASES = Object.entries(CARRIERS).flatMap((carrier) => [
+  [...carrier, false],
+  [...carrier, true],
+])
+
+for (const [how, createCarrier, inheritContext] of CASES) {
+  const expected = inheritContext ? 'starter' : undefined
+  test(`handlers, jobs, steps and hooks see ${expected ?? 'no'} context with ${how} [real time]`, async (t) => {
+    const { within, current, leaveBehind } = await createCarrier()
+    const system = await within('starter', () => createSystem({ name: 'a', log: false, inheritContext }))
     t.teardown(() => system.stop())
     const seen = []
     let allSeen = () => {}
     const done = new Promise((resolve) => (allSeen = resolve))
     const look = (place) => () => {
-      if (seen.push(`${place}: ${tenant.getStore()}`) === NAMES.length * PLACES.length) allSeen()
-      tenant.enterWith(place)
+      if (seen.push(`${place}: ${current()}`) === NAMES.length * PLACES.length) allSeen()
+      leaveBehind(place)
     }
     const desk = entity(protocol('desk'), (ctx) => {
       look('setup')()
@@ -40,7 +43,7 @@ for (const [how, within] of [
     const flow = workflow(protocol('flow'), (ctx) =>
       Promise.all([ctx.step('one', look('step')), ctx.step('two', look('parallel step'))]),
     )
-    const [desks, runs, jobs] = await within(tenant, 'joiner', () => {
+    const [desks, runs, jobs] = await within('joiner', () => {
       const jobs = queue(system, 'jobs', { shards: 1, attempts: 1 })
       jobs.work(look('worker'), { concurrency: NAMES.length, onCompleted: look('hook') })
       return [entities(system, desk, { shards: 1 }), workflows(system, flow, { shards: 1 }), jobs]
@@ -48,10 +51,10 @@ for (const [how, within] of [
     const request = (name) =>
       Promise.all([desks.get(name).ask('start', undefined, PATIENT), runs.run(name, 0, PATIENT), jobs.add(0)])
 
-    await Promise.all(NAMES.map((name) => within(tenant, name, () => request(name))))
+    await Promise.all(NAMES.map((name) => within(name, () => request(name))))
     await done
 
-    t.deepEqual([...new Set(seen)].sort(), PLACES.map((place) => `${place}: undefined`).sort())
+    t.deepEqual([...new Set(seen)].sort(), PLACES.map((place) => `${place}: ${expected}`).sort())
   })
 }
 

@@ -5,7 +5,7 @@ import { Cell } from './cell/cell.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import type { AnyRef } from './ref.ts'
 
-/** Calls a task in the context of one request. Add `runIsolated` if the task calls the user's code, which may use `enterWith`. */
+/** Calls a task in the context of one request. Add `runAsHandler` if the task calls the user's code, which may use `enterWith`. */
 export type RequestContext = (task: () => void) => void
 
 /** Call it when an actor accepts work that it may start later, such as at the end of another request. */
@@ -24,6 +24,12 @@ export function captureContext({ self }: { readonly self: AnyRef }): RequestCont
 
 function withoutScope(task: () => void): void {
   runInScope(undefined, task)
+}
+
+/** Calls the user's code in the asynchronous context in which the handlers of this actor start. */
+export function runAsHandler({ self }: { readonly self: AnyRef }, task: () => void): void {
+  if (self instanceof LocalRef && self.target instanceof Cell) self.target.dispatcher.taskContext.run(task)
+  else runIsolated(task)
 }
 
 /** For a message that serves many requests, although one of them causes it. That one may still wait for it, so the `Scope` stays. */

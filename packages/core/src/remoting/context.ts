@@ -2,6 +2,7 @@ import type { CellHost, LocalTarget } from '../actor/cell/cell-host.ts'
 import type { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { ActorRef, AnyRef } from '../actor/ref.ts'
 import type { Cbor, RefParts } from '../codec/cbor.ts'
+import type { TaskContext } from '../runtime/isolation.ts'
 import type { Access } from './clients/access.ts'
 import type { Admit } from './clients/admission.ts'
 import type { HiddenErrors } from './clients/hidden-errors.ts'
@@ -27,6 +28,7 @@ export interface RemotingHost extends CellHost {
   readonly name: string
   /** The key that the uid of a client is made of; null for a node. */
   readonly clientKey: string | null
+  readonly taskContext: TaskContext
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs
   readonly access: Access

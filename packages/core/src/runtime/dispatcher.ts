@@ -1,4 +1,4 @@
-import { asyncContext, runIsolated } from './isolation.ts'
+import { asyncContext, type TaskContext } from './isolation.ts'
 import { CROWD, type Entry, type Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Random } from './random.ts'
@@ -48,6 +48,7 @@ const FIRST_CAPACITY = 64
 const KEPT_CAPACITY = 131_072
 
 interface DispatcherOptions {
+  readonly taskContext: TaskContext
   /** Turns that take at least so long, in ms, are reported. */
   readonly slowTurnMs: number
   /** @param exact whether the actor ran alone in that time */
@@ -80,6 +81,7 @@ export class Dispatcher {
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #timers: TimerQueue
+  readonly taskContext: TaskContext
   readonly #options: DispatcherOptions
   readonly #quantum: number
   readonly #drain: () => void
@@ -137,8 +139,9 @@ export class Dispatcher {
     this.#scheduler = scheduler
     this.#timers = timers
     this.#options = options
+    this.taskContext = options.taskContext
     this.lanes = new Lanes(clock, scheduler, {
-      serve: (lane) => runIsolated(() => this.#tryServe(lane)),
+      serve: (lane) => this.taskContext.run(() => this.#tryServe(lane)),
       lookSoon: () => this.lookSoon(),
       switched: (hasLanes) => {
         this.hasLanes = hasLanes
@@ -148,16 +151,14 @@ export class Dispatcher {
     const { strategy } = options
     this.#quantum =
       strategy === undefined ? TURN_MESSAGES : Math.min(TURN_MESSAGES, Math.max(1, Math.trunc(strategy.quantum)))
-    const work = (): void => this.#tryWork()
-    // A drain serves many senders, so it must not run in the context of the first one.
-    this.#drain = () => runIsolated(work)
+    this.#drain = () => this.#tryWork()
     this.#endSlice = () => {
       this.#inSlice = false
       this.startLazyTimeouts()
     }
     this.#resume = () => {
       this.#inSlice = false
-      this.#drain()
+      this.taskContext.run(this.#drain)
     }
   }
 
@@ -263,7 +264,8 @@ export class Dispatcher {
 
   #wake(): void {
     this.#awake = true
-    this.#scheduler.defer(this.#drain)
+    // A drain serves many senders, so it must not run in the context of the first one.
+    this.taskContext.defer(this.#drain)
   }
 
   /** Throws what a bug of the runtime throws, and continues with the next entry. */
@@ -347,7 +349,7 @@ export class Dispatcher {
       this.running = cell
       this.switches++
     }
-    receive(cell, head, payload)
+    this.#receive(cell, head, payload)
   }
 
   /** Gives the next urgent actor a turn. @returns whether there is time for another */
@@ -361,7 +363,7 @@ export class Dispatcher {
     }
     this.running = cell!
     this.switches++
-    receive(cell!, EARLY_VISIT, undefined)
+    this.#receive(cell!, EARLY_VISIT, undefined)
     return this.#clock.now() - this.#sliceStartMs < SLICE_MS / 2
   }
 
@@ -372,7 +374,12 @@ export class Dispatcher {
     this.beginStep()
     const signal = this.#signals.shift()
     if (asyncContext.isChanged === false) cell.obey(signal)
-    else obeyIsolated(cell, signal)
+    else obeyIsolated(this.taskContext, cell, signal)
+  }
+
+  #receive(cell: Runnable, head: unknown, payload: unknown): void {
+    if (asyncContext.isChanged === false) cell.receive(head, payload)
+    else receiveIsolated(this.taskContext, cell, head, payload)
   }
 
   /** Frees the memory of the last message, and of a large empty ring. */
@@ -448,7 +455,7 @@ export class Dispatcher {
       cell = actor as Runnable
       this.stretch = 1
       this.running = cell
-      receive(cell, head, payload)
+      this.#receive(cell, head, payload)
     } else if (lane.tasks.size > 0) {
       this.running = null
       this.beginStep()
@@ -550,19 +557,14 @@ export class Dispatcher {
   }
 }
 
-function receive(cell: Runnable, head: unknown, payload: unknown): void {
-  if (asyncContext.isChanged === false) cell.receive(head, payload)
-  else receiveIsolated(cell, head, payload)
-}
-
 // Functions of their own, because V8 allocates the variables of a closure at each call, also if it does not create the closure.
 
-function receiveIsolated(cell: Runnable, head: unknown, payload: unknown): void {
-  runIsolated(() => cell.receive(head, payload))
+function receiveIsolated(taskContext: TaskContext, cell: Runnable, head: unknown, payload: unknown): void {
+  taskContext.run(() => cell.receive(head, payload))
 }
 
-function obeyIsolated(cell: Runnable, signal: unknown): void {
-  runIsolated(() => cell.obey(signal))
+function obeyIsolated(taskContext: TaskContext, cell: Runnable, signal: unknown): void {
+  taskContext.run(() => cell.obey(signal))
 }
 
 /**

@@ -1,6 +1,6 @@
 import { AcceptGate } from './accept-gate.ts'
 import { idOf, nanoidFrom } from './ids.ts'
-import { runIsolated } from './isolation.ts'
+import { deferIsolated } from './isolation.ts'
 import { hostMemory } from './memory.ts'
 import { drawBelow, hash32, type Random, SeededRandom } from './random.ts'
 import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
@@ -74,7 +74,7 @@ class HostScheduler implements Scheduler {
   }
 
   detach(task: () => void): void {
-    this.defer(() => runIsolated(task))
+    deferIsolated(task)
   }
 
   yield(task: () => void): void {
@@ -83,11 +83,22 @@ class HostScheduler implements Scheduler {
   }
 
   after(delayMs: number, task: () => void, background = false): Cancellable {
-    return startTimer(delayMs, task, background)
+    return startTimer(delayMs, detachedFromTimer(task), background)
   }
 
   afterRealTime(delayMs: number, task: () => void): void {
-    if (setTimeout !== realSetTimeout) realSetTimeout(task, delayMs)
+    if (setTimeout !== realSetTimeout) realSetTimeout(detachedFromTimer(task), delayMs)
+  }
+}
+
+/**
+ * A timer of Node runs in the context of the request that has started it. Node passes the timer as `this`, and fake timers do not.
+ * Their tasks run immediately, because the test expects that.
+ */
+function detachedFromTimer(task: () => void): () => void {
+  return function (this: { readonly hasRef?: unknown } | null | undefined): void {
+    if (this?.hasRef === undefined) task()
+    else deferIsolated(task)
   }
 }
 

@@ -1,7 +1,9 @@
-// [own thread] `AsyncLocalStorage` slows down each promise of its thread.
+// [own thread] Asynchronous hooks slow down each promise of their thread.
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { CARRIERS } from '@troupe/test-tools/context-carriers'
 import test from 'ava'
 import { actor, createSystem } from '../index.ts'
+import { realRuntime } from './host.ts'
 import { manualRuntime } from './manual.ts'
 
 /** `look` records the value that its caller sees, and leaves another one behind. */
@@ -49,6 +51,125 @@ test('timers see neither the values of their starter nor those of each other', a
   })
 
   t.deepEqual(seen, nothing(3))
+})
+
+for (const [how, createCarrier] of Object.entries(CARRIERS))
+  for (const [time, createRuntime] of Object.entries({ 'virtual time': manualRuntime, '[real time]': realRuntime }))
+    test(`each system keeps its own context from requests with ${how}, in ${time}`, async (t) => {
+      const { within, current, leaveBehind } = await createCarrier()
+      const runtime = createRuntime()
+
+      async function seenIn(starter, inheritContext) {
+        const system = await within(starter, () => createSystem({ name: 'a', runtime, log: false, inheritContext }))
+        const seen = new Set()
+        const look = (place) => {
+          seen.add(`${place}: ${current()}`)
+          leaveBehind(place)
+        }
+        const looker = actor('looker', (ctx) => {
+          look('setup')
+          ctx.onStop(() => look('stop'))
+          return {
+            look: () => look('handler'),
+            async wait() {
+              await ctx.sleep(1)
+              look('continuation')
+            },
+          }
+        })
+        const ring = () => new Promise((resolve) => system.after(2, () => resolve(look('timer'))))
+        async function request() {
+          const ref = system.spawn(looker)
+          await Promise.all([ring(), ref.ask('look'), ref.ask('wait'), ref.ask('look')])
+          await system.stop(ref)
+          return current()
+        }
+        t.deepEqual(await Promise.all(['ada', 'bob'].map((name) => within(name, request))), ['ada', 'bob'])
+        await system.stop()
+        return [...seen].sort()
+      }
+      const seen = Promise.all([seenIn('first', true), seenIn('second', true), seenIn('request', false)])
+      await within('advancer', async () => runtime.advance?.(100))
+
+      const all = (name) => ['continuation', 'handler', 'setup', 'stop', 'timer'].map((place) => `${place}: ${name}`)
+      t.deepEqual(await seen, [all('first'), all('second'), all(undefined)])
+    })
+
+for (const [how, createCarrier] of Object.entries(CARRIERS))
+  test(`a transport listens outside of the request that starts its node, with ${how}`, async (t) => {
+    const { within, current } = await createCarrier()
+    const listen = async () => Promise.reject(new Error(`listens in ${current()}`))
+    const transport = { name: 'fake', listen, dial() {}, async close() {} }
+
+    const started = within('request', () =>
+      createSystem({ name: 'a', runtime: manualRuntime(), transport, log: false }),
+    )
+
+    await t.throwsAsync(started, { message: /listens in undefined/ })
+  })
+
+/** Loads another copy of the module, for which `changeHooks` may replace parts of `node:async_hooks`. */
+async function copyWith(name, changeHooks) {
+  const { getBuiltinModule } = process
+  const hooks = changeHooks(getBuiltinModule('node:async_hooks'))
+  process.getBuiltinModule = (id) => (id === 'node:async_hooks' ? hooks : getBuiltinModule(id))
+  return import(`./isolation.ts?${name}`).finally(() => Object.assign(process, { getBuiltinModule }))
+}
+
+/** Keeps the values of a resource where Troupe cannot erase them. */
+function hiddenValues() {
+  let value: unknown
+  function enter(next, task) {
+    const outer = value
+    value = next
+    try {
+      return task()
+    } finally {
+      value = outer
+    }
+  }
+  class Storage {
+    run = enter
+    getStore = () => value
+    enterWith() {}
+    disable() {}
+  }
+  class Resource {
+    #value = value
+    runInAsyncScope = (task) => enter(this.#value, task)
+  }
+  return { AsyncLocalStorage: Storage, AsyncResource: Resource }
+}
+
+test.serial('a system warns if Node hides the values, and still keeps out those of later requests', async (t) => {
+  const hooks = hiddenValues()
+  const { TaskContext } = await copyWith('hidden', () => hooks)
+  const storage = new hooks.AsyncLocalStorage()
+  const context = new TaskContext(manualRuntime().scheduler, false)
+
+  t.regex(context.warning, /cannot clear AsyncLocalStorage on Node \d+/)
+  t.is(
+    storage.run('request', () => context.run(storage.getStore)),
+    undefined,
+  )
+})
+
+test('a system does not warn on this version of Node', async (t) => {
+  const lines = []
+  await createSystem({ name: 'a', runtime: manualRuntime(), log: (_level, _path, line) => lines.push(line) })
+
+  t.deepEqual(lines, [])
+})
+
+test.serial('the import leaves enterWith unchanged, and a frozen one isolates each handler', async (t) => {
+  const hooks = hiddenValues()
+  const { prototype } = hooks.AsyncLocalStorage
+  const { enterWith } = prototype
+  const { TaskContext, asyncContext } = await copyWith('frozen', () => hooks)
+  t.is(prototype.enterWith, enterWith)
+
+  Object.freeze(prototype)
+  t.true(new TaskContext(manualRuntime().scheduler, false).run(() => asyncContext.isChanged))
 })
 
 test('a handler keeps its own values after an await, and its caller too', async (t) => {

@@ -1,10 +1,26 @@
-// Keeps the `AsyncLocalStorage` values of one request away from the handlers, jobs and timers of all others.
+/*
+ * Keeps the asynchronous context of one request away from the handlers, jobs and timers of all others. Each carrier needs its own means:
+ *
+ * - `node:domain` and libraries on `async_hooks`, such as cls-hooked, enter a context before each callback of the host. Nested code
+ *   cannot leave it. So work that serves many requests starts in a microtask of which no hook learns: `deferIsolated`.
+ * - `AsyncLocalStorage` keeps its values on the current resource. So each task gets a resource without them: `runIsolated`.
+ * - `enterWith` changes the resource of a whole drain. After such a call, each handler gets its own: `asyncContext.isChanged`.
+ */
+import type { Scheduler } from './runtime.ts'
 import { runInScope } from './scope.ts'
 
 /** The parts of `node:async_hooks` that are used. */
 interface Hooks {
-  readonly AsyncLocalStorage: { readonly prototype: { readonly enterWith: EnterWith } }
+  readonly AsyncLocalStorage: { new (): Storage; readonly prototype: { readonly enterWith: EnterWith } }
   readonly AsyncResource: new (type: string) => Resource
+}
+
+interface Storage {
+  /** The key of its value on a resource, before Node 24. */
+  readonly kResourceStore?: symbol
+  run<T>(store: unknown, task: () => T): T
+  getStore(): unknown
+  disable(): void
 }
 
 interface Resource {
@@ -22,32 +38,82 @@ interface Watch {
 }
 
 interface Host {
-  readonly process?: { getBuiltinModule?(name: 'node:async_hooks'): Hooks | undefined }
+  readonly process?: {
+    readonly versions?: Readonly<Record<string, string | undefined>>
+    getBuiltinModule?(name: 'node:async_hooks'): Hooks | undefined
+  }
 }
 
-/** All copies of this module share one watch. Jest loads a copy for each file of tests. */
 const WATCH: unique symbol = /* @__PURE__ */ Symbol.for('troupe.enterWith')
 
 const hooks = /* @__PURE__ */ loadHooks()
-const empty = /* @__PURE__ */ emptyResource()
+const TaskResource = /* @__PURE__ */ resourceClass()
+const untracked = /* @__PURE__ */ untrackedPromise()
+/** The context of this module's import, for hosts on which the values of a resource cannot be erased. */
+const imported = /* @__PURE__ */ (() => (hooks === undefined ? null : newResource()))()
+/** Undefined until the first use. */
+let isErasable: boolean | undefined
+let hasWrapped = false
+/** False if `enterWith` cannot be wrapped. Each handler is then isolated. */
+let isWatched = true
 
 /**
- * `isChanged` says that code has called `enterWith` since the innermost `runIsolated` began. A loop over handlers isolates them one by
+ * `isChanged` says that code has called `enterWith` since the innermost isolated task began. A loop over handlers isolates them one by
  * one only then, because that takes several times as long as a message (`npm run bench -- tell`).
  */
-export const asyncContext: Watch = /* @__PURE__ */ watchEnterWith()
+export const asyncContext: Watch = /* @__PURE__ */ sharedWatch()
+
+/** The asynchronous context in which one system calls the user's code. */
+export class TaskContext {
+  readonly #scheduler: Scheduler
+  /** The context around `createSystem`; null for an empty one. */
+  readonly #inherited: Resource | null
+
+  /** @param inherits whether tasks see the context of this call */
+  constructor(scheduler: Scheduler, inherits: boolean) {
+    this.#scheduler = scheduler
+    this.#inherited = inherits && hooks !== undefined ? runInScope(undefined, newResource) : null
+    watchEnterWith()
+  }
+
+  /** Says that this version of Node defeats the isolation; null if it works. The manual names the same limit for Bun and Deno. */
+  get warning(): string | null {
+    if (hooks === undefined || this.#inherited !== null || canErase()) return null
+    const { node, bun, deno } = (globalThis as Host).process?.versions ?? {}
+    if (bun !== undefined || deno !== undefined) return null
+    return (
+      `Troupe cannot clear AsyncLocalStorage on Node ${node}, so handlers see the values of the code that first imported Troupe; ` +
+      'import it outside of any request, and update Troupe'
+    )
+  }
+
+  /** Calls `task` with the system's `AsyncLocalStorage` values. The caller must be work of the system, or follow a `defer`. */
+  run<T>(task: () => T): T {
+    return runIn(this.#inherited, task)
+  }
+
+  /** Runs `task` after the current JavaScript turn, outside of the caller's context. It must not throw. */
+  defer(task: () => void): void {
+    const scheduler = this.#scheduler
+    if (scheduler.detach === undefined) scheduler.defer(() => this.run(task))
+    else scheduler.detach(this.#inherited === null ? task : () => this.run(task))
+  }
+
+  /** Starts work that outlives the caller's request, such as a listener. It starts immediately if the scheduler cannot detach it. */
+  start<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#scheduler.detach === undefined) return this.run(work)
+    return new Promise((resolve, reject) => this.defer(() => void (async () => work())().then(resolve, reject)))
+  }
+}
 
 /** Calls `task` without the caller's `AsyncLocalStorage` values and `Scope`. An `enterWith` of the task does not reach the caller. */
 export function runIsolated<T>(task: () => T): T {
-  if (empty === null || asyncContext.isSuspended) return runInScope(undefined, task)
-  const { isChanged } = asyncContext
-  asyncContext.isChanged = false
-  try {
-    // Before Node 24, `enterWith` writes to the current resource, so each task needs a new one.
-    return empty.runInAsyncScope(newResource).runInAsyncScope(task)
-  } finally {
-    asyncContext.isChanged = isChanged
-  }
+  return runIn(null, task)
+}
+
+/** Runs `task` in a microtask, outside of every asynchronous context. An error becomes an unhandled rejection. */
+export function deferIsolated(task: () => void): void {
+  void untracked.then(() => runIn(null, task))
 }
 
 /** Calls `task` with the caller's values. An `enterWith` of the task does not reach the caller. */
@@ -69,6 +135,19 @@ export function withoutIsolation<T>(work: () => T): T {
   }
 }
 
+/** Before Node 24, `enterWith` writes to the current resource, so each task needs a new one. */
+function runIn<T>(inherited: Resource | null, task: () => T): T {
+  if (hooks === undefined || asyncContext.isSuspended) return runInScope(undefined, task)
+  const resource = inherited === null ? emptyResource() : inherited.runInAsyncScope(newResource)
+  const { isChanged } = asyncContext
+  asyncContext.isChanged = !isWatched
+  try {
+    return resource.runInAsyncScope(task)
+  } finally {
+    asyncContext.isChanged = isChanged
+  }
+}
+
 function loadHooks(): Hooks | undefined {
   try {
     return (globalThis as Host).process?.getBuiltinModule?.('node:async_hooks')
@@ -78,35 +157,85 @@ function loadHooks(): Hooks | undefined {
   }
 }
 
-function newResource(): Resource {
-  return new hooks!.AsyncResource('Troupe')
+/**
+ * A settled promise whose reactions have no asynchronous resource. The resource of a reaction is the promise that `then` returns, and
+ * this one returns a plain object, as ECMAScript allows (NewPromiseCapability). A pending promise that was prepared earlier would have
+ * the context of its creator, which may be a request too.
+ */
+function untrackedPromise(): PromiseLike<void> {
+  class NoPromise {
+    constructor(executor: (resolve: () => void, reject: (error: unknown) => void) => void) {
+      executor(ignore, report)
+    }
+  }
+  const ignore = (): void => {}
+  const report = (error: unknown): void => void Promise.reject(error)
+  // The global `Promise` may be a library's. An own `constructor` on a promise would make V8 slow down all promises.
+  const settled = (async () => {})()
+  const prototype = { __proto__: Object.getPrototypeOf(settled), constructor: { [Symbol.species]: NoPromise } }
+  return Object.setPrototypeOf(settled, prototype)
 }
 
-/**
- * A request may be the first to import this module, and Node has no public way to leave all contexts. So this erases the values that
- * the resource has inherited: `kResourceStore` before Node 24, and `context_frame` since. Other hosts keep the values of the import.
- */
-function emptyResource(): Resource | null {
+function resourceClass(): Hooks['AsyncResource'] | null {
   if (hooks === undefined) return null
-  const resource = newResource()
+  return class extends hooks.AsyncResource {
+    /** It keeps no process alive. Detectors of leaks, such as that of Vitest, ask this. */
+    hasRef(): boolean {
+      return false
+    }
+  }
+}
+
+function newResource(): Resource {
+  return new TaskResource!('Troupe')
+}
+
+function emptyResource(): Resource {
+  return canErase() ? erased(newResource()) : imported!.runInAsyncScope(newResource)
+}
+
+/** Node has no public way to drop the values that a resource has inherited: `kResourceStore` before Node 24, and `context_frame` since. */
+function erased(resource: Resource): Resource {
   for (const key of Object.getOwnPropertySymbols(resource))
     if (key.description === 'kResourceStore' || key.description === 'context_frame')
       Reflect.set(resource, key, undefined)
   return resource
 }
 
+function canErase(): boolean {
+  isErasable ??= erasesProbe()
+  return isErasable
+}
+
+function erasesProbe(): boolean {
+  const probe = new hooks!.AsyncLocalStorage()
+  const key = probe.kResourceStore
+  // Before Node 24, a `run` would enable the hooks of promises, which slow down the whole process.
+  if (typeof key === 'symbol') return !Reflect.get(erased(Object.assign(newResource(), { [key]: true })), key)
+  // On Node 24, `run` leaves an entry in the context of its caller.
+  const isErased = newResource().runInAsyncScope(() =>
+    probe.run(true, () => erased(newResource()).runInAsyncScope(() => probe.getStore() === undefined)),
+  )
+  probe.disable()
+  return isErased
+}
+
+/** All copies of this module share one watch, through the wrapper of the first. Jest loads a copy for each file of tests. */
+function sharedWatch(): Watch {
+  return hooks?.AsyncLocalStorage.prototype.enterWith[WATCH] ?? { isChanged: false, isSuspended: false }
+}
+
 /** Wraps `enterWith`, because no hook reports its calls. */
-function watchEnterWith(): Watch {
-  const watch = { isChanged: false, isSuspended: false }
-  if (hooks === undefined) return watch
+function watchEnterWith(): void {
+  if (hooks === undefined || hasWrapped) return
+  hasWrapped = true
   const { prototype } = hooks.AsyncLocalStorage
   const original = prototype.enterWith
-  if (original[WATCH] !== undefined) return original[WATCH]
+  if (original[WATCH] === asyncContext) return
   function enterWith(this: unknown, store: unknown): void {
-    watch.isChanged = true
+    asyncContext.isChanged = true
     original.call(this, store)
   }
   // Unlike an assignment, this does not throw if the prototype is frozen.
-  Reflect.set(prototype, 'enterWith', Object.assign(enterWith, { [WATCH]: watch }))
-  return watch
+  isWatched = Reflect.set(prototype, 'enterWith', Object.assign(enterWith, { [WATCH]: asyncContext }))
 }

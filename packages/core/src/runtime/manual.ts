@@ -1,4 +1,5 @@
 import { nanoidFrom } from './ids.ts'
+import { deferIsolated } from './isolation.ts'
 import { SeededRandom } from './random.ts'
 import type { Cancellable, Runtime } from './runtime.ts'
 
@@ -29,6 +30,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
     clock: { now: () => agenda.nowMs, wall: () => WALL_START_MS + agenda.nowMs },
     scheduler: {
       defer: (task) => void Promise.resolve().then(task),
+      detach: deferIsolated,
       yield: (task) => void agenda.add(0, task),
       after: (delayMs, task) => agenda.add(delayMs, task),
       afterStandstill: (realMs, task) => agenda.afterStandstill(realMs, task),
@@ -90,7 +92,7 @@ class Agenda {
     await drainPromises()
     for (let due = this.#takeDue(until); due !== null; due = this.#takeDue(until)) {
       this.nowMs = Math.max(this.nowMs, due.atMs)
-      due.task()
+      await runOutside(due.task)
       await drainPromises()
     }
     this.nowMs = until
@@ -117,6 +119,19 @@ class Agenda {
     this.#entries.pop()
     return next
   }
+}
+
+/** The caller of `advance` may be a request, whose context must not reach the timers of others. */
+function runOutside(task: () => void): Promise<void> {
+  return new Promise((resolve, reject) =>
+    deferIsolated(() => {
+      try {
+        resolve(task())
+      } catch (error) {
+        reject(error)
+      }
+    }),
+  )
 }
 
 /** Waits for a macrotask: all promise reactions run before it, however long their chains are. */

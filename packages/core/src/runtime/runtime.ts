@@ -50,7 +50,7 @@ export interface Cancellable {
 export interface Scheduler {
   /** Runs `task` after the current JavaScript turn, before timers and I/O. It must not throw. */
   defer(task: () => void): void
-  /** Like `defer`, but `task` sees no `AsyncLocalStorage` values. Optional: without it, such a task runs immediately. */
+  /** Like `defer`, but `task` runs outside of every asynchronous context. Optional: without it, such a task runs immediately. */
   detach?(task: () => void): void
   /**
    * Runs `task` when all promise reactions are done, however long their chains are, and before timers and I/O. Call it from a promise

@@ -26,6 +26,7 @@ export type SystemInternals = Pick<
   | 'requests'
   | 'runInTurn'
   | 'runtime'
+  | 'taskContext'
   | 'sampleLoad'
   | 'startedMs'
   | 'shutdown'

@@ -33,7 +33,7 @@ import { RequestAdmission, type RequestSettings } from '../remoting/clients/requ
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
-import { runIsolated } from '../runtime/isolation.ts'
+import { TaskContext } from '../runtime/isolation.ts'
 import type { Task } from '../runtime/lane.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
@@ -67,6 +67,7 @@ interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
   readonly supervise?: Supervision
   readonly diagnostics: boolean
   readonly askTimeoutMs: number
+  readonly inheritContext: boolean
   readonly slowTurnMs: number
   readonly stuckHandlerMs: number
   readonly stopTimeoutMs: number
@@ -110,6 +111,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The key that a client's uid is derived from; null for a node. */
   readonly clientKey: string | null
   readonly runtime: Runtime
+  readonly taskContext: TaskContext
   readonly dispatcher: Dispatcher
   readonly overload: Overload
   readonly timers: TimerQueue
@@ -182,9 +184,12 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.events = this.#reports.events
     this.cbor = new Cbor()
     const { clock, scheduler } = this.runtime
+    this.taskContext = new TaskContext(scheduler, settings.inheritContext)
     this.timers = new TimerQueue(clock, scheduler)
-    this.timers.around = (expire) => runIsolated(this.tracing === null ? expire : () => this.tracing!.outside(expire))
+    this.timers.around = (expire) =>
+      this.taskContext.run(this.tracing === null ? expire : () => this.tracing!.outside(expire))
     this.dispatcher = new Dispatcher(clock, scheduler, this.timers, {
+      taskContext: this.taskContext,
       slowTurnMs: settings.slowTurnMs,
       onSlowTurn: (path, tookMs, exact) => this.report({ type: 'slow-turn', path, tookMs, exact }),
       strategy: this.runtime.dispatch,
@@ -213,6 +218,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#user = this.#root.spawn(guardian, { name: 'user', stopTimeoutMs })
     this.log = this.logger('/')
     systemLogs.set(this.clock, this.log)
+    const { warning } = this.taskContext
+    if (warning !== null) this.log.warn(warning)
     this.#seeds = settings.seeds
     this.#hasSeeds = settings.seeds.length > 0 || settings.discovery !== null
     this.#extensions = new Extensions(this)

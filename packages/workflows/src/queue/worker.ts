@@ -5,7 +5,6 @@ import {
   renewed,
   resumeTrace,
   runDetached,
-  runIsolated,
   type WorkSpan,
   warnLimited,
 } from '@troupe/core/internal'
@@ -500,12 +499,12 @@ export class Worker {
     const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
     const perform = (): Promise<unknown> =>
       outsideOfShards(system, () => run.attempt.run(work, { timers: system, timeoutMs, error: timeout }))
-    const { tracing } = internalsOf(system)
+    const { taskContext, tracing } = internalsOf(system)
     let value: unknown
     let hasFailed = false
     this.#prefetch.started(sinceMs)
     try {
-      value = await runIsolated(() => tracing?.span(spanOf(name, job), job.trace, perform) ?? perform())
+      value = await taskContext.run(() => tracing?.span(spanOf(name, job), job.trace, perform) ?? perform())
     } catch (thrown) {
       value = thrown
       hasFailed = true
@@ -573,7 +572,7 @@ export class Worker {
   async #callHook(hook: () => unknown): Promise<void> {
     const { system, name } = this.#queue
     try {
-      await runIsolated(hook)
+      await internalsOf(system).taskContext.run(hook)
     } catch (error) {
       warnLimited(system, `onCompleted or onFailed of a worker of queue "${name}" threw an error`, error)
     }

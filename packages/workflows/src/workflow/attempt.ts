@@ -4,7 +4,6 @@ import {
   internalsOf,
   lostClassIn,
   resumeTrace,
-  runIsolated,
   toError,
   type WorkSpan,
   warnLimited,
@@ -69,7 +68,7 @@ export async function runStep(
   job: JobContext,
 ): Promise<Attempted> {
   const { system, label: run } = host
-  const { tracing } = internalsOf(system)
+  const { taskContext, tracing } = internalsOf(system)
   const { kind, name, id, failures } = entry
   const { timeoutMs = TIMEOUT_MS } = options
   const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
@@ -78,7 +77,7 @@ export async function runStep(
   let result: unknown
   try {
     const perform = (): Promise<unknown> => attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
-    result = await runIsolated(() => tracing?.span(spanOf(host, entry), host.trace, perform) ?? perform())
+    result = await taskContext.run(() => tracing?.span(spanOf(host, entry), host.trace, perform) ?? perform())
   } catch (thrown) {
     const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} ${THREW} ${failures + 1}: `, name)

@@ -1,7 +1,7 @@
 // The slow path of `Cell.receive`. A visit is an entry of the ring that handles the messages in the actor's own queues.
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import { EARLY_VISIT } from '../../runtime/dispatcher.ts'
-import { asyncContext, runIsolated } from '../../runtime/isolation.ts'
+import { asyncContext } from '../../runtime/isolation.ts'
 import { RESTARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { type Head, nameOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
@@ -90,7 +90,7 @@ function visit(cell: Cell): void {
 }
 
 function handleIsolated(cell: Cell, head: Head, payload: unknown): void {
-  runIsolated(() => cell.handle(head, payload))
+  cell.dispatcher.taskContext.run(() => cell.handle(head, payload))
 }
 
 /** Posts a visit if a queued message can be handled. If the queues are empty, the actor returns to DIRECT. */

@@ -2,7 +2,7 @@ import type { Caller } from '../../actor/ask/caller.ts'
 import { frozen } from '../../actor/frozen.ts'
 import { DataCodec } from '../../codec/cbor.ts'
 import { InvalidOptionError } from '../../errors.ts'
-import { runIsolated } from '../../runtime/isolation.ts'
+import type { TaskContext } from '../../runtime/isolation.ts'
 import type { LinkRequest } from '../../transport/transport.ts'
 
 /** A client that wants to connect, as `admit` sees it. Without HTTP, `headers` and `url` are empty. */
@@ -39,8 +39,8 @@ const codec = /* @__PURE__ */ new DataCodec()
  * @returns a frozen copy of the caller, which handlers share; null for a refusal
  * @throws the errors of `admit`, and {@link InvalidOptionError} or {@link NotSerializableError} for an invalid caller
  */
-export async function admitted(admit: Admit, visitor: Visitor): Promise<Caller | null> {
-  return checkedCaller(await runIsolated(() => admit(visitor)))
+export async function admitted(taskContext: TaskContext, admit: Admit, visitor: Visitor): Promise<Caller | null> {
+  return checkedCaller(await taskContext.run(() => admit(visitor)))
 }
 
 /** Checks the result of `admit`, as {@link admitted} describes. */

@@ -1,7 +1,6 @@
 import { Attempt } from '../../actor/ask/attempt.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
-import { runIsolated } from '../../runtime/isolation.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { RemotingHost } from '../context.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
@@ -116,7 +115,8 @@ export class Session {
   /** Applies the rules to a message. @param decided is called in the order of the client's messages */
   screen(target: LocalTarget, relay: Relay | null, sent: Call, decided: (verdict: Verdict) => void): void {
     const waiting = this.#enqueue()
-    const check: Check = () => runIsolated(() => this.#remoting.node.access.check(this.caller, target, relay, sent))
+    const { taskContext, access } = this.#remoting.node
+    const check: Check = () => taskContext.run(() => access.check(this.caller, target, relay, sent))
     decide(this.#remoting.node, check, (verdict) => {
       waiting.run = () => decided(this.#isRevoked ? revokedVerdict() : verdict)
       this.#drain()
@@ -136,7 +136,7 @@ export class Session {
       reply.guard = (decided) =>
         decide(
           this.#remoting.node,
-          () => runIsolated(check),
+          () => this.#remoting.node.taskContext.run(check),
           ({ error }) => decided(error),
         )
   }

@@ -7,7 +7,6 @@ import { onlyReads } from '../../actor/cell/reads.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../errors.ts'
-import { runIsolated } from '../../runtime/isolation.ts'
 import type { Session } from '../clients/session.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
@@ -57,10 +56,10 @@ export class Receiver {
   receive(frame: Uint8Array): void {
     const { link } = this.#association
     if (link === null) return
-    const { tracing } = this.#remoting.node
+    const { taskContext, tracing } = this.#remoting.node
     const receive = (): void => this.#receive(frame, link)
     // The socket may have been opened within a request or a trace.
-    runIsolated(tracing === null ? receive : () => tracing.outside(receive))
+    taskContext.run(tracing === null ? receive : () => tracing.outside(receive))
     if (this.#association.link === link) this.#association.weigh()
   }
 

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, internalsOf, onAbort, resumeTrace, runDetached, runIsolated, toError } from '@troupe/core/internal'
+import { Attempt, internalsOf, onAbort, resumeTrace, runDetached, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
 import { holdMs, PROVEN_MS, RESUMED } from '../crashes/poison.ts'
 import { type Alarm, DEFAULT_RETRY, slotOf } from '../format/alarm.ts'
@@ -133,7 +133,9 @@ export class Jobs {
       if (!run.permit.acquire()) return void run.permit.whenOpen(() => this.#begin(run, handler))
       const { busy } = activation.shard
       const isTimed = busy.start()
-      const ended = runIsolated(() => resumeTrace(system.tracing, run.alarm.trace, () => this.#run(run, handler)))
+      const ended = system.taskContext.run(() =>
+        resumeTrace(system.tracing, run.alarm.trace, () => this.#run(run, handler)),
+      )
       if (isTimed) busy.returned(activation.key, ended)
       return ended
     }

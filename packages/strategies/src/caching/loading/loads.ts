@@ -5,7 +5,7 @@ import {
   RenewedMap,
   RenewedSet,
   type RequestContext,
-  runIsolated,
+  runAsHandler,
   warnLimited,
 } from '@troupe/core/internal'
 import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
@@ -199,7 +199,7 @@ export class Loads {
       if (hasWaited) flight.untilMs = Number.POSITIVE_INFINITY
       this.#finder.started(flight, this.#dequeue(flight))
     }
-    runIsolated(() => call.context(() => void this.#run(call)))
+    runAsHandler(this.#ctx, () => call.context(() => void this.#run(call)))
   }
 
   /** @returns whether the flight was waiting for its first call */

@@ -1,5 +1,5 @@
 import { AskError, type Cancellable, type Context, type Ref, relayed } from '@troupe/core'
-import { backoffMs, captureContext, RenewedMap, type RequestContext, runIsolated } from '@troupe/core/internal'
+import { backoffMs, captureContext, RenewedMap, type RequestContext, runAsHandler } from '@troupe/core/internal'
 import type { CacheTimer } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
 import type { Invalidation } from '../distributed/messages.ts'
@@ -207,7 +207,7 @@ export class Saves {
       const line = this.#lines.get(key)!
       const untilMs = Math.min(this.#overdue.blocksUntilMs(key, line.next!.cached), this.#patientUntilMs)
       if (untilMs > now) this.#schedule(key, line, untilMs - now)
-      else runIsolated(() => line.next!.context(() => void this.#run(key, line)))
+      else runAsHandler(this.#ctx, () => line.next!.context(() => void this.#run(key, line)))
     }
     this.#endStopIfDone()
   }
@@ -300,7 +300,7 @@ export class Saves {
     if (isSaved && this.#ctx.clock.now() > save.lostAtMs) this.#source.savedTooLate(key)
     if (isSaved && latest === cached) line?.giveUp(true)
     else if (isSaved && latest !== null && next === null)
-      this.#enqueue(key, { cached: latest, writers: [], context: runIsolated, isRepair: true }, 0)
+      this.#enqueue(key, { cached: latest, writers: [], context: (task) => task(), isRepair: true }, 0)
     else if (next !== null && next.cached !== cached) this.#due(key)
     this.#endStopIfDone()
   }
