@@ -7,6 +7,8 @@ export interface Label {
   /** The creation time of the names that refer to these blocks; null until the node has learnt it. */
   readonly namesCreatedMs: number | null
   readonly isDraining: boolean
+  /** The serial of the collector's latest mark in the names. Absent before the first one, and in 0.4.0, which ignores it. */
+  readonly markSerial?: number
 }
 
 export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }

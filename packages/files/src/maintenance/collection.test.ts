@@ -9,10 +9,11 @@ import { filesOf } from '../library.ts'
 import { BLOCK_BYTES, blockIdOf } from '../model/block.ts'
 import { packIds } from '../model/packed-ids.ts'
 import { deletionOf } from '../names/deletions.ts'
-import { joinStoredNames } from '../names/rows.ts'
+import { joinStoredNames, RETENTION } from '../names/rows.ts'
 import { startStorage } from './storage.ts'
 
 const MINUTE = 60_000
+const HOUR = 3_600_000
 const DAY = 86_400_000
 
 test('deleted, replaced and unfinished files free their blocks within minutes, and shared blocks stay', async (t) => {
@@ -94,7 +95,7 @@ for (const deleted of ['folder/file', 'folder/'])
     t.deepEqual(await site.read('again'), contentOf(1))
   })
 
-test('a restored record of unknown blocks begins its week again if it is overdue [release]', async (t) => {
+test('a restored record of unknown blocks is kept if it is overdue [release]', async (t) => {
   const { site, monday, tuesday } = await withBackups()
   await site.restore(monday)
   await site.world.advance(4 * MINUTE)
@@ -106,6 +107,105 @@ test('a restored record of unknown blocks begins its week again if it is overdue
 
   await site.restore(tuesday)
   t.deepEqual(await site.read('new'), contentOf(3))
+})
+
+for (const [upHours, downHours, leastDays, mostDays] of [
+  [1, 0, 7, 7.1],
+  [23, 0, 7, 8],
+  [8, 16, 7, 8],
+  [1, 71, 7, 13],
+])
+  test(`unknown blocks are freed after their week on a node that is up for ${upHours} h and down for ${downHours} h${upHours + downHours === 1 ? ' [release]' : ''}`, async (t) => {
+    const { site, monday } = await withBackups()
+    await site.restore(monday)
+    await site.world.advance(4 * MINUTE)
+    const startMs = site.wallMs()
+    const days = () => (site.wallMs() - startMs) / DAY
+    while (site.blocks.ids.size === 3 && days() < mostDays) {
+      await site.restart(downHours * HOUR)
+      await site.skip(0)
+      if (site.blocks.ids.size === 3) await site.skip(upHours * HOUR)
+    }
+
+    t.is(site.blocks.ids.size, 1)
+    t.true(days() >= leastDays - 0.01, `freed after ${days()} days`)
+    t.deepEqual(await site.read('old'), contentOf(1))
+  })
+
+test('each restore of a backup begins the week of its unknown blocks again', async (t) => {
+  const { site, monday, tuesday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(4 * MINUTE)
+  await site.skip(6.9 * DAY)
+  const nearlyDue = await site.backUp()
+  await site.restore(tuesday)
+  await site.skip(0)
+
+  for (let i = 0; i < 2; i++) {
+    await site.restore(nearlyDue)
+    await site.skip(0)
+    await site.skip(6.9 * DAY)
+    t.is(site.blocks.ids.size, 3)
+  }
+  await site.skip(0.1 * DAY)
+  t.is(site.blocks.ids.size, 1)
+})
+
+test('a backup of 0.4.0, which has no mark, begins the week of its unknown blocks again', async (t) => {
+  const { site, monday, tuesday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(4 * MINUTE)
+  await site.skip(6.9 * DAY)
+  await site.world.during(site.names.delete(RETENTION))
+  await site.restore(await site.backUp())
+  site.blocks.label = { ...site.blocks.label, markSerial: 0 }
+  await site.skip(0)
+  await site.skip(6.9 * DAY)
+
+  await site.restore(tuesday)
+  t.deepEqual(await site.read('new'), contentOf(3))
+})
+
+test('a week that ends while the cluster is off is extended by a day', async (t) => {
+  const { site, monday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(4 * MINUTE)
+  await site.restart(21 * DAY)
+  await site.skip(0)
+  await site.restart()
+  await site.skip(0.9 * DAY)
+  t.is(site.blocks.ids.size, 3)
+
+  await site.skip(0.1 * DAY)
+  t.is(site.blocks.ids.size, 1)
+})
+
+test('a clock that was ahead at a restore does not delay the week of later unknown blocks', async (t) => {
+  const { site, tuesday } = await withBackups()
+  await site.skip(365 * DAY)
+  await site.restore(tuesday)
+  await site.world.advance(4 * MINUTE)
+  await site.skip(-365 * DAY)
+  await site.blocks.write(blockIdOf(contentOf(9)), contentOf(9))
+  await site.restart()
+  await site.world.advance(4 * MINUTE)
+  await site.skip(6.9 * DAY)
+  t.is(site.blocks.ids.size, 4)
+
+  await site.skip(0.1 * DAY)
+  t.is(site.blocks.ids.size, 3)
+})
+
+test('a replica that misses the end of its week is freed minutes later', async (t) => {
+  const { site, monday } = await withBackups()
+  await site.restore(monday)
+  await site.world.advance(4 * MINUTE)
+  site.blocks.discard = () => Promise.reject(new Error('the node restarts'))
+  await site.skip(7 * DAY)
+  delete site.blocks.discard
+  await site.world.advance(3 * MINUTE)
+
+  t.is(site.blocks.ids.size, 1)
 })
 
 test('a replica that is seconds younger than its deletion is freed, as after a late put or with clock skew [release]', async (t) => {
@@ -206,11 +306,25 @@ function contentOf(number) {
 
 async function started() {
   const world = new World({ seed: 1 })
+  let skippedMs = 0
   const site = {
     world,
     logs: [],
     read: (path) => world.during(buffer(site.files.read(path))),
     backUp: () => world.during(buffer(site.store.backup())),
+    wallMs: () => world.nodes.get('a').system.clock.wall(),
+    /** Steps the clock, and waits for a round of the collector. */
+    async skip(ms) {
+      skippedMs += ms
+      world.setClockError('a', skippedMs)
+      await world.advance(35_000)
+    },
+    async restart(downMs = 0) {
+      await world.during(world.stop('a'))
+      skippedMs += downMs
+      world.setClockError('a', skippedMs)
+      await world.during(world.boot('a'))
+    },
     async restore(backup, downMs = 0) {
       await world.during(world.stop('a'))
       await world.advance(downMs)

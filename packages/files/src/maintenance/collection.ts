@@ -13,8 +13,8 @@
  * 4. After a day, delete the records, and the blocks that list those of large files.
  *
  * A sweep finds the unknown blocks, at the start and once a day. It lists the replicas without references, and two minutes later
- * records those of which the names still have no trace. Such a record may come from a backup too, so its week begins again if it
- * ends on the first day on which the collector follows these names.
+ * records those of which the names still have no trace. Such a record may come from a backup too, so `Retention` decides when
+ * its week is over.
  */
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
@@ -25,11 +25,20 @@ import { paced } from '../model/background.ts'
 import type { BlockId } from '../model/block.ts'
 import type { BlockList } from '../model/manifest.ts'
 import { PackedSet, packIds, SHELVES, unpackIds } from '../model/packed-ids.ts'
-import { clusterMs, type Deletion, deletionsOf, keyAt, recordDeletion, writeEvenIfFull } from '../names/deletions.ts'
+import {
+  clusterMs,
+  type Deletion,
+  deletionOf,
+  deletionsOf,
+  keyAt,
+  recordDeletion,
+  writeEvenIfFull,
+} from '../names/deletions.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { deleteDetached } from '../names/trees.ts'
 import { blocksIn, locate, partsOf, takeInventory } from './inventory.ts'
 import { References } from './references.ts'
+import { Retention } from './retention.ts'
 
 export interface CollectionOptions {
   readonly system: ActorSystem
@@ -54,10 +63,7 @@ interface Round {
 
 /** Comes before the keys of all deletions of files. */
 const START = 'deleted:'
-const UNKNOWN_MS = 7 * 86_400_000
 const SWEEP_MS = 86_400_000
-/** The least time in which a wrong restore can be corrected, also if it has brought back old records of unknown blocks. In ms. */
-const CORRECTION_MS = 86_400_000
 /** A record is kept for this time, for the nodes that are absent. In ms. */
 const ABSENT_MS = 86_400_000
 /** The most blocks that one round frees. */
@@ -70,6 +76,7 @@ const FREE_MS_PER_BLOCK = 30
 export class Collection {
   readonly #options: CollectionOptions
   readonly #reader: BlockReader
+  readonly #retention: Retention
   #sweepAtMs = Number.NEGATIVE_INFINITY
   #sweep: { readonly ids: PackedSet; readonly listedMs: number; readonly isPurge: boolean } | null = null
   #wantsPurge = false
@@ -84,6 +91,7 @@ export class Collection {
   constructor(options: CollectionOptions) {
     this.#options = options
     this.#reader = new BlockReader(options.system)
+    this.#retention = new Retention(options.system, options.names)
     this.#followedSinceMs = clusterMs(options.system)
   }
 
@@ -105,6 +113,7 @@ export class Collection {
     this.#references?.close()
     this.#references = null
     this.#followedSinceMs = clusterMs(this.#options.system)
+    this.#retention.close()
     this.#cursors.clear()
     this.#leftovers = null
   }
@@ -146,7 +155,7 @@ export class Collection {
     await this.#index().load()
     if (canFree(reports)) {
       await this.#freeDue(round)
-      await this.#freeExpired(round)
+      await this.#freeExpired(round, reports)
     }
     await this.#stepSweep(stores)
   }
@@ -192,15 +201,19 @@ export class Collection {
     return this.#cursors.get(stores.ref(node).id) ?? START
   }
 
-  async #freeExpired(round: Round): Promise<void> {
+  async #freeExpired(round: Round, reports: readonly StoreReport[]): Promise<void> {
     const { system, names, onUnknown } = this.#options
     const wallMs = clusterMs(system)
     const deleted = await this.#read(deletionsOf(names, 'deleted', wallMs - ABSENT_MS), round.stores)
-    const unknown = await this.#read(deletionsOf(names, 'unknown', wallMs - UNKNOWN_MS), round.stores)
-    const trusted = unknown.filter(({ atMs }) => atMs + UNKNOWN_MS >= this.#followedSinceMs + CORRECTION_MS)
-    await this.#carryOut([...deleted, ...trusted], round)
-    await this.#forget([...deleted, ...unknown])
-    if (trusted.length < unknown.length) this.#sweepAtMs = Number.NEGATIVE_INFINITY
+    const expiredMs = await this.#retention.expiredBeforeMs(round.stores, reports)
+    const unknown = await this.#read(deletionsOf(names, 'unknown', expiredMs), round.stores)
+    await this.#carryOut([...deleted, ...unknown], round)
+    await this.#forget(deleted)
+    // A node that is restarting gets them as deletions. Otherwise its replicas would wait for another week.
+    for (const { key, atMs, freed } of unknown) {
+      const records = deletionOf(system, freed).map((put) => ({ ...put, value: { ...put.value, deletedMs: atMs } }))
+      await writeEvenIfFull(names, [...records, { key }])
+    }
     if (unknown.length > 0) onUnknown()
   }
 

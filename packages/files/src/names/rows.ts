@@ -73,12 +73,25 @@ export const LOCKS = 'locks'
 /** Blocks that may be freed. They stand under `freed`, because a row with `blocks` protects them. */
 export interface DeletionRow {
   readonly atMs: number
-  /** When the folder of the file was deleted. Its files are recorded later, perhaps only after a restore. */
+  /** When the blocks were let go, if that was earlier: the files of a deleted folder are recorded later, and so are expired unknown blocks. */
   readonly deletedMs?: number
   readonly freed: Pick<Manifest, 'blocks' | 'isIndexed'>
 }
 
-export type NameRow = FileRow | FolderRow | ClosedRow | DetachedRow | LocksRow | DeletionRow
+/** The collector's mark, by which it notices restores and pauses. The times are those of the cluster's clock. */
+export interface RetentionRow {
+  /** Higher than that of each earlier mark, also of other names that these blocks were stored under. */
+  readonly serial: number
+  readonly markedMs: number
+  /** When the collector first found these names, after their creation or their last restore. */
+  readonly restoredMs: number
+  /** The last time of over a day in which no collector wrote a mark. */
+  readonly pause?: { readonly fromMs: number; readonly toMs: number }
+}
+
+export const RETENTION = 'retention'
+
+export type NameRow = FileRow | FolderRow | ClosedRow | DetachedRow | LocksRow | DeletionRow | RetentionRow
 
 export const ROOT = 'root'
 
