@@ -13,6 +13,7 @@ import { runInScope } from './scope.ts'
 interface Hooks {
   readonly AsyncLocalStorage: { new (): Storage; readonly prototype: { readonly enterWith: EnterWith } }
   readonly AsyncResource: new (type: string) => Resource
+  executionAsyncId(): number
 }
 
 interface Storage {
@@ -25,6 +26,7 @@ interface Storage {
 
 interface Resource {
   runInAsyncScope<T>(task: () => T): T
+  emitDestroy(): void
 }
 
 interface EnterWith {
@@ -51,6 +53,8 @@ const TaskResource = /* @__PURE__ */ resourceClass()
 const untracked = /* @__PURE__ */ untrackedPromise()
 /** The context of this module's import, for hosts on which the values of a resource cannot be erased. */
 const imported = /* @__PURE__ */ (() => (hooks === undefined ? null : newResource()))()
+/** The parent of tasks without values, because erasing takes as long as a whole ask. Null until it can be made outside of all requests. */
+let empty: Resource | null = null
 /** Undefined until the first use. */
 let isErasable: boolean | undefined
 let hasWrapped = false
@@ -113,7 +117,10 @@ export function runIsolated<T>(task: () => T): T {
 
 /** Runs `task` in a microtask, outside of every asynchronous context. An error becomes an unhandled rejection. */
 export function deferIsolated(task: () => void): void {
-  void untracked.then(() => runIn(null, task))
+  void untracked.then(() => {
+    if (empty === null) prepareEmpty()
+    runIn(null, task)
+  })
 }
 
 /** Calls `task` with the caller's values. An `enterWith` of the task does not reach the caller. */
@@ -190,7 +197,16 @@ function newResource(): Resource {
   return new TaskResource!('Troupe')
 }
 
+/** Call it in an untracked microtask. The simulator runs those within the callback of its caller, whose id is not 0. */
+function prepareEmpty(): void {
+  if (hooks === undefined || hooks.executionAsyncId() !== 0 || !canErase()) return
+  empty = erased(newResource())
+  // Hooks forget it then, with any context that a library had failed to leave, as `runPromise` of cls-hooked does.
+  empty.emitDestroy()
+}
+
 function emptyResource(): Resource {
+  if (empty !== null) return empty.runInAsyncScope(newResource)
   return canErase() ? erased(newResource()) : imported!.runInAsyncScope(newResource)
 }
 
