@@ -1,6 +1,10 @@
 // [own thread] Asynchronous hooks slow down each promise of their thread.
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import { CARRIERS } from '@troupe/test-tools/context-carriers'
+import { nodeOptions } from '@troupe/test-tools/node-options'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { actor, createSystem } from '../index.ts'
 import { realRuntime } from './host.ts'
@@ -106,6 +110,23 @@ for (const [how, createCarrier] of Object.entries(CARRIERS))
     )
 
     await t.throwsAsync(started, { message: /listens in undefined/ })
+  })
+
+for (const how of Object.keys(CARRIERS))
+  slowTest(`the first context of a process reaches no task, with ${how} [real time]`, async (t) => {
+    const program = `
+      const { deferIsolated, TaskContext } = await import('${new URL('isolation.ts', import.meta.url)}')
+      const { CARRIERS } = await import('${import.meta.resolve('@troupe/test-tools/context-carriers')}')
+      const look = (carrier) => new Promise((resolve) => deferIsolated(() => resolve(carrier?.current() ?? 'none')))
+      new TaskContext({}, false)
+      await look()
+      const carrier = await CARRIERS['${how}']()
+      deferIsolated(() => carrier.leaveBehind('task'))
+      const seen = [await look(carrier), await carrier.within('request', () => look(carrier))]
+      console.log(seen.join())`
+    const args = [...nodeOptions, '--input-type=module', '--eval', program]
+
+    t.is((await promisify(execFile)(process.execPath, args)).stdout, 'none,none\n')
   })
 
 /** Loads another copy of the module, for which `changeHooks` may replace parts of `node:async_hooks`. */

@@ -50,11 +50,16 @@ const WATCH: unique symbol = /* @__PURE__ */ Symbol.for('troupe.enterWith')
 
 const hooks = /* @__PURE__ */ loadHooks()
 const TaskResource = /* @__PURE__ */ resourceClass()
+const resolved = /* @__PURE__ */ Promise.resolve()
 const untracked = /* @__PURE__ */ untrackedPromise()
 /** The context of this module's import, for hosts on which the values of a resource cannot be erased. */
 const imported = /* @__PURE__ */ (() => (hooks === undefined ? null : newResource()))()
 /** The parent of tasks without values, because erasing takes as long as a whole ask. Null until it can be made outside of all requests. */
 let empty: Resource | null = null
+/** The resource that tasks share, see `runUnhooked`. */
+let unchanged: Resource | null = null
+/** Whether a promise reaction has had a resource, which shows that hooks are enabled. */
+let hasSeenHooks = false
 /** Undefined until the first use. */
 let isErasable: boolean | undefined
 let hasWrapped = false
@@ -117,9 +122,12 @@ export function runIsolated<T>(task: () => T): T {
 
 /** Runs `task` in a microtask, outside of every asynchronous context. An error becomes an unhandled rejection. */
 export function deferIsolated(task: () => void): void {
-  void untracked.then(() => {
-    if (empty === null) prepareEmpty()
-    runIn(null, task)
+  if (hasSeenHooks || hooks === undefined || !canErase()) return void deferUntracked(task)
+  // Without hooks, a plain reaction has no resource either. That saves a quarter of a sequential ask (`npm run bench -- actors`).
+  void resolved.then(() => {
+    if (hooks.executionAsyncId() === 0) return void runUnhooked(task)
+    hasSeenHooks = true
+    deferUntracked(task)
   })
 }
 
@@ -140,6 +148,24 @@ export function withoutIsolation<T>(work: () => T): T {
   } finally {
     asyncContext.isSuspended = isSuspended
   }
+}
+
+function deferUntracked(task: () => void): void {
+  void untracked.then(() => {
+    if (empty === null) prepareEmpty()
+    runIn(null, task)
+  })
+}
+
+/** While no hook is enabled, only `enterWith` can change a resource. So tasks share one until that is called. */
+function runUnhooked(task: () => void): void {
+  if (empty === null) prepareEmpty()
+  if (asyncContext.isSuspended || !isWatched) return void runIn(null, task)
+  const resource = unchanged ?? emptyResource()
+  unchanged = null
+  asyncContext.isChanged = false
+  resource.runInAsyncScope(task)
+  if (!asyncContext.isChanged) unchanged = resource
 }
 
 /** Before Node 24, `enterWith` writes to the current resource, so each task needs a new one. */
@@ -197,7 +223,7 @@ function newResource(): Resource {
   return new TaskResource!('Troupe')
 }
 
-/** Call it in an untracked microtask. The simulator runs those within the callback of its caller, whose id is not 0. */
+/** Call it in a microtask without a resource. The simulator runs those within the callback of its caller, whose id is not 0. */
 function prepareEmpty(): void {
   if (hooks === undefined || hooks.executionAsyncId() !== 0 || !canErase()) return
   empty = erased(newResource())
