@@ -81,7 +81,8 @@ test.serial('a node whose block folder is deleted gets its replicas back without
   const [id] = await view.blocksOf('file')
   const [holder] = LivingStores.of(cluster.observer).order(id)
 
-  await rm(join(folder, holder, 'blocks'), { recursive: true })
+  // The node may write its label meanwhile.
+  await rm(join(folder, holder, 'blocks'), { recursive: true, maxRetries: 5 })
 
   await until('it is rebuilt', async () => (await view.healed()) === 1)
   t.is((await filesOf(folder, id)).length, 3)
