@@ -54,6 +54,9 @@ const resolved = /* @__PURE__ */ Promise.resolve()
 const untracked = /* @__PURE__ */ untrackedPromise()
 /** The context of this module's import, for hosts on which the values of a resource cannot be erased. */
 const imported = /* @__PURE__ */ (() => (hooks === undefined ? null : newResource()))()
+/** Node adds this key to each promise while hooks are enabled. */
+const ASYNC_ID = /* @__PURE__ */ (() =>
+  Object.getOwnPropertySymbols(imported ?? {}).find((key) => key.description === 'async_id_symbol'))()
 /** The parent of tasks without values, because erasing takes as long as a whole ask. Null until it can be made outside of all requests. */
 let empty: Resource | null = null
 /** The resource that tasks share, see `runUnhooked`. */
@@ -124,11 +127,19 @@ export function runIsolated<T>(task: () => T): T {
 export function deferIsolated(task: () => void): void {
   if (hasSeenHooks || hooks === undefined || !canErase()) return void deferUntracked(task)
   // Without hooks, a plain reaction has no resource either. That saves a quarter of a sequential ask (`npm run bench -- actors`).
-  void resolved.then(() => {
-    if (hooks.executionAsyncId() === 0) return void runUnhooked(task)
+  let isMoved = false
+  const move = (): void => {
+    isMoved = true
     hasSeenHooks = true
     deferUntracked(task)
+  }
+  const reaction = resolved.then(() => {
+    if (isMoved) return
+    if (hooks.executionAsyncId() === 0) runUnhooked(task)
+    else move()
   })
+  // The reaction would notice the hooks too, but the task would then run one microtask late.
+  if (ASYNC_ID !== undefined && ASYNC_ID in reaction) move()
 }
 
 /** Calls `task` with the caller's values. An `enterWith` of the task does not reach the caller. */
