@@ -84,6 +84,8 @@ export interface RunningLoad {
   readonly abandoned: boolean
   /** It has ended, or timed out. */
   readonly over: boolean
+  /** Whether further gets of the key would wait for this call. False after a change of the key. */
+  covers(key: string): boolean
 }
 
 /** The result of a loader. Undefined means that there is no value. */

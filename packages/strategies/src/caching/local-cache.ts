@@ -30,6 +30,7 @@ export class LocalCache {
   readonly entries: CacheEntries
   readonly finder: Finder
   readonly lending: Lending
+  readonly polls: Polls
   readonly loader: Loader
   /** Null without a `save`. */
   readonly saves: Saves | null
@@ -38,7 +39,6 @@ export class LocalCache {
   readonly loadTimeoutMs: number
   readonly version: string | undefined
   readonly #ctx: Context<LoadTimer & CacheTimer>
-  readonly #polls: Polls
   readonly #counts: CacheCounts = noCounts()
   /** The writes of readers with another `version`. They are saved, but answer no get. */
   readonly #foreign = new WeakSet<Cached>()
@@ -60,7 +60,7 @@ export class LocalCache {
       }
     }
     this.#ctx = ctx
-    this.#polls = new Polls(ctx)
+    this.polls = new Polls(ctx)
     this.loader = options
     this.loadTimeoutMs = options.loadTimeoutMs ?? LOAD_TIMEOUT_MS
     this.lending = new Lending(ctx, options.lendMs ?? 0)
@@ -91,8 +91,10 @@ export class LocalCache {
     loader: Loader = this.loader,
     poll?: Poll,
   ): R | Deferred<R> | Forwarded {
-    const known = (key: string): Cached | null =>
-      this.#hitUnsaved(key) ?? (poll ? this.#polls.earlier(key, poll) : null)
+    const continued = poll && this.polls.continued(poll)
+    if (continued?.prolong(this.#ctx.clock.now() + (this.#ctx.remainingMs ?? 0)))
+      return continued.answer(this.#ctx, shape)
+    const known = (key: string): Cached | null => this.#hitUnsaved(key) ?? (poll ? this.polls.earlier(key, poll) : null)
     const found = new Map<string, Cached | Flight | null>(keys.map((key) => [key, known(key)]))
     const others = [...found.keys()].filter((key) => found.get(key) === null)
     this.finder.findAll(others, loader).forEach((each, i) => void found.set(others[i]!, each))
@@ -145,7 +147,7 @@ export class LocalCache {
   invalidate({ keys = [], tags = [], all = false }: Invalidation): void | Promise<void> {
     this.saves?.invalidated({ keys, tags, all })
     const ends: unknown[] = keys.map((key) => this.#replace(key, null))
-    if (all || tags.length > 0) this.#polls.results.clear()
+    if (all || tags.length > 0) this.polls.results.clear()
     if (tags.length > 0) {
       ends.push(this.entries.invalidate(tags), this.lending.recallTagged(tags))
       this.finder.invalidated()
@@ -160,7 +162,7 @@ export class LocalCache {
   /** Discards the loads of some keys, and recalls their copies. @returns when no reader has one; null if none has now */
   recallWhere(isRecalled: (key: string) => boolean): Promise<unknown> | null {
     this.finder.forgetAll(isRecalled)
-    for (const key of this.#polls.results.keys()) if (isRecalled(key)) this.#polls.results.delete(key)
+    for (const key of this.polls.results.keys()) if (isRecalled(key)) this.polls.results.delete(key)
     return this.lending.recallWhere(isRecalled)
   }
 
@@ -205,7 +207,8 @@ export class LocalCache {
     // A poll is repeated, so its deadline is not that of the get.
     const dueAtMs = poll === undefined && Number.isFinite(untilMs) ? untilMs : undefined
     const get = { context: captureContext(this.#ctx), askedAtMs, dueAtMs }
-    const gathering = new Gathering(found, untilMs, get, poll && ((key) => this.#polls.reserve(key, poll)))
+    const gathering = new Gathering(found, untilMs, get, poll && ((key) => this.polls.reserve(key, poll)))
+    if (poll !== undefined && gathering.pending.length > 0) this.polls.waits(poll, gathering)
     this.finder.launch(loader)
     return gathering.answer(this.#ctx, shape)
   }
@@ -213,7 +216,7 @@ export class LocalCache {
   /** Replaces the value of a key, or deletes it. @returns when no reader holds the old one, unless none does now */
   #replace(key: string, cached: Cached | null): void | Promise<void> {
     this.finder.forget(key)
-    this.#polls.results.delete(key)
+    this.polls.results.delete(key)
     const stored =
       cached === null || this.#foreign.has(cached) ? this.entries.delete(key) : this.entries.put(key, cached)
     const recalled = this.lending.recall(key)

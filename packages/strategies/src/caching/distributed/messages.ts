@@ -73,12 +73,16 @@ export interface Question {
   readonly missed?: Invalidation | undefined
   /** Whether the last answer was null. A reader of 0.3.0 omits it, and does not understand `Kept`. */
   readonly isRepeated?: boolean
+  /** The same for a request and its repetitions. A reader of 0.4.0 omits it, and does not understand `changed`. */
+  readonly requestId?: number
+  /** Whether no get has joined the request since its previous poll was sent, and none can. It may then stay with that poll's load. */
+  readonly isClosed?: boolean
   /** The version of the reader's values. A reader of 0.4.0 has none, and also asks owners of another version for values. */
   readonly version?: string
 }
 
-/** Null says that a value is being loaded: ask again without `fresh`. */
-export type FetchReply = Fetched | Kept | 'refused' | null
+/** Null says that a value is being loaded: ask again without `fresh`. So does `changed`, if a key has changed meanwhile. */
+export type FetchReply = Fetched | Kept | 'refused' | 'changed' | null
 
 /** Says that the previous owner of these keys still serves them, because the source refuses their writes. */
 export interface Kept {

@@ -12,8 +12,10 @@ export interface Get {
 }
 
 /** A get that waits for a key. */
-interface Waiter {
+export interface Waiter {
   readonly get: Get
+  /** The flight that it has joined last. Null if that has removed it. */
+  flight: Flight | null
   found(cached: Cached): void
   failed(error: unknown): void
 }
@@ -79,6 +81,7 @@ export class Flight {
     if (this.#outcome !== null) return void this.#outcome(waiter)
     this.#waiting.push(waiter)
     this.untilMs = Math.max(this.untilMs, untilMs)
+    waiter.flight = this
   }
 
   /** The value may be invalidated from now on, which only the end of the load can tell. Further gets are late. */
@@ -105,6 +108,7 @@ export class Flight {
     const firstLater = this.#waiting.findIndex(({ get }) => get.askedAtMs >= beforeMs)
     const taken = this.#waiting.splice(0, firstLater === -1 ? this.#waiting.length : firstLater)
     this.#early = Math.max(0, this.#early - taken.length)
+    for (const waiter of taken) waiter.flight = null
     return taken
   }
 

@@ -32,13 +32,21 @@ const MIN_WAIT_PART = 1 / 20
 const BLIND_WAIT_PART = 1 / 10
 /** The weight that the longest load of a key keeps with each further load. */
 const DECAY = 0.95
+const SUSTAINED_DECAY = 0.99
 /** While loads wait, the running ones are checked so often in each `loadTimeoutMs`. */
 const CHECKS_PER_TIMEOUT = 10
+
+interface Durations {
+  readonly last: number
+  readonly longest: number
+  /** The longest that two loads in a row have reached. It fades slowly, because further loads may have caused it. */
+  readonly sustained: number
+}
 
 /** The running loads of a key, the oldest first, and the duration of those that have ended since it last had none. */
 interface KeyLoads {
   running: readonly QueuedLoad[]
-  tookMs: { readonly last: number; readonly longest: number } | null
+  tookMs: Durations | null
 }
 
 /**
@@ -109,7 +117,10 @@ export class LoadQueue {
     if (last >= this.timeoutMs) this.lateness.blame(load.keys, startedMs)
     for (const key of load.keys) {
       const loads = this.#byKey.get(key)!
-      loads.tookMs = { last, longest: Math.max(last, DECAY * (loads.tookMs?.longest ?? 0)) }
+      const before = loads.tookMs ?? { last: 0, longest: 0, sustained: 0 }
+      const longest = Math.max(last, DECAY * before.longest)
+      const sustained = Math.max(Math.min(last, before.last), SUSTAINED_DECAY * before.sustained)
+      loads.tookMs = { last, longest, sustained }
     }
   }
 
@@ -182,7 +193,7 @@ export class LoadQueue {
     // The oldest load may be lost.
     const second = loads?.running[1]
     if (second === undefined) return false
-    return Math.max(loads!.tookMs?.last ?? 0, this.#ctx.clock.now() - this.#running.get(second)!) >= budgetMs
+    return Math.max(loads!.tookMs?.sustained ?? 0, this.#ctx.clock.now() - this.#running.get(second)!) >= budgetMs
   }
 
   #check(waiting: QueuedLoad | undefined): void {

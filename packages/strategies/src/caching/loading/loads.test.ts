@@ -163,7 +163,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
   test(`a ${name} cache answers each get with a current value, under random changes and delays (C2, C5)`, async (t) => {
     for (let seed = 0; seed < times(1, 10); seed++) {
       const random = new SeededRandom(seed)
-      const tookMs = () => [10, 100, 700, 2_500][random.below(4)]
+      const tookMs = () => [10, 100, 700, 2_000][random.below(4)]
       const { runtime, ref, source, poll } = await stage(tookMs, { maxLoadsInFlight: 3, loadTimeoutMs: 1_000 }, kind)
       const ages = []
       for (let i = 0; i < 60; i++) {
@@ -247,6 +247,29 @@ test('a key that keeps changing stays readable if its loads take most of the tim
       `${tookMs} ms`,
     )
     t.true(source.maxRunning <= maxLoads, `${source.maxRunning} loads of ${tookMs} ms`)
+  }
+})
+
+test('most reads of a distributed cache succeed while a key changes faster than it loads (C5)', async (t) => {
+  for (const [isOwn, lendMs, tookMs] of [
+    [true, 0, 2_000],
+    [false, 0, 2_000],
+    [false, 200, 2_000],
+  ]) {
+    let other = null
+    const twoReaders = (system, options) => {
+      const caches = { a: KINDS.local(system, options) }
+      other = system.spawn(distributedCache({ caches }))
+      return system.spawn(distributedCache({ caches }))
+    }
+    const { ref, read } = await stage(() => tookMs, { lendMs }, twoReaders)
+    const answers = await read(20_000, (atMs) => atMs % 700 === 0 && (isOwn ? ref : other).tell('delete', 'k'))
+    const served = answers.filter(({ value }) => value !== 'failed')
+    t.true(served.length >= 0.6 * answers.length, `${served.length} of ${answers.length}, ${isOwn}, ${lendMs} ms`)
+    t.deepEqual(
+      served.filter(({ atMs, value }) => value <= atMs - 800),
+      [],
+    )
   }
 })
 

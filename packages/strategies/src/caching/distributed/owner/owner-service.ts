@@ -120,10 +120,8 @@ export class OwnerService {
     this.#state = 'serving'
   }
 
-  #answer(
-    { keys, fresh, by, loads, patienceMs, isRepeated = false, version }: Question,
-    mayLend: boolean,
-  ): Reply<FetchReply> {
+  #answer(question: Question, mayLend: boolean): Reply<FetchReply> {
+    const { keys, fresh, by, loads, patienceMs, version, requestId, isRepeated = false, isClosed = false } = question
     const cache = this.#cache
     const { entries, lending, writes, loadTimeoutMs } = cache
     // A load in progress may be new enough. Otherwise the reader asks again.
@@ -158,12 +156,13 @@ export class OwnerService {
     }
     // Time in the stash counts too.
     const waitMs = Math.min(patienceMs, (this.#ctx.remainingMs ?? 0) / 2)
-    const answer = cache.getMany(keys, shape, loader, { readerId: by.id, isRepeated, keepMs: 4 * patienceMs })
-    if (answer === null || answer === 'refused' || !('resolve' in answer)) return answer
+    const poll = { readerId: by.id, requestId, isRepeated, isClosed, keepMs: 4 * patienceMs }
+    const answer = cache.getMany(keys, shape, loader, poll)
+    if (answer === null || typeof answer === 'string' || !('resolve' in answer)) return answer
     // A change during the load must reach the reader, where further gets would join this request.
     earlier = lending.lend(by, lent)
     // The first answer counts, so this has no effect on an earlier one.
-    this.#ctx.after(waitMs, '$lapsed', () => answer.resolve(null))
+    this.#ctx.after(waitMs, '$lapsed', () => answer.resolve(cache.polls.hasChanged(poll) ? 'changed' : null))
     return answer
   }
 }

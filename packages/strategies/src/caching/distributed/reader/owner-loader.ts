@@ -3,7 +3,7 @@ import { isOverloaded, warnLimited } from '@troupe/core/internal'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'
-import { type Fetched, type FetchReply, isUnanswered, POLL_MS } from '../messages.ts'
+import { type Fetched, type FetchReply, isUnanswered, POLL_MS, type Question } from '../messages.ts'
 import type { Moment } from './floors.ts'
 import type { Owner, ReaderContext } from './owner.ts'
 import type { Owners } from './owners.ts'
@@ -32,6 +32,7 @@ export class OwnerLoader {
   readonly #owners: Owners
   readonly #options: OwnerLoaderOptions
   readonly #hot = new HotKeys()
+  #requests = 0
 
   constructor(ctx: ReaderContext, owners: Owners, options: OwnerLoaderOptions) {
     this.#ctx = ctx
@@ -76,6 +77,9 @@ export class OwnerLoader {
     const { clock } = this.#ctx
     const { floors, terms } = this.#owners
     const patientUntilMs = clock.now() + HANDOVER_FACTOR * terms.timeoutMs
+    const requestId = ++this.#requests
+    const isOpen = (key: string): boolean => reading.load.covers(key)
+    let isClosed = false
     let missing = keys
     let fresh: readonly string[] = []
     let reply: FetchReply | undefined
@@ -90,12 +94,17 @@ export class OwnerLoader {
       const sent = floors.now()
       const { source } = owner
       try {
-        reply = await owner.fetch({ keys: missing, fresh, isFailover: role === 'stand-in', isRepeated: reply === null })
+        const poll: Partial<Question> = { requestId, isRepeated: reply === null, isClosed }
+        isClosed = !missing.some(isOpen)
+        reply = await owner.fetch({ keys: missing, fresh, isFailover: role === 'stand-in', ...poll })
       } catch (error) {
         await this.#failed(owner, error, sent)
         break
       }
       fresh = []
+      // Later gets need a request of their own, so that this one can stay with the next load.
+      if (reply === 'changed' && missing.some(isOpen)) terms.dropHeld({ keys: missing.filter(isOpen) })
+      if (reply === 'changed') reply = null
       if (reply === null) continue
       if (reply === 'refused') {
         if (clock.now() >= patientUntilMs) throw (this.#owners.ranked(keys[0]!)[0] ?? owner).unreachable('get')

@@ -128,7 +128,7 @@ export class Owner {
   }
 
   async fetch(
-    { keys = [], fresh = [], isFailover = false, isRepeated = false, roster, missed }: Partial<Question>,
+    { keys = [], fresh = [], isFailover = false, isRepeated = false, roster, missed, ...ofRequest }: Partial<Question>,
     timeoutMs: number = this.#owners.terms.timeoutMs,
   ): Promise<FetchReply> {
     const { terms, mayFailOver } = this.#owners
@@ -137,6 +137,7 @@ export class Owner {
     // Half of the time, so that an owner that is busy loading does not count as silent.
     const patienceMs = terms.timeoutMs / 2
     const read = {
+      ...ofRequest,
       keys,
       fresh,
       isFailover,
@@ -150,7 +151,7 @@ export class Owner {
     const reply = await this.ref.ask('$fetch', missed === undefined ? read : { ...read, roster, missed }, { timeoutMs })
     this.#outUntilMs = 0
     if (this.state !== 'stopped') this.state = 'answering'
-    if (reply === null || reply === 'refused' || 'keptBy' in reply) return reply
+    if (reply === null || typeof reply === 'string' || 'keptBy' in reply) return reply
     this.facts = reply.owner ?? OLD_FACTS
     this.#heardAtMs = clock.now()
     this.#takeLease(reply.lease, sentAtMs)
