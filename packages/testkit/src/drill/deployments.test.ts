@@ -51,7 +51,7 @@ for (const [event, expected] of Object.entries(STORIES))
     t.deepEqual([report.overBudget, report.warnings], [{}, {}])
   })
 
-test.serial('a rollback ends at the first stage that misses its budget, and names it', async (t) => {
+test.serial('a rollback names the stage that misses its budget', async (t) => {
   const failsIn = async (incarnation) => {
     const request = async (node) => node.name !== 'n1' || node.incarnation !== incarnation || fail()
     const { overBudget, failed, errors } = await drill('rollback', cluster({ request }))
@@ -59,6 +59,22 @@ test.serial('a rollback ends at the first stage that misses its budget, and name
     return overBudget.stage
   }
   t.deepEqual([await failsIn(2), await failsIn(3), await failsIn(4)], ['update', 'rollback', 'second-update'])
+})
+
+test.serial('a rollback continues after failed requests, and ends where it needs an operator', async (t) => {
+  let audits = 0
+  const served = new Set()
+  const options = {
+    request: async (node) => node.incarnation === 1 || served.has(node) || (served.add(node) && fail()),
+    countLost: () => (++audits === 3 ? 7 : 0),
+  }
+  const report = await drill('rollback', cluster(options))
+  t.like(report, { failed: 9, lost: 7, failures: { RangeError: 9 } })
+  t.deepEqual(report.overBudget, { stage: 'update', failed: 9, lost: 7 })
+
+  const stuck = await drill('rollback', cluster({ ...options, isReady: ({ incarnation }) => incarnation < 3 }))
+  t.regex(stuck.overBudget.operator, /^n1 is not ready/)
+  t.is(audits, 3 + 2)
 })
 
 test.serial('a rollback counts each request once', async (t) => {

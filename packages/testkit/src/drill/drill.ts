@@ -54,9 +54,10 @@ export async function drill<App>(
   let report: DrillReport | null = null
   for (const { name, script } of stagesOf(event)) {
     const next: DrillReport = await runStage(context, script, baseline, report !== null)
-    report = report === null ? next : withStage(report, next)
-    if (name !== undefined && Object.keys(report.overBudget).length > 0)
-      return { ...report, overBudget: { stage: name, ...report.overBudget } }
+    const hasMissed = name !== undefined && Object.keys(next.overBudget).length > 0
+    const named = hasMissed ? { ...next, overBudget: { stage: name, ...next.overBudget } } : next
+    report = report === null ? named : withStage(report, named)
+    if (next.overBudget.operator !== undefined) break
   }
   return report!
 }

@@ -44,7 +44,7 @@ export interface DrillReport {
     readonly operator?: string
     /** The first process that a stop has killed, and why. */
     readonly killed?: string
-    /** The stage of a rollback or a canary that has missed its budget. The drill has ended there. */
+    /** The first stage of a rollback or a canary that has missed its budget. */
     readonly stage?: StageName
   }
   /** The problems that `defaults: '0.5'` would add to `overBudget`. It is empty in a strict drill. */
@@ -92,16 +92,29 @@ export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['m
   }
 }
 
-/** Adds the figures of the next stage to those of the earlier ones, which were within their budget. */
+/** Adds the report of the next stage to that of the earlier ones. Each audit counts all writes, so the losses are not added. */
 export function withStage(earlier: DrillReport, next: DrillReport): DrillReport {
+  const [before, now] = [earlier.overBudget, next.overBudget]
+  const counts = {
+    failed: (before.failed ?? 0) + (now.failed ?? 0),
+    lost: Math.max(before.lost ?? 0, now.lost ?? 0),
+    repeatedSteps: (before.repeatedSteps ?? 0) + (now.repeatedSteps ?? 0),
+  }
+  const failures = { ...earlier.failures }
+  for (const [reason, count] of Object.entries(next.failures)) failures[reason] = (failures[reason] ?? 0) + count
   return {
     ...next,
     requests: earlier.requests + next.requests,
+    failed: earlier.failed + next.failed,
+    failures,
+    errors: { ...earlier.errors, ...next.errors },
     longestWaitMs: Math.max(earlier.longestWaitMs, next.longestWaitMs),
+    lost: counts.lost > 0 ? counts.lost : next.lost,
     repeatedSteps: earlier.repeatedSteps + next.repeatedSteps,
     repeatedLoads: earlier.repeatedLoads + next.repeatedLoads,
     copiedBytes: earlier.copiedBytes + next.copiedBytes,
     normalAfterMs: earlier.normalAfterMs + next.normalAfterMs,
+    overBudget: { ...now, ...before, ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)) },
   }
 }
 
