@@ -1,56 +1,117 @@
-import type { DrillEvent, DrillOptions } from '@troupe/testkit'
-import { EVENTS as ALL_EVENTS, isDeployment, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
+import type { DrillOptions, DrillReport } from '@troupe/testkit'
+import { EVENTS, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
 import { CONNECTIONS } from './database.ts'
+import type { AnyEvent } from './program.ts'
 import { actors } from './programs/actors.ts'
 import { balanced, balancedBySettings } from './programs/balanced.ts'
 import { cached, expiring } from './programs/cached.ts'
-import { entitiesOnDisks, entitiesOnEngine } from './programs/entities.ts'
+import {
+  entitiesInMemory,
+  entitiesOnDisks,
+  entitiesOnEngine,
+  entitiesOpenedLate,
+  joinWithDisk,
+  joinWithEngine,
+} from './programs/entities.ts'
 import { files } from './programs/files.ts'
 import { pool } from './programs/pool.ts'
 import { replicas } from './programs/replicas.ts'
 import { workOnDisks, workOnEngine } from './programs/work.ts'
+import { catalog } from './releases/catalog.ts'
+import { type Changes, drawChanges, type Part } from './releases/changes.ts'
+import { group, growingGroup } from './releases/groups.ts'
+import { SERVICE_PARTS, service } from './releases/service.ts'
+import { SHOP_PARTS, shop } from './releases/shop.ts'
+import { types } from './releases/types.ts'
 
 /** One program in one event. */
 export interface Cell {
   readonly program: string
-  readonly event: DrillEvent
+  readonly event: AnyEvent
   /** Creates the program with a fresh database and ledger. It sends no cheap requests in an overload, whose answers would hide a collapse. */
-  readonly create: (event: DrillEvent) => DrillOptions<unknown>
+  readonly create: (event: AnyEvent, changes: Changes) => DrillOptions<unknown>
+  /** The parts that its next release changes. */
+  readonly parts: readonly Part[]
 }
 
-const EVENTS = ALL_EVENTS.filter((event): event is DrillEvent => !isDeployment(event))
-const WITHOUT_DISK = EVENTS.filter((event) => event !== 'full-disk')
+const ROLLBACKS: readonly AnyEvent[] = ['rollback', 'surge-rollback', 'canary']
+/** For a program with one release. Other events show what `rollback` and `canary` would, but none overlaps stops as `surge-rollback` does. */
+const UNCHANGED = without(EVENTS, 'rollback', 'canary')
+const WITHOUT_DISK = without(UNCHANGED, 'full-disk')
 
 export const CELLS: readonly Cell[] = [
   ...cellsOf('actors', actors, WITHOUT_DISK),
   ...cellsOf('pool', pool, WITHOUT_DISK),
   ...cellsOf('balancer', () => balanced(), WITHOUT_DISK),
   // It differs from `balancer` only when the number of seeds changes.
-  ...cellsOf('settings', balancedBySettings, ['surge-update', 'scale']),
+  ...cellsOf('settings', balancedBySettings, ['surge-update', 'scale', 'surge-rollback', 'full-restart']),
+  ...cellsOf('service', (_, changes) => service(changes), ROLLBACKS, SERVICE_PARTS),
   ...cellsOf('cache', cached, WITHOUT_DISK),
+  ...cellsOf('catalog', (_, changes) => catalog(changes), ROLLBACKS, ['field']),
   // Its load needs all owners to be warm, so it cannot lose a node.
   ...cellsOf('expiring', () => expiring(), ['slow-database']),
   ...cellsOf('limited', () => expiring({ maxLoadsInFlight: CONNECTIONS }), ['slow-database']),
-  ...cellsOf('replicas', replicas, WITHOUT_DISK),
-  ...cellsOf('files', files, EVENTS),
+  // Its state is in memory.
+  ...cellsOf('replicas', replicas, without(WITHOUT_DISK, 'full-restart')),
+  ...cellsOf('group', () => group({}), [...ROLLBACKS, 'full-restart']),
+  ...cellsOf('group-rule', (_, changes) => group(changes), ROLLBACKS, ['rule']),
+  ...cellsOf('group-copies', growingGroup, ['rollback']),
+  ...cellsOf('files', files, UNCHANGED),
   // These run first: they are the costliest, and `maxInFlight` in the others slows the promises of its process.
-  ...cellsOf('entities', entitiesOnDisks, EVENTS),
+  ...cellsOf('types', (_, changes) => types(joinWithDisk, changes), ROLLBACKS, ['type']),
+  ...cellsOf('engine-types', (_, changes) => types(joinWithEngine, changes), ROLLBACKS, ['type']),
+  ...cellsOf('shop', (_, changes) => shop(joinWithDisk, changes), ROLLBACKS, SHOP_PARTS),
+  ...cellsOf('engine-shop', (_, changes) => shop(joinWithEngine, changes), ROLLBACKS, SHOP_PARTS),
+  ...cellsOf('hasty', (_, changes) => shop(joinWithDisk, changes, true), ['rollback'], ['message', 'job']),
+  ...cellsOf('engine-hasty', (_, changes) => shop(joinWithEngine, changes, true), ['rollback'], ['message', 'job']),
+  ...cellsOf('one-node', (event) => ({ ...entitiesOnDisks(event), nodes: 1 }), ['surge-update', 'full-restart']),
+  ...cellsOf('two-nodes', (event) => ({ ...entitiesOnDisks(event), nodes: 2 }), ['rolling-restart', 'surge-rollback']),
+  ...cellsOf('memory', entitiesInMemory, ['surge-rollback']),
+  ...cellsOf('late', entitiesOpenedLate, ['replace-machines']),
+  ...cellsOf('entities', entitiesOnDisks, UNCHANGED),
   ...cellsOf('engine', entitiesOnEngine, WITHOUT_DISK),
-  ...cellsOf('work', workOnDisks, EVENTS),
+  ...cellsOf('work', workOnDisks, UNCHANGED),
   ...cellsOf('engine-work', workOnEngine, WITHOUT_DISK),
 ]
 
+export function nameOf({ program, event }: Cell): string {
+  return `${program} ${event}`
+}
+
+export function changesOf({ parts }: Cell, seed: number | string): Changes {
+  return drawChanges(parts, seed)
+}
+
+/** The misses of a drill that count against the product. A hasty release leaves work without a handler, which may wait if the status says so. */
+export function missesOf({ program }: Cell, { overBudget }: DrillReport): DrillReport['overBudget'] {
+  if (!program.endsWith('hasty') || !overBudget.operator?.includes('handler')) return overBudget
+  const { stage, lost: _waiting, operator: _fault, ...others } = overBudget
+  return Object.keys(others).length === 0 ? {} : { ...(stage && { stage }), ...others }
+}
+
 /** These take long, and mostly repeat what another cell shows. */
 export function isForRelease({ program, event }: Cell): boolean {
+  if (program === 'hasty' || program === 'late' || program === 'memory') return true
+  if (program === 'shop') return event !== 'rollback'
+  if (event === 'surge-rollback' && ['replicas', 'files', 'two-nodes', 'entities', 'work'].includes(program)) return true
   const copiesAll = event === 'surge-update' || event === 'scale'
   if (program === 'files') return copiesAll
-  if (program === 'work') return event === 'replace-machines' || event === 'overload'
+  if (program === 'work') return event === 'replace-machines' || event === 'overload' || event === 'full-restart'
   if (program === 'engine-work') return event !== 'scale'
   return program === 'pool' && event !== 'overload' && event !== 'batch'
 }
 
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */
-function cellsOf(program: string, create: Cell['create'], events: readonly DrillEvent[]): readonly Cell[] {
-  const applies = (event: DrillEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in create(event)
-  return events.filter(applies).map((event) => ({ program, event, create }))
+function cellsOf(
+  program: string,
+  create: Cell['create'],
+  events: readonly AnyEvent[],
+  parts: readonly Part[] = [],
+): readonly Cell[] {
+  const applies = (event: AnyEvent): boolean => NEEDS[event] === undefined || NEEDS[event] in create(event, {})
+  return events.filter(applies).map((event) => ({ program, event, create, parts }))
+}
+
+function without(events: readonly AnyEvent[], ...omitted: readonly AnyEvent[]): readonly AnyEvent[] {
+  return events.filter((event) => !omitted.includes(event))
 }

@@ -3,8 +3,9 @@ import { checkValue, SIMULATION_FORMS, simulationOptions, unknown } from '../../
 import { type Printer, quoted, UsageError } from '../../packages/cli/src/simulation/printer.ts'
 import { CALLED_WRONGLY } from '../../packages/cli/src/terminal.ts'
 import { seedAt } from '../../packages/testkit/src/explorer/seeds.ts'
-import { CELLS, type Cell, isForRelease } from './cells.ts'
+import { CELLS, type Cell, changesOf, isForRelease, nameOf } from './cells.ts'
 import { type Miss, readRecord, regressionsOf, worstOf, writeRecord } from './record.ts'
+import { describe } from './releases/changes.ts'
 import { type Row, tableOf } from './table.ts'
 import type { Task } from './worker.ts'
 import { runTasks } from './workers.ts'
@@ -17,9 +18,10 @@ const USAGE = `usage: npm run drill -- [PROGRAM...] [EVENT...] [options]
   --from S    the first seed, default 0: a number, or any text, say the hash of a commit
   --seeds N   how many seeds of each cell, default 1
   --jobs J    processes, default one for each core
-  --verbose   also print the reasons of failed requests, and the problems that need an operator
+  --verbose   also print the changes of a release, the reasons of failed requests, and the problems that need an operator
   --gate      leave out the costly cells that only a release needs
-  --record    add the misses to sim/drills/over-budget.json, which keeps the worse of two figures
+  --recorded  run only the cells of sim/drills/over-budget.json
+  --record    replace the lines of these cells in that file by their worst figures in this run
 
 programs: ${PROGRAMS.join(', ')}
 events:   ${EVENTS.join(', ')}
@@ -41,9 +43,10 @@ export async function main(
   printer: Printer,
   runner: typeof runTasks = runTasks,
 ): Promise<number> {
+  const record = readRecord(recordFile)
   let options: Arguments
   try {
-    options = parseArguments(args)
+    options = parseArguments(args, record)
   } catch (error) {
     printer.err(`${(error as Error).message}\n\n${USAGE}\n`)
     return CALLED_WRONGLY
@@ -53,12 +56,12 @@ export async function main(
     return 0
   }
 
-  const record = readRecord(recordFile)
   const rows = await run(options, printer, runner)
   printer.out(`${tableOf(rows)}\n`)
   const missed = rows.filter(({ report }) => report === null || Object.keys(report.overBudget).length > 0)
   if (options.verbose) for (const row of rows) explain(row, printer)
   if (options.record) {
+    for (const { name, report } of rows) if (report !== null) record.delete(name)
     for (const { name, report } of missed)
       if (report !== null) record.set(name, worstOf(report.overBudget, record.get(name)))
     writeRecord(recordFile, record)
@@ -73,15 +76,26 @@ export async function main(
   return complaints.length === 0 ? 0 : 1
 }
 
-function parseArguments(args: readonly string[]): Arguments {
+function parseArguments(args: readonly string[], misses: ReadonlyMap<string, Miss>): Arguments {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean', default: false }] as const
-  const options = { from: text, seeds: text, jobs: text, verbose: flag, record: flag, gate: flag, help: flag }
+  const options = {
+    from: text,
+    seeds: text,
+    jobs: text,
+    verbose: flag,
+    record: flag,
+    recorded: flag,
+    gate: flag,
+    help: flag,
+  }
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true })
-  const { verbose, record, gate, help, ...texts } = values
+  const { verbose, record, recorded, gate, help, ...texts } = values
   const given = new Map(Object.entries({ seeds: '1', ...texts }))
   for (const [name, value] of given) checkValue(name, value, SIMULATION_FORMS.get(name)!)
   const { from, seeds, jobs } = simulationOptions(given)
-  const cells = select(positionals).filter((cell) => !(gate && isForRelease(cell)))
+  const cells = select(positionals).filter(
+    (cell) => !(gate && isForRelease(cell)) && (!recorded || misses.has(nameOf(cell))),
+  )
   const tasks = cells.flatMap((cell) =>
     Array.from({ length: seeds }, (_, i) => ({ cell: CELLS.indexOf(cell), seed: seedAt(from, i) })),
   )
@@ -108,18 +122,20 @@ async function run({ tasks, jobs }: Arguments, printer: Printer, runner: typeof 
   if (printer.isTerminal) printer.err('\r\x1b[K')
   return outcomes.map((outcome, i) => {
     const { cell, seed } = tasks[i]!
-    const name = `${CELLS[cell]!.program} ${CELLS[cell]!.event}`
-    if ('report' in outcome) return { name, seed, report: outcome.report }
+    const name = nameOf(CELLS[cell]!)
+    const changes = describe(changesOf(CELLS[cell]!, seed))
+    if ('report' in outcome) return { name, seed, changes, report: outcome.report }
     printer.err(`${name}, seed ${seed}: ${outcome.error}\n`)
-    return { name, seed, report: null }
+    return { name, seed, changes, report: null }
   })
 }
 
-function explain({ name, seed, report }: Row, { out }: Printer): void {
+function explain({ name, seed, changes, report }: Row, { out }: Printer): void {
+  if (changes !== '') out(`${name}, seed ${seed}, changes: ${changes}`)
   if (report === null) return
   if (report.failed > 0) out(`${name}, seed ${seed}: ${JSON.stringify(report.failures)}`)
   for (const [what, text] of Object.entries(report.overBudget))
-    if (typeof text === 'string') out(`${name}, seed ${seed}, ${what}: ${text}`)
+    if (typeof text === 'string' && what !== 'stage') out(`${name}, seed ${seed}, ${what}: ${text}`)
 }
 
 /** @returns null for a miss that is known */

@@ -2,10 +2,15 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { drill } from '@troupe/testkit'
 import test from 'ava'
-import { CELLS } from './cells.ts'
+import { reportFaults } from '../../packages/console/src/index.ts'
+import { CELLS, missesOf, nameOf } from './cells.ts'
 import { main } from './command.ts'
+import { joinCluster } from './program.ts'
 import { readRecord, regressionsOf, worstOf } from './record.ts'
+import { drawChanges } from './releases/changes.ts'
+import { SHOP_PARTS } from './releases/shop.ts'
 
 function recordFile(t, record = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-drills-'))
@@ -22,7 +27,7 @@ async function command(file, line, runner) {
 }
 
 test('the record names only cells that exist', (t) => {
-  const cells = CELLS.map(({ program, event }) => `${program} ${event}`)
+  const cells = CELLS.map(nameOf)
   const recorded = [...readRecord(join(import.meta.dirname, 'over-budget.json')).keys()]
   t.deepEqual(
     recorded.filter((name) => !cells.includes(name)),
@@ -67,6 +72,53 @@ test.serial('the command names a recorded cell that is within its budget', async
   )
   t.is(status, 0)
   t.regex(text, /within budget on these seeds: pool crash\n2 drills, 0 over budget$/)
+})
+
+test.serial('the command records again only the recorded cells, and drops those that pass', async (t) => {
+  const file = recordFile(t, { 'pool crash': { failed: 90, lost: 1 }, 'pool pause': { failed: 1 } })
+  const runner = async (tasks) =>
+    tasks.map(({ cell, seed }) => ({
+      report: { overBudget: CELLS[cell].event === 'crash' ? { stage: 'update', failed: 5 - seed } : {} },
+    }))
+  t.regex((await command(file, '--recorded --record --seeds 2', runner)).text, /\n4 drills, 2 over budget$/)
+  t.deepEqual([...readRecord(file)], [['pool crash', { failed: 5 }]])
+})
+
+test('three seeds give each part all its changes, and later ones combine them differently', (t) => {
+  const drawn = Array.from({ length: 9 }, (_, seed) => drawChanges(SHOP_PARTS, seed))
+  for (const part of SHOP_PARTS)
+    t.deepEqual(
+      drawn
+        .slice(0, 3)
+        .map((changes) => changes[part])
+        .sort(),
+      ['added', 'removed', 'renamed'],
+    )
+  t.is(new Set(drawn.map((changes) => JSON.stringify(changes))).size, 9)
+})
+
+test('the work of a hasty release may wait only if the status names it', (t) => {
+  const named = { stage: 'rollback', lost: 9, operator: '9 jobs wait for a handler' }
+  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: named }), {})
+  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { ...named, failed: 1 } }), { stage: 'rollback', failed: 1 })
+  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { lost: 9 } }), { lost: 9 })
+  t.deepEqual(missesOf({ program: 'shop' }, { overBudget: named }), named)
+})
+
+test.serial("a drill names the faults of the console's verdict, without its notices", async (t) => {
+  const fault = (severity) => ({
+    severity,
+    kind: 'node-problem',
+    subject: 'a',
+    cause: `a ${severity}`,
+    remedy: 'fix it',
+  })
+  const start = async (node) =>
+    reportFaults(await joinCluster(node), 'own', () =>
+      (node.name === 'n4' ? ['notice', 'warning'] : ['notice']).map(fault),
+    )
+  const report = await drill('canary', { start, request: async () => {}, perSecond: 1 })
+  t.deepEqual(report.overBudget, { stage: 'update', operator: 'node-problem: a warning (fix it)' })
 })
 
 test('the command refuses wrong arguments', async (t) => {

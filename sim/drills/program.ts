@@ -1,9 +1,12 @@
 /** The parts that the programs of the drills share. */
 import { type ActorSystem, actor, alwaysResume, type CreateSystemOptions } from '@troupe/core'
 import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import { appearInConsole } from '../../packages/console/src/index.ts'
+
+export type { AnyEvent } from '../../packages/testkit/src/drill/drill-options.ts'
 
 /** The options of a node in production. A simulated node would otherwise encode its local messages too. */
-export const PRODUCTION = { defaults: '0.4', messages: 'by-reference' } as const
+const PRODUCTION = { defaults: '0.5', stopOnSignals: true, messages: 'by-reference' } as const
 
 /** A copy of the data takes two minutes, as one of 15 GB does at 1 Gbit/s. */
 export const DATA = { values: 150, valueBytes: 100_000, bytesPerSecond: 125_000 } as const
@@ -14,8 +17,15 @@ const FAILOVER_MS = 10_000
 /** `mayFail` of a program whose requests all pass through one leader. */
 export const untilFailover: NonNullable<DrillOptions<unknown>['mayFail']> = ({ afterMs }) => afterMs < FAILOVER_MS
 
+/** Creates a system with the signals and the status that `startNode` gives it. */
+export async function startSystem(node: SimulatedNode, options: Partial<CreateSystemOptions>): Promise<ActorSystem> {
+  const system = await node.createSystem({ ...PRODUCTION, ...options })
+  appearInConsole(system)
+  return system
+}
+
 export function joinCluster(node: SimulatedNode, options: Partial<CreateSystemOptions> = {}): Promise<ActorSystem> {
-  return node.createSystem({ ...PRODUCTION, seeds: node.others, membership: true, ...options })
+  return startSystem(node, { seeds: node.others, membership: true, ...options })
 }
 
 /** Puts an actor with `maxInFlight` before a function, as docs/overload.md teaches. */

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import type { DrillReport } from '@troupe/testkit'
 
 /** The texts of problems vary with the seed, so they are recorded as `true`. */
-export type Miss = Omit<DrillReport['overBudget'], Problem> & { readonly [Name in Problem]?: true }
-type Problem = 'unreadable' | 'operator'
-const PROBLEMS: readonly Problem[] = ['unreadable', 'operator']
+export type Miss = Omit<DrillReport['overBudget'], Problem | 'stage'> & { readonly [Name in Problem]?: true }
+type Problem = 'unreadable' | 'operator' | 'killed'
+const PROBLEMS: readonly Problem[] = ['unreadable', 'operator', 'killed']
 
 /** A recorded figure may grow by this factor plus its slack, because any change of the code shifts the timing of a run. */
 const TOLERANCE = 1.25

@@ -3,6 +3,8 @@ import type { DrillReport } from '@troupe/testkit'
 export interface Row {
   readonly name: string
   readonly seed: number | string
+  /** The changes of its next release, which the seed has drawn; empty if it has none. */
+  readonly changes: string
   /** Null if the drill has failed with an error. */
   readonly report: DrillReport | null
 }
@@ -33,7 +35,7 @@ export function tableOf(rows: readonly Row[]): string {
 function textsOf({ name, seed, report }: Row): readonly string[] {
   const figures = Object.values(FIGURES).map((figureOf) => (report === null ? '-' : String(figureOf(report))))
   const misses = Object.entries(report?.overBudget ?? {}).map(([what, figure]) =>
-    typeof figure === 'string' ? what : `${what} ${figure}`,
+    typeof figure === 'string' && what !== 'stage' ? what : `${what} ${figure}`,
   )
   return [name, String(seed), ...figures, report === null ? 'error' : misses.join(', ')]
 }

@@ -1,7 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import { balancer, RoundRobin } from '@troupe/strategies/balancing'
 import type { DrillOptions } from '@troupe/testkit'
-import { PRODUCTION, range } from '../program.ts'
+import { range, startSystem } from '../program.ts'
 
 const SEATS_MS = 50
 const PRINT_MS = 100
@@ -20,7 +20,7 @@ const FARES = range(3).map((i) => protocol<{ quote: () => number }>(`fares-${i}`
 export function actors(): DrillOptions<App> {
   return {
     async start(node) {
-      const system = await node.createSystem({ ...PRODUCTION, seeds: node.others })
+      const system = await startSystem(node, { seeds: node.others })
       // Each node offers two of the three services, and uses the third.
       const used = FARES[Number(node.name.slice(1)) % FARES.length]!
       for (const Fares of FARES)

@@ -1,8 +1,8 @@
 import { type Protocol, protocol, type Ref, SeededRandom } from '@troupe/core'
 import { type Cache, type CacheOptions, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
-import type { DrillEvent, DrillOptions } from '@troupe/testkit'
+import type { DrillOptions } from '@troupe/testkit'
 import { CONNECTIONS, Database, type Pool } from '../database.ts'
-import { joinCluster, limited, range } from '../program.ts'
+import { type AnyEvent, joinCluster, limited, range } from '../program.ts'
 
 const POPULAR_KEYS = 301
 const EXPIRING_KEYS = 160
@@ -10,7 +10,7 @@ const EXPIRING_KEYS = 160
 type Prices = Ref<Pick<Cache<number>, 'get' | 'getMany' | 'set'>>
 
 /** A distributed cache before a database. Of five requests, one writes, two read a new key, and two read a popular one. */
-export function cached(event: DrillEvent): DrillOptions<Prices> {
+export function cached(event: AnyEvent): DrillOptions<Prices> {
   const database = new Database(200)
   const isWrite = (index: number): boolean => index % 5 === 0
   const queriesOfFive = event === 'overload' ? 5 : 3

@@ -1,9 +1,11 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity, memoryEngine, query, store } from '@troupe/data'
-import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
-import { countMissing, DATA, joinCluster, PRODUCTION, range, untilFailover } from '../program.ts'
+import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
+import { type AnyEvent, countMissing, DATA, joinCluster, range, sleep, startSystem, untilFailover } from '../program.ts'
 
 const EDIT_MS = 100
+/** A program connects to its other services first. */
+const OPEN_AFTER_MS = 4_000
 
 type Article = {
   attach: (bytes: number) => void
@@ -13,13 +15,38 @@ type Article = {
 type App = { readonly articles: Entities<Article>; readonly node: SimulatedNode }
 
 /** Entities on the nodes' disks. */
-export function entitiesOnDisks(event: DrillEvent): DrillOptions<App> {
+export function entitiesOnDisks(event: AnyEvent): DrillOptions<App> {
   return wiki(event, DATA.valueBytes, joinWithDisk)
 }
 
 /** Entities in the simulated PostgreSQL. Their data stay in the database, so they are small. */
-export function entitiesOnEngine(event: DrillEvent): DrillOptions<App> {
+export function entitiesOnEngine(event: AnyEvent): DrillOptions<App> {
   return { ...wiki(event, 1, joinWithEngine), slowDatabase: ({ node }) => node.outside(memoryEngine).inject('slow') }
+}
+
+/** Entities that only the memory of the nodes holds. */
+export function entitiesInMemory(event: AnyEvent): DrillOptions<App> {
+  return wiki(event, DATA.valueBytes, async (node) => {
+    const system = await joinCluster(node)
+    store(system, { inMemory: true })
+    return system
+  })
+}
+
+/** Entities on disks, which the program opens some seconds after its node has begun to answer probes. */
+export function entitiesOpenedLate(event: AnyEvent): DrillOptions<{ readonly opened: Promise<App> }> {
+  const program = wiki(event, DATA.valueBytes, async (node) => node.system)
+  return {
+    async start(node, meter) {
+      await joinWithDisk(node)
+      return { opened: sleep(node, OPEN_AFTER_MS).then(() => program.start(node, meter)) }
+    },
+    prepare: async ({ opened }) => program.prepare!(await opened),
+    request: async ({ opened }, index) => program.request(await opened, index),
+    countLost: async ({ opened }, answered) => program.countLost!(await opened, answered, []),
+    perSecond: program.perSecond,
+    bytesPerSecond: DATA.bytesPerSecond,
+  }
 }
 
 export async function joinWithDisk(node: SimulatedNode): Promise<ActorSystem> {
@@ -30,14 +57,14 @@ export async function joinWithDisk(node: SimulatedNode): Promise<ActorSystem> {
 
 export async function joinWithEngine(node: SimulatedNode): Promise<ActorSystem> {
   const engine = node.outside(memoryEngine)
-  const system = await node.createSystem({ ...PRODUCTION, membership: engine.membership })
+  const system = await startSystem(node, { membership: engine.membership })
   store(system, { engine })
   return system
 }
 
 /** Half of the requests edit an article, which takes CPU time, and half read the front page. The batch imports articles. */
 function wiki(
-  event: DrillEvent,
+  event: AnyEvent,
   attachedBytes: number,
   join: (node: SimulatedNode) => Promise<ActorSystem>,
 ): DrillOptions<App> {

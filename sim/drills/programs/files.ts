@@ -1,5 +1,5 @@
 import { store } from '@troupe/data'
-import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
 import type { Age } from '../../../packages/files/src/blocks/blocks.ts'
 import { FileSystem } from '../../../packages/files/src/file-system.ts'
 import { type Files, filesOf } from '../../../packages/files/src/library.ts'
@@ -8,7 +8,7 @@ import type { BlockId } from '../../../packages/files/src/model/block.ts'
 import { FileSystemError } from '../../../packages/files/src/model/file-system-error.ts'
 import { joinStoredNames } from '../../../packages/files/src/names/rows.ts'
 import { Drive } from '../../files/drive.ts'
-import { countMissing, DATA, joinCluster, limited, range, untilFailover } from '../program.ts'
+import { type AnyEvent, countMissing, DATA, joinCluster, limited, range, untilFailover } from '../program.ts'
 
 /** Too large to be stored with its name. */
 const UPLOAD_BYTES = 50_000
@@ -16,7 +16,7 @@ const UPLOAD_BYTES = 50_000
 const UPLOADS_IN_FLIGHT = 4
 
 /** The file system on three hosts. Half of the requests upload a file, and half download one. The batch downloads the archive. */
-export function files(event: DrillEvent): DrillOptions<Files> {
+export function files(event: AnyEvent): DrillOptions<Files> {
   const uploadOneIn = event === 'overload' ? 1 : 2
   const isUpload = (index: number): boolean => index % uploadOneIn === 0
   const nodes = new Map<string, SimulatedNode>()

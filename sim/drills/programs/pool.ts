@@ -1,7 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import type { DrillOptions } from '@troupe/testkit'
 import { CONNECTIONS, Database } from '../database.ts'
-import { PRODUCTION, range } from '../program.ts'
+import { range, startSystem } from '../program.ts'
 
 type Session = { save: (visit: number) => void }
 type Rates = { update: () => void; get: () => number }
@@ -14,7 +14,7 @@ export function pool(): DrillOptions<App> {
   const database = new Database(200)
   return {
     async start(node) {
-      const system = await node.createSystem({ ...PRODUCTION, seeds: node.others })
+      const system = await startSystem(node, { seeds: node.others })
       const query = database.poolOf(node)
       const session = actor(
         protocol<Session>('session'),

@@ -1,8 +1,8 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import { type Entities, entities, entity } from '@troupe/data'
-import type { DrillEvent, DrillOptions, SimulatedNode } from '@troupe/testkit'
+import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
-import { countMissing, DATA, range, sleep, untilFailover } from '../program.ts'
+import { type AnyEvent, countMissing, DATA, range, sleep, untilFailover } from '../program.ts'
 import { joinWithDisk, joinWithEngine } from './entities.ts'
 
 const STEP_MS = 45_000
@@ -19,18 +19,18 @@ interface App {
   readonly encodings: Queue<string>
 }
 
-export function workOnDisks(event: DrillEvent): DrillOptions<App> {
+export function workOnDisks(event: AnyEvent): DrillOptions<App> {
   return work(event, DATA.valueBytes, joinWithDisk)
 }
 
 /** Its data stay in the database, so they are small. */
-export function workOnEngine(event: DrillEvent): DrillOptions<App> {
+export function workOnEngine(event: AnyEvent): DrillOptions<App> {
   return work(event, 1, joinWithEngine)
 }
 
 /** A workflow and a queue whose work waits 45 s for another service, beside an entity type that takes the CPU time. */
 function work(
-  event: DrillEvent,
+  event: AnyEvent,
   clipBytes: number,
   join: (node: SimulatedNode) => Promise<ActorSystem>,
 ): DrillOptions<App> {
