@@ -93,7 +93,8 @@ export function missesOf({ program }: Cell, { overBudget }: DrillReport): DrillR
 export function isForRelease({ program, event }: Cell): boolean {
   if (program === 'hasty' || program === 'late' || program === 'memory') return true
   if (program === 'shop') return event !== 'rollback'
-  if (event === 'surge-rollback' && ['replicas', 'files', 'two-nodes', 'entities', 'work'].includes(program)) return true
+  if (event === 'surge-rollback' && ['replicas', 'files', 'two-nodes', 'entities', 'work'].includes(program))
+    return true
   const copiesAll = event === 'surge-update' || event === 'scale'
   if (program === 'files') return copiesAll
   if (program === 'work') return event === 'replace-machines' || event === 'overload' || event === 'full-restart'
