@@ -2,6 +2,6 @@
 
 export { counted } from './health/fault.ts'
 export { replicaGroupsOf } from './health/replica-groups.ts'
-export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode } from './health/survey.ts'
+export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode, waitingOf } from './health/survey.ts'
 export { isHealthy, verdictOf } from './health/verdict.ts'
 export { isOfWork, troubleOf } from './health/work-faults.ts'

@@ -34,4 +34,5 @@ export type {
   OutboxView,
   RequestCounts,
   SuspectView,
+  WaitingView,
 } from './shards/views.ts'

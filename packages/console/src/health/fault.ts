@@ -34,6 +34,7 @@ export type FaultKind =
   | 'overloaded'
   | 'requests-failing'
   | 'entities-failing'
+  | 'handler-missing'
   | 'suspect'
   | 'hot-key'
   | 'runs-blocked'

@@ -1,4 +1,4 @@
-import type { KeyspaceView, OutboxView } from '@troupe/data/internal'
+import type { KeyspaceView, OutboxView, WaitingView } from '@troupe/data/internal'
 import type { MemberView, NodeHealth } from '../report.ts'
 
 /** The answers of the nodes, from which the faults follow. */
@@ -81,6 +81,19 @@ export function keyspacesOn({ parts }: NodeHealth): readonly (readonly [name: st
 export function backlogOf({ nodes }: Survey): OutboxView['backlog'] {
   const all = nodes.flatMap(({ parts }) => parts).flatMap((part) => (part.kind === 'outbox' ? part.status.backlog : []))
   return [...new Map(all.map((backlog) => [backlog.type, backlog])).values()]
+}
+
+/** The work that waits for a handler on all nodes, by type, kind and name. The oldest comes first. */
+export function waitingOf({ nodes }: Survey): readonly WaitingView[] {
+  const parts = nodes.flatMap(({ parts }) => parts)
+  const views = parts.flatMap(({ kind, status }) => (kind === 'entities' ? (status.waiting ?? []) : []))
+  const sums = new Map<string, WaitingView>()
+  for (const view of views.sort((a, b) => b.ageMs - a.ageMs)) {
+    const id = `${view.type}/${view.kind}/${view.message}`
+    const sum = sums.get(id)
+    sums.set(id, sum ? { ...sum, count: sum.count + view.count, behind: sum.behind + view.behind } : view)
+  }
+  return [...sums.values()]
 }
 
 export function isRehearsing({ parts }: NodeHealth): boolean {

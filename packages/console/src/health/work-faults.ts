@@ -1,7 +1,8 @@
+import type { WaitingView } from '@troupe/data/internal'
 import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import type { NodeHealth } from '../report.ts'
 import { counted, explained, type Fault, type FaultKind } from './fault.ts'
-import { backlogOf, type Survey } from './survey.ts'
+import { backlogOf, type Survey, waitingOf } from './survey.ts'
 
 /** By workflow; null if the runs could not be counted. The faults of the store, or `overloaded`, then name the cause. */
 export type TroubledRuns = ReadonlyMap<string, RunTrouble | null>
@@ -22,6 +23,7 @@ export function troubleOf(blocked: number): RunTrouble {
 
 const KINDS: readonly FaultKind[] = [
   'entities-failing',
+  'handler-missing',
   'suspect',
   'hot-key',
   'runs-blocked',
@@ -42,6 +44,7 @@ export function isOfWork({ kind }: Fault): boolean {
 export function workFaults(survey: Survey, runs: TroubledRuns, queues: QueueOverviews): readonly Fault[] {
   return [
     ...survey.nodes.flatMap(failingEntities),
+    ...waitingOf(survey).map(missingHandler),
     ...survey.nodes.flatMap(suspects),
     ...survey.nodes.flatMap(hotKeys),
     ...survey.nodes.flatMap(failingBackups),
@@ -60,6 +63,15 @@ function failingEntities({ name: node, parts }: NodeHealth): readonly Fault[] {
     const cause = `entities ${name} on ${node}: ${counted(failing, 'key')} cannot start`
     return { severity: 'warning', kind: 'entities-failing', subject: name, cause, remedy: "see the node's log" }
   })
+}
+
+function missingHandler({ type, kind, message, count, behind, ageMs, key }: WaitingView): Fault {
+  const work = `${counted(count, kind)} "${message.slice(0, MAX_ERROR_LENGTH)}"`
+  const oldest = `the oldest, for the key "${key}", has waited for ${Math.round(ageMs / 1_000)} s`
+  const held = behind === 0 ? '' : `, and ${counted(behind, 'other message')} cannot pass`
+  const cause = `entities ${type} have no handler for ${work}: ${oldest}${held}`
+  const remedy = `deploy a program with that handler, or see "troupe waiting ${type}" to move the work to the dead letters`
+  return { severity: 'warning', kind: 'handler-missing', subject: type, cause, remedy }
 }
 
 function suspects({ parts }: NodeHealth): readonly Fault[] {

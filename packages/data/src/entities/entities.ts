@@ -191,6 +191,7 @@ function build<P>(
     name,
     read: () => ({
       ...residents.counts(),
+      waiting: residents.waiting(),
       suspects: residents.suspects(),
       hotKeys: residents.hotKeys(),
       ...(residents.isStarved() && { isStarved: true }),

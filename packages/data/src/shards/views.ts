@@ -108,6 +108,8 @@ export interface EntitiesView {
   readonly undelivered?: number
   /** Entities that cannot start. */
   readonly failing?: number
+  /** At most 100, the oldest first. Absent in 0.4.0. */
+  readonly waiting?: readonly WaitingView[]
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]
   readonly hotKeys?: readonly HotKey[]
@@ -115,6 +117,34 @@ export interface EntitiesView {
   readonly isStarved?: boolean
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
+}
+
+/** The durable messages, alarms or jobs with one name, for which no node has a handler. */
+export interface WaitingView {
+  /** The entity type that lacks the handler. */
+  readonly type: string
+  readonly kind: 'message' | 'alarm' | 'job'
+  readonly message: string
+  /** An entity sees at most 256 messages of each sending shard, so more may wait. */
+  readonly count: number
+  /** The number of other durable messages that they hold up. */
+  readonly behind: number
+  /** The age of the oldest one. That of a message starts again when its shard moves. */
+  readonly ageMs: number
+  /** The entity of the oldest one. */
+  readonly key: string
+}
+
+/** Adds up the views of each type, kind and name. @returns the oldest first */
+export function sumWaiting(views: Iterable<WaitingView>): readonly WaitingView[] {
+  const sums = new Map<string, WaitingView>()
+  for (const view of views) {
+    const id = `${view.type}/${view.kind}/${view.message}`
+    const sum = sums.get(id) ?? { ...view, count: 0, behind: 0 }
+    const oldest = view.ageMs > sum.ageMs ? view : sum
+    sums.set(id, { ...oldest, count: sum.count + view.count, behind: sum.behind + view.behind })
+  }
+  return [...sums.values()].sort((a, b) => b.ageMs - a.ageMs)
 }
 
 /** Requests since the start of the node. */

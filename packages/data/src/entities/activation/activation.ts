@@ -33,7 +33,7 @@ type Phase = Loading | 'active' | 'evicted' | 'moved'
  *
  * Invariants:
  * - No message has a turn before the row is loaded.
- * - An entity is evicted only without an open message and an unsaved write, and commits nothing afterwards.
+ * - An entity is evicted only without an unsaved write and an open message that `Parking` lacks, and commits nothing afterwards.
  */
 export class Activation {
   readonly shard: ClaimedShard
@@ -160,8 +160,12 @@ export class Activation {
 
   /** Whether the entity has no message, write, job or follower that an eviction would interrupt. */
   get isIdle(): boolean {
-    const isInUse = this.#mailbox?.isInUse === true || this.audience?.isEmpty === false
-    return this.#phase === 'active' && !isInUse && this.isSaved && !this.row.isBusy
+    return this.isQuiet && this.#mailbox?.isInUse !== true && !this.row.isBusy
+  }
+
+  /** Whether the entity has no write or follower. */
+  get isQuiet(): boolean {
+    return this.#phase === 'active' && this.audience?.isEmpty !== false && this.isSaved
   }
 
   get isEvicted(): boolean {
@@ -170,7 +174,10 @@ export class Activation {
 
   /** @param defaults the fields of the state that are not saved */
   evict(defaults: Uint8Array | null): void {
-    assert(this.isIdle, 'only an idle entity is evicted')
+    assert(
+      this.isIdle || (this.isQuiet && this.shard.waiting.has(this.key)),
+      'only an idle or parked entity is evicted',
+    )
     this.#phase = 'evicted'
     this.shard.evicted.keep(this.row, defaults)
   }

@@ -76,6 +76,7 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
 export function answerWhenSaved(message: Inbound, outcome: Outcome | null, after: Promise<void> | null = null): void {
   const { activation } = message
   message.enter('decided')
+  message.endWaiting()
   message.decided(outcome)
   const output = (): void => {
     activation.markUsed(activation.shard.confirmedMs)

@@ -29,6 +29,13 @@ export interface Transfer {
   readonly isRepeated: boolean
 }
 
+/** A message from an outbox whose entity is not in memory. */
+export interface ParkedDelivery {
+  readonly message: EncodedMessage
+  readonly transfer: Transfer
+  readonly failures: number
+}
+
 /** A durable message: from an outbox, or from the stash in the row. It is retried after a failure, and then is a dead letter. */
 export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   readonly kind = 'delivery'
@@ -69,6 +76,29 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     return this
   }
 
+  // Waiting for a handler
+
+  override get waitingId(): string {
+    return crashKeyOf(this) ?? `\0stash/${this.name}`
+  }
+
+  /** The last attempts of a mistake need their entity, and so does a call of an engine's outbox. */
+  override get mayBeParked(): boolean {
+    return this.call === null && !this.#hasLiveSender
+  }
+
+  /** @returns null for a stashed message, which the row has */
+  parked(): ParkedDelivery | null {
+    const { message, source, failures } = this
+    return source === null || this.#transfer === null ? null : { message, transfer: this.#transfer, failures }
+  }
+
+  static restored(activation: Activation, { message, transfer, failures }: ParkedDelivery): Delivery {
+    const delivery = new Delivery(activation, message, transfer)
+    delivery.failures = failures
+    return delivery
+  }
+
   // Failures
 
   override recover(failure: Failure, cause: FailureCause): Recovery {
@@ -79,9 +109,13 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
 
   /** Whether it has long had no handler although the sending program still runs. Otherwise its handler may be redeployed. */
   get #isMistake(): boolean {
+    return this.failures >= MAX_UNHANDLED && this.#hasLiveSender
+  }
+
+  get #hasLiveSender(): boolean {
     const { source } = this
     const address = this.#transfer?.address
-    if (this.failures < MAX_UNHANDLED || source === null || address?.origin == null) return false
+    if (source === null || address?.origin == null) return false
     return !source.isInherited && this.activation.type.router.regionOf(address.stream.client) !== undefined
   }
 
@@ -119,6 +153,8 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   override applied(result: Result): void {
     const { activation } = this
     activation.guard?.survived(crashKeyOf(this))
+    // Its id changes with its source.
+    this.endWaiting()
     // The row has the message now, so the sender can delete it.
     if (result === 'stashed' && this.source !== null) activation.gate.release(() => this.answer(NO_ANSWER))
     this.source = null

@@ -3,6 +3,7 @@ import type { GivenUp } from '../api/entity.ts'
 import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
+import type { Waiting } from '../shard/waiting-work.ts'
 import { addsData } from '../turn/limits.ts'
 import { nextOccurrence, timeAfter } from '../turn/schedule.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
@@ -70,6 +71,18 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
 
   override get receipt(): AlarmReceipt {
     return this
+  }
+
+  override get waitingId(): string {
+    return this.slot
+  }
+
+  override get waiting(): Waiting {
+    return { kind: this.role, name: this.name, sinceMs: this.alarm.atMs }
+  }
+
+  override get mayBeParked(): boolean {
+    return true
   }
 
   /** The failures of an alarm without options are not saved. */

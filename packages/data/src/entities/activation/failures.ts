@@ -1,15 +1,13 @@
 /* The steps of a message whose turn has failed, or has found no handler. */
 import { backoffMs } from '@troupe/core/internal'
 import type { Failure } from '../format/outcome.ts'
-import { lend } from '../shard/lending.ts'
+import { LENT_MS, lend } from '../shard/lending.ts'
 import { answerWhenSaved, commitOutcome, reject } from './commit.ts'
 import { crashKeyOf } from './crash-guard.ts'
 import type { Inbound } from './inbound.ts'
 
 const MIN_DELAY_MS = 100
 const MAX_DELAY_MS = 10_000
-/** The time for another node to claim the shard. */
-const LENT_MS = 1_000
 
 /**
  * - `threw`: the handler has failed by itself.
@@ -24,7 +22,7 @@ export type FailureCause = 'threw' | 'interrupted' | 'no-handler' | 'unusable-ha
  * - `give-up`: the same, and a write records that, so that it is not delivered again.
  * - `drop`: it ends without an answer, because the row has the time of its next attempt.
  * - `retry`: it gets another turn, with exponential backoff or after `retryMs`.
- * - `await-handler`: the same, until a deploy brings its handler.
+ * - `await-handler`: the same, until a deploy brings its handler. The status reports it, and its entity may be evicted.
  */
 export type Recovery = 'reject' | 'give-up' | 'drop' | 'retry' | { readonly retryMs: number } | 'await-handler'
 
@@ -49,23 +47,27 @@ export function unhandled(
   const { shard, type, key } = message.activation
   const fail = (): void =>
     turnFailed(message, { outcome: 'not-sent', reason: 'unhandled', cause: new Error(why) }, cause)
-  if (cause === 'unusable-handler' || !type.hasPeers) return void fail()
+  // The shard repeats the search for work that waits.
+  const isKnown = message.waitingId !== null && shard.waiting.lacks(key, message.name)
+  if (cause === 'unusable-handler' || !type.hasPeers || isKnown) return void fail()
+  const { regions } = type.router
   hold(message)
   void lend(shard, key, { handler: message.name }).then((isLent) => {
     if (shard.isOver || message.hasOutcome) return
     message.activation.mailbox.unblock(message)
     message.enter('open')
-    if (isLent) retry(message, LENT_MS)
+    // A node that has joined meanwhile was not asked.
+    if (isLent || regions !== type.router.regions) retry(message, LENT_MS)
     else fail()
     message.activation.runner.resume()
   })
 }
 
 function awaitHandler(message: Inbound): void {
-  const { activation, name, receipt } = message
-  const kind = receipt?.kind === 'alarm' ? 'alarm' : 'message'
+  const { activation, name, waiting } = message
   const why = 'no node has a handler for it; deploy a program with that handler'
-  activation.type.warn(`the ${kind} "${name}" of ${activation.path} is waiting because ${why}`, name)
+  activation.type.warn(`the ${waiting.kind} "${name}" of ${activation.path} is waiting because ${why}`, name)
+  activation.shard.waiting.add(activation.key, message.waitingId!, waiting)
   retry(message)
 }
 
@@ -75,6 +77,7 @@ function retry(message: Inbound, delayMs = backoffMs(MIN_DELAY_MS, MAX_DELAY_MS,
   guard?.survived(crashKeyOf(message.receipt))
   hold(message)
   shard.after(delayMs, () => {
+    if (message.activation.isEvicted) return
     if (message.phase === 'held') message.enter('open')
     runner.resume()
   })

@@ -3,6 +3,7 @@ import type { Origin } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
+import type { Waiting } from '../shard/waiting-work.ts'
 import type { Handled, Receipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import type { FailureCause, Recovery } from './failures.ts'
@@ -116,6 +117,21 @@ export abstract class Inbound implements Handled {
     return null
   }
 
+  /** Identifies it in the shard's `WaitingWork`, also after an eviction. Null unless it is durable. */
+  get waitingId(): string | null {
+    return null
+  }
+
+  /** Describes it while it waits for a handler. */
+  get waiting(): Waiting {
+    return { kind: 'message', name: this.name, sinceMs: this.activation.type.clock.wall() }
+  }
+
+  /** Whether its entity may be evicted while it waits for a handler. */
+  get mayBeParked(): boolean {
+    return false
+  }
+
   // Steps, in their order
 
   /** Decides whether an open message has its turn now. The mailbox asks again after `wait`, a stash or a failure. */
@@ -143,6 +159,13 @@ export abstract class Inbound implements Handled {
   /** Decides how it continues after a turn that has failed. */
   recover(_failure: Failure, _cause: FailureCause): Recovery {
     return 'reject'
+  }
+
+  /** Called when it has found its handler, or needs none any more. */
+  endWaiting(): void {
+    const { shard, key } = this.activation
+    const id = shard.waiting.isEmpty ? null : this.waitingId
+    if (id !== null) shard.waiting.delete(key, id)
   }
 
   /** Called when the row in memory has a turn with a result for it. */

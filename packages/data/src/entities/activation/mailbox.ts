@@ -34,6 +34,10 @@ class Queue {
     return message
   }
 
+  *[Symbol.iterator](): Generator<Inbound> {
+    for (let message = this.first; message !== null; message = message.next) yield message
+  }
+
   /** Removes the messages for which `isGone` returns true. */
   remove(isGone: (message: Inbound) => boolean): void {
     let message = this.first
@@ -101,6 +105,12 @@ export class Mailbox {
 
   get first(): Inbound | null {
     return this.#front?.first ?? this.#queue.first
+  }
+
+  /** The messages of each sender whose first one cannot run yet. */
+  get blocked(): readonly (readonly Inbound[])[] {
+    const queues = Array.from(this.#blocked?.values() ?? [], (queue) => [...queue])
+    return queues.filter((queue) => queue.length > 0)
   }
 
   get stashed(): number {

@@ -204,7 +204,8 @@ export class Claims implements ShardListener, ShardOwner {
 
   fire({ number }: ClaimedShard, key: string, atMs: number): boolean {
     const entities = this.#entitiesOf(number)
-    return key !== entities.indexes?.marker && fire(entities.activationOf(key), atMs)
+    if (key === entities.indexes?.marker || entities.parking.covers(key, atMs)) return false
+    return fire(entities.activationOf(key), atMs)
   }
 
   ended(shard: ClaimedShard, moved: Error): void {
@@ -228,6 +229,8 @@ export class Claims implements ShardListener, ShardOwner {
     const { router } = this.#type
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
+    if (regions.some(({ id }) => !known.has(id)))
+      for (const { shard } of this.claimed.values()) shard.waiting.nodeJoined()
     // The storage shows each claim.
     if (this.#arePublished) return
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)

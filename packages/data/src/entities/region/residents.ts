@@ -1,6 +1,6 @@
 import { asGrace, internalsOf, type KeyedActor } from '@troupe/core/internal'
 import { BusyTime, type HotKey } from '../../shards/busy-time.ts'
-import type { SuspectView } from '../../shards/views.ts'
+import { type SuspectView, sumWaiting, type WaitingView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
@@ -45,6 +45,7 @@ const NEGLIGIBLE = 0.005
 const ENTITY_BYTES = 200
 const OVERDUE_MS = 5_000
 const SHOWN_SUSPECTS = 10
+const SHOWN_WAITING = 100
 
 /** The entities of one type that are in the memory of this node, across its shards. */
 export class Residents {
@@ -164,7 +165,8 @@ export class Residents {
     const counts = { active: this.#order.size, overdueAlarms: 0, undelivered: 0, failing: 0 }
     const overdueMs = this.#type.clock.wall() - OVERDUE_MS
     for (const { shard } of this.#shards.values()) counts.undelivered += shard.outbox.size
-    // An entity with a due alarm is in memory.
+    for (const { parking } of this.#shards.values()) counts.overdueAlarms += parking.alarms
+    // Any other entity with a due alarm is in memory.
     for (const { activation, isFailing } of this.#runners()) {
       if (isFailing) counts.failing++
       if (!activation.isLoaded) continue
@@ -172,6 +174,11 @@ export class Residents {
         if (atMs < overdueMs && !isRunning) counts.overdueAlarms++
     }
     return counts
+  }
+
+  /** The work for which no node has a handler. */
+  waiting(): readonly WaitingView[] {
+    return sumWaiting([...this.#shards.values()].flatMap(({ parking }) => [...parking.views()])).slice(0, SHOWN_WAITING)
   }
 
   hotKeys(): readonly HotKey[] {

@@ -8,6 +8,7 @@ import { Deadlocks } from '../runner/deadlocks.ts'
 import { Runner, type RunnerHost } from '../runner/runner.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import { IndexFill } from './index-fill.ts'
+import { Parking } from './parking.ts'
 import type { UseOrder } from './use-order.ts'
 
 const SIDE_ROWS_PER_TIDY = 100
@@ -24,6 +25,7 @@ export class ShardEntities implements RunnerHost {
   readonly deadlocks: Deadlocks = new Deadlocks()
   /** Null for a type without indexes. */
   readonly indexes: IndexFill | null
+  readonly parking: Parking
   readonly spawn: (runner: Runner) => ActorRef<never>
   readonly stop: (actor: AnyRef) => void
   readonly #runners = new Map<string, Runner>()
@@ -36,6 +38,7 @@ export class ShardEntities implements RunnerHost {
     this.shard = shard
     this.spawn = spawn
     this.stop = stop
+    this.parking = new Parking(shard, this.#runners)
     const { index = {} } = shard.type.definition
     this.indexes = Object.keys(index).length === 0 ? null : new IndexFill(shard, this, index)
     this.addresses = new Addresses(shard.type, this.#runners, (key, started) => {
@@ -63,6 +66,7 @@ export class ShardEntities implements RunnerHost {
       this.#runners.set(key, runner)
       this.#untidy.add(runner)
       if (!this.shard.isOver) this.#order.add(runner)
+      this.parking.restore(runner.activation)
     }
     return runner
   }
@@ -75,9 +79,9 @@ export class ShardEntities implements RunnerHost {
     this.#untidy.add(runner)
   }
 
-  /** Whether the shard has entities in memory, or something to clean up. */
+  /** Whether the shard has entities in memory, work that waits, or something to clean up. */
   get hasWork(): boolean {
-    return this.#runners.size > 0 || this.shard.evicted.needsTidying
+    return this.#runners.size > 0 || !this.shard.waiting.isEmpty || this.shard.evicted.needsTidying
   }
 
   /** Drops expired requests, records and streams, and the side rows of earlier versions. Checks the claim for waiting requests. */
@@ -102,7 +106,8 @@ export class ShardEntities implements RunnerHost {
   /** Evicts an entity, unless that would be observable. */
   evict(runner: Runner): boolean {
     const { activation } = runner
-    if (!activation.isIdle || !runner.mayStop()) return false
+    const mayLeave = activation.isIdle ? runner.mayStop() : this.parking.park(runner)
+    if (!mayLeave) return false
     assert(this.#runners.get(activation.key) === runner, 'a key has one active entity in its shard')
     this.#runners.delete(activation.key)
     this.#untidy.delete(runner)

@@ -173,6 +173,7 @@ export class Life {
       const isReplaced = handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined
       return unhandled(message, isReplaced ? 'unusable-handler' : 'no-handler')
     }
+    message.endWaiting()
     if (role === 'job') return this.#startJob(message, handler)
     const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
     if (message.trace === undefined) return inScopeOf(message.origin, run)

@@ -15,6 +15,7 @@ import type { HostedType } from './hosted-type.ts'
 import { Listings, PAGE_ROWS, type Row } from './listings.ts'
 import { Outbox } from './outbox.ts'
 import { Streams } from './streams.ts'
+import { WaitingWork } from './waiting-work.ts'
 
 /** A pending read of a row. */
 export interface Load {
@@ -71,6 +72,7 @@ export class ClaimedShard {
   readonly listings: Listings = new Listings(this)
   readonly deletions: Deletions = new Deletions(this, () => this.#wake())
   readonly drain: Drain = new Drain(this)
+  readonly waiting: WaitingWork = new WaitingWork(this)
   readonly alarms: AlarmClock
   readonly busy: BusyTime
   readonly outbox: Outbox

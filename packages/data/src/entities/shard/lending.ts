@@ -6,6 +6,8 @@ import type { ClaimedShard } from './claimed-shard.ts'
 import { declaredBy } from './dry-run.ts'
 import type { HostedType } from './hosted-type.ts'
 
+/** The time for another node to claim a shard that is lent to it. */
+export const LENT_MS = 1_000
 const ASK = { timeoutMs: 1_000 } as const
 /** A node that has not answered about its program for this time counts as unable to run a message. */
 const CAN_RUN_MS = 60_000

@@ -1,0 +1,136 @@
+import type { Cancellable } from '@troupe/core'
+import type { WaitingView } from '../../shards/views.ts'
+import type { ClaimedShard } from './claimed-shard.ts'
+import { LENT_MS, lend } from './lending.ts'
+
+/** A durable message, an alarm or a job for which no node has a handler. */
+export interface Waiting {
+  readonly kind: WaitingView['kind']
+  readonly name: string
+  /** By the wall clock: when an alarm or a job was due, or when this claim has found a message. */
+  readonly sinceMs: number
+}
+
+/** An operator's order to move waiting work to the dead letters. */
+export interface Discard {
+  readonly keys: ReadonlySet<string>
+  /** Null for any name. */
+  readonly name: string | null
+  /** The names of the work that it has moved, and its number. */
+  readonly names: Set<string>
+  moved: number
+}
+
+/** Work is reported after this time, so that the restart of the only node with its handler causes no fault. */
+export const REPORTED_MS = 10_000
+/** How often the other nodes are asked again, although none has joined. One may have reloaded its code, or missed the query. */
+const RECHECK_MS = 60_000
+
+/**
+ * The work of one shard that waits for a handler, whether or not its entities are in memory. Nothing of it is stored: each claim finds
+ * it again, from the alarm index and from the senders' outboxes.
+ *
+ * A query about a handler runs the setup on every node. So the shard repeats it only for a node that joins, and for a sample.
+ */
+export class WaitingWork {
+  readonly discards: Set<Discard> = new Set()
+  readonly #shard: ClaimedShard
+  /** By key, and by an id that outlasts an eviction. `foundMs` is in ms of the system's clock. */
+  readonly #work = new Map<string, Map<string, Waiting & { readonly foundMs: number }>>()
+  #timer: Cancellable | null = null
+  /** Counts the searches. Only the latest one continues. */
+  #searches = 0
+
+  constructor(shard: ClaimedShard) {
+    this.#shard = shard
+  }
+
+  get isEmpty(): boolean {
+    return this.#work.size === 0
+  }
+
+  has(key: string): boolean {
+    return this.#work.has(key)
+  }
+
+  hasId(key: string, id: string): boolean {
+    return this.#work.get(key)?.has(id) === true
+  }
+
+  /** Whether the other nodes were already asked for this handler. */
+  lacks(key: string, name: string): boolean {
+    for (const work of this.#work.get(key)?.values() ?? []) if (work.name === name) return true
+    for (const { keys, names } of this.discards) if (keys.has(key) && names.has(name)) return true
+    return false
+  }
+
+  add(key: string, id: string, work: Waiting): void {
+    const ofKey = this.#work.get(key) ?? new Map()
+    this.#work.set(key, ofKey)
+    if (!ofKey.has(id)) ofKey.set(id, { ...work, foundMs: this.#shard.type.clock.now() })
+    if (this.#timer === null) this.#searchAfter(RECHECK_MS, 'sample')
+  }
+
+  delete(key: string, id: string): void {
+    const ofKey = this.#work.get(key)
+    if (ofKey?.delete(id) === true && ofKey.size === 0) this.#work.delete(key)
+  }
+
+  /** Whether an operator has given up that work. It then counts as moved. */
+  discard(key: string, name: string): boolean {
+    for (const order of this.discards) {
+      if (!order.keys.has(key) || (order.name ?? name) !== name) continue
+      order.names.add(name)
+      order.moved++
+      return true
+    }
+    return false
+  }
+
+  /** The work that has waited long enough to be reported, by key. */
+  *reported(): Generator<readonly [key: string, work: readonly Waiting[]]> {
+    const untilMs = this.#shard.type.clock.now() - REPORTED_MS
+    for (const [key, ofKey] of this.#work) {
+      const work = [...ofKey.values()].filter(({ foundMs }) => foundMs <= untilMs)
+      if (work.length > 0) yield [key, work]
+    }
+  }
+
+  // The search for a node with a handler
+
+  /** Called when a node has joined the type. */
+  nodeJoined(): void {
+    if (!this.isEmpty) this.#searchAfter(0, 'all')
+  }
+
+  #searchAfter(delayMs: number, scope: 'all' | 'sample'): void {
+    const search = ++this.#searches
+    this.#timer?.cancel()
+    this.#timer = this.#shard.after(delayMs, () => void this.#search(search, scope))
+  }
+
+  async #search(search: number, scope: 'all' | 'sample'): Promise<void> {
+    const shard = this.#shard
+    // An idle shard would not notice that another node has claimed it, and has done the work.
+    shard.confirm()
+    for (const [key, handler] of this.#needs(scope)) {
+      const isLent = await lend(shard, key, { handler })
+      if (shard.isOver || search !== this.#searches) return
+      // The other node may not be able to claim the shard yet.
+      if (isLent) return this.#searchAfter(LENT_MS, scope)
+    }
+    this.#timer = null
+    if (!this.isEmpty) this.#searchAfter(RECHECK_MS, 'sample')
+  }
+
+  /** One key for each name comes first. The others follow, because the handlers may depend on the key. */
+  #needs(scope: 'all' | 'sample'): readonly (readonly [key: string, name: string])[] {
+    const samples = new Map<string, readonly [string, string]>()
+    const others: (readonly [string, string])[] = []
+    for (const [key, ofKey] of this.#work)
+      for (const name of new Set(Array.from(ofKey.values(), (work) => work.name)))
+        if (!samples.has(name)) samples.set(name, [key, name])
+        else if (scope === 'all') others.push([key, name])
+    return [...samples.values(), ...others]
+  }
+}
