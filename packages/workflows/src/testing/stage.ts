@@ -37,6 +37,7 @@ export class Stage {
   id = 'r'
   #code!: Code
   #version = 1
+  #startVersion = 1
   /** Replaces the program of the next boot. */
   #edit: ((rows: EntryRows, state: object) => unknown) | null = null
   options: WorkflowsOptions = {}
@@ -68,7 +69,13 @@ export class Stage {
       }
       stage.runs = workflows(
         system,
-        workflow(Flow, stage.#code, { version: stage.#version, blockOnBugs, blockOnErrors, attributes }),
+        workflow(Flow, stage.#code, {
+          version: stage.#version,
+          startVersion: stage.#startVersion,
+          blockOnBugs,
+          blockOnErrors,
+          attributes,
+        }),
         own,
       )
       if (child !== undefined) stage.children = workflows(system, workflow(Child, child), own)
@@ -139,7 +146,8 @@ export class Stage {
   }
 
   /** Crashes the node, and starts it with that code. */
-  async deploy(code: Code = this.#code, version = 1): Promise<void> {
+  async deploy(code: Code = this.#code, version = 1, startVersion: number = version): Promise<void> {
+    this.#startVersion = startVersion
     this.#code = code
     this.#version = version
     this.world.crash('a')

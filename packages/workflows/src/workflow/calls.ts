@@ -198,7 +198,9 @@ export class Calls {
     const hasUndo = options.undo !== undefined
     const id = isTimer(call) ? null : this.#idOf(call)
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
-    const fields = { target, id, after, hasUndo, isLate, isAdded: options.added === true, choices }
+    const isAdded = options.added === true
+    const fields = { target, id, after, hasUndo, isLate, isAdded, choices, formerName: options.formerly ?? null }
+    if (isTimer(call) && (isAdded || isLate)) this.#state.addedBy = this.#host.system.uid
     const isShared = kind === 'step' && this.history.open.size >= MAX_OWN_JOBS
     const entry = this.history.add(kind, name, ctx.clock.wall(), isShared ? { ...fields, phase: 'parked' } : fields)
     if (isShared) {

@@ -42,6 +42,8 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isR
   isLate: boolean
   /** Whether the code has marked the call as added. After a rollback, the code need not make it either. */
   isAdded: boolean
+  /** The option `formerly` of the call. After a rollback, the code makes the call under that name. */
+  formerName: string | null
   /** The number of the signal that a wait took. */
   signal: number | null
   /**
@@ -94,11 +96,13 @@ export type EntryRow = readonly [
   dueMs?: Entry['dueMs'],
   choices?: Entry['choices'],
   isAdded?: Entry['isAdded'],
+  formerName?: Entry['formerName'],
 ]
 
 export function entryOf(row: EntryRow): Entry {
   const [number, kind, name, target, id, status, startedMs, endedMs, failures, error, value, ...rest] = row
-  const [order, after, hasUndo, isLate, signal, phase, _unused, dueMs = null, choices = null, isAdded = false] = rest
+  const [order, after, hasUndo, isLate, signal, phase, _unused, ...optional] = rest
+  const [dueMs = null, choices = null, isAdded = false, formerName = null] = optional
   return {
     number,
     kind,
@@ -116,6 +120,7 @@ export function entryOf(row: EntryRow): Entry {
     hasUndo,
     isLate,
     isAdded,
+    formerName,
     signal,
     phase,
     dueMs,
@@ -125,7 +130,7 @@ export function entryOf(row: EntryRow): Entry {
 
 export function rowOf(entry: Entry): EntryRow {
   const { number, kind, name, target, id, status, startedMs, endedMs, failures, error, value } = entry
-  const { order, after, hasUndo, isLate, signal, phase, dueMs, choices, isAdded } = entry
+  const { order, after, hasUndo, isLate, signal, phase, dueMs, choices, isAdded, formerName } = entry
   const row = [
     number,
     kind,
@@ -145,6 +150,7 @@ export function rowOf(entry: Entry): EntryRow {
     signal,
     phase,
   ] as const
+  if (formerName !== null) return [...row, null, dueMs, choices, isAdded, formerName]
   if (isAdded) return [...row, null, dueMs, choices, isAdded]
   if (choices !== null) return [...row, null, dueMs, choices]
   return dueMs === null ? row : [...row, null, dueMs]
@@ -177,6 +183,8 @@ export class History {
   readonly entries: Map<number, Entry> = new Map()
   /** The entries of the code's calls, by name. */
   readonly calls: Map<string, Entry> = new Map()
+  /** The entries of renamed calls, by their former name. */
+  readonly renamed: Map<string, Entry> = new Map()
   readonly open: Set<Entry> = new Set()
   /** The undos that have started, by the name of their step. */
   readonly undos: Map<string, Entry> = new Map()
@@ -230,6 +238,7 @@ export class History {
     if (entry.kind === 'undo') this.undos.set(entry.name, entry)
     else if (entry.kind === 'signal') this.signals.add(entry)
     else if (entry.kind !== 'input') this.calls.set(entry.name, entry)
+    if (entry.formerName !== null && !this.renamed.has(entry.formerName)) this.renamed.set(entry.formerName, entry)
     if (entry.kind === 'signal' && entry.id !== null) this.#signalKeys.add(signalKey(entry.name, entry.id))
     if (entry.status === 'running') this.open.add(entry)
     if (entry.status === 'running' && entry.dueMs !== null) this.timers.add(entry)
@@ -301,6 +310,7 @@ export class History {
       hasUndo: false,
       isLate: false,
       isAdded: false,
+      formerName: null,
       signal: null,
       phase: null,
       dueMs: null,
@@ -346,7 +356,8 @@ export class History {
   }
 
   /** Deletes a call that has ended without taking a signal. */
-  delete({ number, name }: Entry): void {
+  delete({ number, name, formerName }: Entry): void {
+    if (formerName !== null && this.renamed.get(formerName)?.number === number) this.renamed.delete(formerName)
     this.entries.delete(number)
     this.calls.delete(name)
     this.#rows.delete(number)

@@ -19,6 +19,7 @@ const local = /* @__PURE__ */ extension('workflows', () => ({ hosts: new Map<str
 export interface HostSettings extends Pick<Program, 'version' | 'code'> {
   /** The id of the protocol. */
   readonly id: string
+  readonly startVersion: number
   readonly blockOnBugs: boolean
   readonly blockOnErrors: boolean
   readonly attributes: Readonly<Record<string, (input: never) => unknown>>

@@ -111,6 +111,8 @@ export interface RunState
   rewinding?: { readonly from: string; readonly numbers: readonly number[] }
   /** Whether an operator has retried a child whose failure the function had caught. */
   hasRetriedChildren?: true
+  /** The `uid` of the node that has last started an added sleep or wait. */
+  addedBy?: string
   /** The trace context of the start, which the steps and children continue. */
   trace?: string
 }
@@ -218,7 +220,8 @@ export interface RunMessages {
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null
-  $times: () => RunTimes
+  /** With `stranded`, it also checks the code. That is no message of its own, because a node of 0.4.0 would lend its shard for one. */
+  $times: (check?: 'stranded') => RunTimes & { readonly isStranded?: boolean }
   $history: (start: number | undefined) => Timeline
   /** For a schedule. @returns null, or what its pattern must be */
   $schedule: (schedule: StoredSchedule<Uint8Array>) => string | null

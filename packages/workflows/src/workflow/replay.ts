@@ -348,9 +348,6 @@ export class Replay {
 
   #context(): WorkflowContext<never> {
     const { key, version } = this.#program
-    const { calls } = this.#history
-    const savedName = (name: string, options: StepOptions<never>): string =>
-      options?.formerly !== undefined && !calls.has(name) && calls.has(options.formerly) ? options.formerly : name
     const context: WorkflowContext<{ run: (input: unknown) => unknown }> = {
       key,
       version,
@@ -368,7 +365,7 @@ export class Replay {
         return new Promise(() => {})
       },
       step: (name, work, options = {}) =>
-        this.#call(savedName(name, options), { kind: 'step', target: null, work, options }, () => {
+        this.#call(this.#savedName(name, options), { kind: 'step', target: null, work, options }, () => {
           requireOptions('ctx.step', { work }, { work: is.function })
           checkStepOptions('ctx.step', options)
         }),
@@ -380,13 +377,23 @@ export class Replay {
         }),
       waitFor: (signal: string | readonly string[], options?: WaitOptions) => this.#wait(signal, options),
       child: (name, protocol, input, options = {}) =>
-        this.#call(savedName(name, options), { kind: 'child', target: protocol?.id, options }, (operation) => {
+        this.#call(this.#savedName(name, options), { kind: 'child', target: protocol?.id, options }, (operation) => {
           requireOptions('ctx.child', { protocol: protocol?.id }, { protocol: is.string })
           checkStepOptions('ctx.child', options)
           operation.input = encode('its input', input)
         }),
     }
     return context as never
+  }
+
+  /** The name under which the history has a call. Older code may have saved its former name, and newer code a later one. */
+  #savedName(name: string, options: StepOptions<never>): string {
+    const { calls, renamed } = this.#history
+    if (calls.has(name)) return name
+    if (options?.formerly !== undefined && calls.has(options.formerly)) return options.formerly
+    const later = renamed.get(name)
+    // Code that has called the renamed step uses its former name for another one.
+    return later !== undefined && this.#missing.has(later) ? later.name : name
   }
 
   #wait(signal: string | readonly string[], options: WaitOptions | undefined): Promise<never> {

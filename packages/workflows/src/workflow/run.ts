@@ -9,6 +9,7 @@ import { Deadline } from './deadline.ts'
 import { failedCallOf, type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
+import { isStranded } from './lost-waits.ts'
 import { infoOf, newRunState, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
 import { appendOutput, outputAfter } from './output.ts'
 import { outracedWait } from './races.ts'
@@ -116,7 +117,10 @@ export class Run {
       $sweep: () => retries.sweep(),
       $outcome: () => this.#poll(),
       $info: query(() => infoOf(ctx.key, state)),
-      $times: query(() => timesOf(this)),
+      $times: query(async (check) => ({
+        ...(await timesOf(this)),
+        ...(check === 'stranded' && { isStranded: await isStranded(this) }),
+      })),
       $history: query((start) => this.#timeline(start ?? 0)),
       $output: query((after) => outputAfter(ctx.rows('output'), after, !this.isActive)),
     }
@@ -464,7 +468,7 @@ export class Run {
     this.calls.unload()
     Object.assign(state, {
       uid: this.host.newUid(),
-      version: this.host.settings.version,
+      version: this.host.settings.startVersion,
       passed: -1,
       generationStart: history.lastNumber + 1,
       rewind: { lastNumber: history.lastNumber, obsolete: state.rewind?.obsolete ?? [] },

@@ -89,7 +89,12 @@ export class Starts {
   #begin({ input, plan, trace }: PlannedStart, startedMs: number): Promise<boolean> {
     const { host } = this.#run
     host.counts.started++
-    Object.assign(this.#state, { status: 'running', uid: host.newUid(), version: host.settings.version, startedMs })
+    Object.assign(this.#state, {
+      status: 'running',
+      uid: host.newUid(),
+      version: host.settings.startVersion,
+      startedMs,
+    })
     Object.assign(this.#state, traced(trace))
     this.#setAttributes(input)
     this.#apply(plan)

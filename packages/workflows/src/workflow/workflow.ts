@@ -109,7 +109,7 @@ export interface StepOptions<T> extends CallOptions {
   readonly timeoutMs?: number
   /** Whether an error may be retried. Return false to declare it as final. Default: every error but a `FinalError`. */
   readonly retryIf?: (error: Error) => boolean
-  /** The name of this step in older code. A run that has saved that name continues to use it. */
+  /** The name of this step in older code. A run continues under either name, also after a rollback. */
   readonly formerly?: string
   /**
    * Reverts the step if the run fails or is cancelled, and is retried until it succeeds. It also runs for a step that failed or was
@@ -124,6 +124,7 @@ export interface Workflow<P extends WorkflowShape> {
   /** The id of the protocol. */
   readonly id: string
   readonly version: number
+  readonly startVersion?: number
   /** @deprecated Use `blockOnErrors`. */
   readonly blockOnBugs?: boolean
   readonly blockOnErrors?: boolean
@@ -134,6 +135,11 @@ export interface Workflow<P extends WorkflowShape> {
 export interface WorkflowOptions<I = unknown> {
   /** An increasing integer. A run keeps the version that it started with, as `ctx.version`. Default 1. */
   readonly version?: number
+  /**
+   * The version that new runs get; at most `version`, which is its default. Deploy the code of a new version with the previous one here,
+   * and remove the option in the next release. Each of the two releases can then be rolled back.
+   */
+  readonly startVersion?: number
   /**
    * Undoes a run only on purpose: after a cancel, a deadline, or an error that the code declares as final. Any other error blocks the
    * run until a fix or an operator continues it. Default: true on a system with `defaults`, and otherwise false.
@@ -170,15 +176,17 @@ export function workflow<P extends WorkflowShape>(
   requireOptions('workflow', { protocol: protocol?.id, code }, { protocol: is.string, code: is.function })
   const checks = {
     version: is.integer(1),
+    startVersion: is.integer(1, options?.version ?? 1),
     blockOnErrors: is.boolean,
     blockOnBugs: is.boolean,
     attributes: areAttributes,
   }
   checkOptions('workflow', options, checks)
-  const { version = 1, blockOnBugs = false, blockOnErrors, attributes } = options ?? {}
+  const { version = 1, startVersion, blockOnBugs = false, blockOnErrors, attributes } = options ?? {}
   return {
     id: protocol.id,
     version,
+    ...(startVersion !== undefined && { startVersion }),
     blockOnBugs,
     ...(blockOnErrors !== undefined && { blockOnErrors }),
     ...(attributes !== undefined && { attributes }),

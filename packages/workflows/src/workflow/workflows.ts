@@ -35,6 +35,7 @@ import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { RunHost } from './host.ts'
 import { listRuns, type RunFilter } from './listing.ts'
+import { LostWaits } from './lost-waits.ts'
 import {
   KEEP_MS,
   POLL_MS,
@@ -143,16 +144,24 @@ export function workflows<P extends WorkflowShape>(
     idleMs = IDLE_MS,
     ...storage
   } = options
-  const { id, version, blockOnBugs = false, attributes = {} } = definition
+  const { id, version, startVersion = version, blockOnBugs = false, attributes = {} } = definition
   const blockOnErrors = definition.blockOnErrors ?? internalsOf(system).defaults.blockOnErrors
-  const program = { version, code: definition.code as Program['code'], blockOnBugs, blockOnErrors, attributes }
+  const program = {
+    version,
+    startVersion,
+    code: definition.code as Program['code'],
+    blockOnBugs,
+    blockOnErrors,
+    attributes,
+  }
   const settings = { id, ...program, keepMs, concurrency, runConcurrency, groupConcurrency, deadlineMs }
   const { all } = joinOnce(
     system,
     `workflows ${options.name ?? id} ${id}`,
     () => join<P>(new RunHost(system, settings), { ...storage, idleMs }),
-    ({ host }) => {
+    ({ host, lostWaits }) => {
       host.reload(program)
+      lostWaits?.codeChanged()
       // This restarts the runs, which replay with the new code.
       entities(system, runEntity(host), storage)
     },
@@ -163,7 +172,7 @@ export function workflows<P extends WorkflowShape>(
 function join<P extends WorkflowShape>(
   host: RunHost,
   options: EntitiesOptions,
-): { readonly host: RunHost; readonly all: Workflows<P> } {
+): { readonly host: RunHost; readonly all: Workflows<P>; readonly lostWaits: LostWaits | null } {
   const { system } = host
   const runs = entities(system, runEntity(host), options)
   host.runs = runs
@@ -175,7 +184,7 @@ function join<P extends WorkflowShape>(
     read: (): WorkflowsView => ({ ...host.counts }),
     ...withSchedules(system, all, workflowsPart(host, all as never)),
   })
-  return { host, all }
+  return { host, all, lostWaits: options.runsEntities === false ? null : new LostWaits(host) }
 }
 
 /** The runs of one workflow. */

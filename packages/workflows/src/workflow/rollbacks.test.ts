@@ -1,0 +1,198 @@
+// Each change of docs/guides/workflow-changes.md, with a run that the new release starts and the old one ends.
+import { store } from '@troupe/data'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { workflow, workflows } from '../index.ts'
+import { begun, Child, DAY, Flow, never, Stage } from '../testing/stage.ts'
+
+const SEARCH_MS = 20_000
+
+/** Returns steps that record the ids of their attempts, by effect. */
+function effects() {
+  const ids = {}
+  const work = (effect) => (step) => {
+    ids[effect] = [...(ids[effect] ?? []), step.id]
+    return effect
+  }
+  const counts = () => Object.fromEntries(Object.entries(ids).map(([effect, all]) => [effect, all.length]))
+  return { ids, work, counts }
+}
+
+test('a run of a renamed step completes after a rollback, and after the removal of "formerly" (W6)', async (t) => {
+  for (const nextName of ['charge', 'pay']) {
+    const { work, counts } = effects()
+    const code = (name, options) => async (ctx) => [
+      await ctx.step(name, work('charge'), options),
+      await ctx.waitFor('go'),
+    ]
+    const stage = await begun(code('pay', { formerly: 'charge' }))
+    await stage.deploy(code(nextName))
+    await stage.during(stage.run.signal('go'))
+
+    t.deepEqual(await stage.result(), ['charge', true])
+    t.deepEqual(counts(), { charge: 1 })
+    t.is((await stage.timeline())[0], 'step pay completed')
+  }
+})
+
+test('a renamed step that a rollback interrupts keeps its id, and can be undone (W3, W6)', async (t) => {
+  const { ids, work } = effects()
+  const undo = work('refund')
+  const stage = await begun((ctx) =>
+    ctx.step('pay', (step) => work('charge')(step) && never(), { formerly: 'charge', undo }),
+  )
+  await stage.deploy(async (ctx) => [await ctx.step('charge', work('charge'), { undo }), await ctx.waitFor('go')])
+  await stage.world.advance(5_000)
+  await stage.during(stage.run.cancel())
+  await stage.error(t)
+
+  const [id] = ids.charge
+  t.deepEqual(ids, { charge: [id, id], refund: [id] })
+})
+
+test('a renamed child is not started again after a rollback (W6)', async (t) => {
+  const { work, counts } = effects()
+  const code = (name, options) => async (ctx) => [await ctx.child(name, Child, null, options), await ctx.waitFor('go')]
+  const stage = await begun(code('pay', { formerly: 'charge' }), (ctx) => ctx.step('inner', work('charge')))
+  await stage.deploy(code('charge'))
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), ['charge', true])
+  t.deepEqual(counts(), { charge: 1 })
+})
+
+const ADDED = {
+  step: (ctx) => ctx.step('check', never, { added: true }),
+  sleep: (ctx) => ctx.sleep('cool off', 30 * DAY, { added: true }),
+  wait: (ctx) => ctx.waitFor('go', { added: true }),
+}
+for (const [kind, added] of Object.entries(ADDED))
+  for (const shipOptions of [{}, { added: true }])
+    test(`a run at an added ${kind} completes after a rollback, before a step with ${JSON.stringify(shipOptions)} (W6)`, async (t) => {
+      const { work, counts } = effects()
+      const code = (between) => async (ctx) => {
+        await ctx.step('charge', work('charge'))
+        await between(ctx)
+        return ctx.step('ship', work('ship'), shipOptions)
+      }
+      const stage = await begun(code(added))
+      await stage.deploy(code(() => {}))
+      await stage.world.advance(SEARCH_MS)
+
+      t.like(await stage.status(), { status: 'completed' })
+      t.deepEqual(counts(), { charge: 1, ship: 1 })
+    })
+
+test('a run at a wait that the code has lost is blocked without a signal, and continues when the wait returns', async (t) => {
+  const waiting = (ctx) => ctx.waitFor('go')
+  const stage = await begun(waiting)
+  await stage.deploy(async () => 'skipped')
+  await stage.world.advance(SEARCH_MS)
+  t.regex(
+    (await stage.status()).error.message,
+    /the history has "go" as a wait of "go", but the code no longer reaches it/,
+  )
+
+  await stage.deploy(waiting)
+  await stage.during(stage.run.signal('go', 7))
+  t.is(await stage.result(), 7)
+})
+
+test('a deploy does not wake a waiting run for a step that it adds', async (t) => {
+  for (const options of [{}, { added: true }]) {
+    const { work, counts } = effects()
+    const stage = await begun((ctx) => ctx.waitFor('go'))
+    await stage.deploy(async (ctx) => [await ctx.step('check', work('check'), options), await ctx.waitFor('go')])
+    await stage.world.advance(SEARCH_MS)
+
+    t.like(await stage.status(), { status: 'running', pending: ['go'] })
+    t.deepEqual(counts(), {})
+  }
+})
+
+test('a search replays a few of many healthy runs, and all that are stranded', async (t) => {
+  let replays = 0
+  const code = (hasApproval) => async (ctx, needsApproval) => {
+    replays++
+    if (!needsApproval) await ctx.waitFor('go')
+    else if (hasApproval) await ctx.waitFor('approved', { added: true })
+  }
+  const stage = await Stage.start(code(true))
+  await stage.during(Promise.all(Array.from({ length: 600 }, (_, i) => stage.runs.start(`run ${i}`, i % 20 === 0))))
+  await stage.deploy(code(false))
+  replays = 0
+  await stage.world.advance(SEARCH_MS)
+
+  t.like(await stage.during(stage.runs.counts()), { completed: 30, running: 570 })
+  t.is(replays, 20 + 2 * 30)
+})
+
+test('both releases of a new version can be rolled back with startVersion (W6)', async (t) => {
+  const { work, counts } = effects()
+  const first = async (ctx) => [await ctx.step('charge', work('charge')), await ctx.waitFor('go')]
+  const second = async (ctx) =>
+    ctx.version < 2 ? first(ctx) : [await ctx.step('authorize', work('authorize')), await ctx.waitFor('go')]
+  const stage = await Stage.start(first)
+  const finish = async () => {
+    await stage.during(stage.run.signal('go'))
+    return (await stage.result())[0]
+  }
+
+  await stage.deploy(second, 2, 1)
+  await stage.begin()
+  await stage.deploy(first)
+  t.is(await finish(), 'charge')
+
+  stage.id = 'later'
+  await stage.deploy(second, 2)
+  await stage.begin()
+  await stage.deploy(second, 2, 1)
+  t.is(await finish(), 'authorize')
+  t.deepEqual(counts(), { charge: 1, authorize: 1 })
+  t.throws(() => workflow(Flow, second, { version: 2, startVersion: 3 }), { message: /startVersion/ })
+})
+
+test('a waiting run of a newer version is blocked after a rollback, and continues with downgrade', async (t) => {
+  const { work, counts } = effects()
+  const code = async (ctx) => [await ctx.step('charge', work('charge')), await ctx.waitFor('go')]
+  const stage = await Stage.start(code)
+  await stage.deploy(code, 2)
+  await stage.begin()
+  await stage.deploy(code, 1)
+  await stage.world.advance(SEARCH_MS)
+  t.like(await stage.status(), { status: 'blocked' })
+
+  await stage.during(stage.run.retry({ downgrade: true }))
+  await stage.during(stage.run.signal('go'))
+  t.deepEqual(await stage.result(), ['charge', true])
+  t.deepEqual(counts(), { charge: 1 })
+})
+
+test('the runs of a canary continue when it has left, and no old node passes its wait before that', async (t) => {
+  const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 60_000 })
+  const runs = {}
+  for (const name of ['canary', 'a', 'b', 'd'])
+    world.add(name, async (node) => {
+      const options = { defaults: '0.4', seeds: node.others, membership: { minMembers: 2 }, log: false }
+      const system = await node.createSystem(options)
+      store(system, { disk: node.disk })
+      const code = async (ctx) => name === 'canary' && ctx.waitFor('go', { added: true })
+      runs[name] = workflows(system, workflow(Flow, code), { shards: 8, spread: true })
+    })
+  await world.start()
+  await world.advance(120_000)
+  await world.during(Promise.all(Array.from({ length: 40 }, (_, i) => runs.a.start(`run ${i}`))))
+  await world.advance(1_000)
+  const { running } = await world.during(runs.a.counts())
+  t.true(running > 0)
+
+  const { nodes } = await world.during(runs.a.entities.status())
+  await world.during(runs.a.entities.drain(nodes.find(({ name }) => name === 'canary').id), 120_000)
+  await world.during(world.stop('d'), 120_000)
+  await world.advance(3 * SEARCH_MS)
+  t.like(await world.during(runs.a.counts()), { running })
+
+  await world.during(world.stop('canary'), 120_000)
+  await world.advance(3 * SEARCH_MS)
+  t.like(await world.during(runs.a.counts()), { running: 0, completed: 40 })
+})
