@@ -98,7 +98,7 @@ test('three seeds give each part all its changes, and later ones combine them di
 })
 
 test('the work of a hasty release may wait only if the status names it', (t) => {
-  const named = { stage: 'rollback', lost: 9, operator: '9 jobs wait for a handler' }
+  const named = { stage: 'rollback', lost: 9, operator: 'handler-missing: 9 jobs wait' }
   t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: named }), {})
   t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { ...named, failed: 1 } }), { stage: 'rollback', failed: 1 })
   t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { lost: 9 } }), { lost: 9 })

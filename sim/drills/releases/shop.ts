@@ -159,7 +159,8 @@ function deliveryOn(
   delivered: Set<string>,
 ): Workflow<Delivery> {
   const name = nameOn(node, change)
-  const isRemoved = change === 'removed' && name === null
+  // A removal takes two releases. These are the one that prepares it, and the one that completes it.
+  const versions = change === 'removed' ? { version: 2, startVersion: name === null ? 2 : 1 } : {}
   return workflow(
     protocol<Delivery>('delivery'),
     async (ctx) => {
@@ -168,12 +169,12 @@ function deliveryOn(
         ({ signal }: { readonly signal: AbortSignal }): Promise<void> =>
           meter.step(`${what} ${ctx.key}`, STEP_MS, { signal })
       await ctx.step('charge', effect('charge'))
-      if (name === 'old' || (isRemoved && ctx.version < 2)) await ctx.step('old', effect('pack'))
+      if (change === 'removed' ? ctx.version < 2 : name === 'old') await ctx.step('old', effect('pack'))
       if (name === 'new')
         await ctx.step('new', effect('pack'), change === 'added' ? { added: true } : { formerly: 'old' })
       await ctx.sleep('transport', DELAY_MS)
       await ctx.step('confirm', () => void delivered.add(ctx.key))
     },
-    { version: isRemoved ? 2 : 1 },
+    versions,
   )
 }
