@@ -38,6 +38,8 @@ export class Admission {
   /** The time of the latest timed handler, and whether its answer was late. */
   #tookMs = 0
   #wasLate = false
+  /** The quicker of the latest two handlers, because one slow call says nothing about the next. */
+  #usualMs = 0
   #overload: Measurements | null = null
 
   constructor(clock: Clock, period: SheddingPeriod = new SheddingPeriod()) {
@@ -54,12 +56,13 @@ export class Admission {
   refuses(ask: DueAsk, behind: number): boolean {
     const overload = this.#current()
     const { name, timeoutMs, remainingMs, roundTripMs } = ask
-    const isShed = this.#shedding.sheds(timeoutMs, remainingMs - roundTripMs - this.#tookMs, behind, this.#clock.now())
+    const usableMs = remainingMs - roundTripMs
+    const isShed = this.#shedding.sheds(timeoutMs, usableMs - this.#usualMs, behind, this.#clock.now())
     if (!hasWaited(remainingMs, timeoutMs)) return false
-    if (isShed) return true
+    if (isShed && behind > 0) return true
     if (overload === null) return false
     const handlerMs = overload.handlerMs.get(name) ?? overload.firstMs
-    const isEndOfBurst = behind * handlerMs < remainingMs - roundTripMs
+    const isEndOfBurst = behind * handlerMs < usableMs
     // A limit before the queue can keep the backlog from growing. One that exceeds the timeout is no batch that fits.
     const excessMs = Math.max(0, behind * overload.paceMs - timeoutMs)
     return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
@@ -72,7 +75,7 @@ export class Admission {
 
   /** Asks keep leaving the queue without a turn, because they have waited for as long as it allows. */
   expired(timeoutMs: number): void {
-    this.#shedding.alert(timeoutMs, this.#clock.now())
+    this.#shedding.wasLate(timeoutMs, this.#clock.now())
   }
 
   /** Call it when the handler of an ask starts. @returns a function to call when it has ended; null if its time does not matter */
@@ -85,15 +88,15 @@ export class Admission {
   #record(ask: DueAsk, sinceMs: number): void {
     const nowMs = this.#clock.now()
     const tookMs = nowMs - sinceMs
-    const previousMs = this.#wasLate ? this.#tookMs : null
+    const followsLate = this.#wasLate
     const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs > spareMs(ask)
+    this.#usualMs = Math.min(this.#tookMs, tookMs)
     this.#tookMs = tookMs
     this.#wasLate = isLate
     this.#current()?.add(ask, tookMs, nowMs)
-    if (!isLate || previousMs === null) return
-    // One slow handler makes the next ask late too, so the quicker of the two counts.
-    const handlerMs = Math.min(previousMs, tookMs)
-    this.#shedding.alert(ask.timeoutMs, nowMs)
+    if (!isLate || !followsLate) return
+    const handlerMs = this.#usualMs
+    this.#shedding.wasLate(ask.timeoutMs, nowMs)
     this.#overload ??= new Measurements(handlerMs, nowMs)
     this.#overload.untilMs = nowMs + Math.max(OVERLOAD_TIMEOUTS * ask.timeoutMs, OVERLOAD_HANDLERS * handlerMs)
   }
