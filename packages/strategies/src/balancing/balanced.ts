@@ -140,6 +140,10 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     this.#chooser.ask(target, name, payload, left, asked)
   }
 
+  isTiedByKey({ name, payload }: Asked): boolean {
+    return this.#chooser.strategy.byKey === true && keyBy(this.#key, name, payload) !== undefined
+  }
+
   takeOut(target: BalancedTarget): void {
     const nowMs = this.#clock.now()
     target.outUntilMs = nowMs + OUT_MS
@@ -239,11 +243,12 @@ class Asked implements OutcomeListener {
     const isUnseen = verdict === 'away' || verdict === 'full' || verdict === 'draining'
     if (isUnseen || verdict === 'lost') this.#owner.takeOut(this.target!)
     this.lastError = error
-    if (verdict === 'unhandled') {
+    const isPassedOn = verdict === 'unhandled' && !this.#owner.isTiedByKey(this)
+    if (isPassedOn) {
       this.target!.missing.add(this.name, nowMs)
       this.unhandledBy = [...(this.unhandledBy ?? []), this.target!]
     }
-    if (isUnseen || verdict === 'unhandled') this.#owner.send(this)
+    if (isUnseen || isPassedOn) this.#owner.send(this)
     else this.reject(error)
   }
 }

@@ -38,12 +38,13 @@ const STRATEGIES = {
 for (const [name, strategy] of Object.entries(STRATEGIES)) {
   test(`a balancer with ${name} passes an ask to the target that has its handler, and charges no target`, async (t) => {
     const { runtime, system, targets, askAll } = await start()
-    const front = system.spawn(balancer({ strategy, targets }))
+    const front = system.spawn(balancer({ strategy, targets, idempotent: name === 'HashBalancing' ? 'all' : [] }))
     t.deepEqual(await askAll(front, 'quote', 60), [2])
     t.like(await within(runtime, front.ask('$report')), { ejections: 0 })
     t.deepEqual(await askAll(front, 'price', 60), [0, 1, 2])
   })
 
+  if (name === 'HashBalancing') continue
   test(`balanced with ${name} passes an ask to the target that has its handler`, async (t) => {
     const { runtime, targets, askAll } = await start()
     t.deepEqual(await askAll(balanced(targets, strategy, runtime), 'quote', 60), [2])
@@ -81,4 +82,30 @@ test('a balancer does not repeat an ask whose handler has got unhandled from ano
     within(runtime, system.spawn(balancer({ strategy: new RoundRobin(), targets: shops })).ask('buy')),
   )
   t.is(runs, 1)
+})
+
+test('an ask that a key ties to its target is not passed on, unless it is idempotent', async (t) => {
+  const { runtime, system, targets, askAll } = await start()
+  const front = system.spawn(balancer({ strategy: new HashBalancing(), targets }))
+  t.deepEqual(await askAll(front, 'quote', 60), [2, 'not-sent unhandled'])
+  t.like(await within(runtime, front.ask('$report')), { ejections: 0 })
+  t.deepEqual(await askAll(balanced(targets, new HashBalancing(), runtime), 'quote', 60), [2, 'not-sent unhandled'])
+})
+
+test('a target that has no handler for its asks gets no tells, until it answers one', async (t) => {
+  const { runtime, system, askAll } = await start()
+  const notes = []
+  const open = (name) => ({ price: () => 1, note: () => void notes.push(name) })
+  const stuck = system.spawn(actor('prices', (ctx) => ({ connect: () => ctx.become(open('stuck')) })))
+  const targets = [stuck, system.spawn(actor('prices', () => open('fine')))]
+  const front = system.spawn(balancer({ strategy: new RoundRobin(), targets }))
+  const tellAfterAsks = async () => {
+    await askAll(front, 'price', 2)
+    for (let i = 0; i < 4; i++) front.tell('note')
+    await runtime.settle()
+    return notes.splice(0).sort()
+  }
+  t.deepEqual(await tellAfterAsks(), ['fine', 'fine', 'fine', 'fine'])
+  stuck.tell('connect')
+  t.deepEqual(await tellAfterAsks(), ['fine', 'fine', 'stuck', 'stuck'])
 })

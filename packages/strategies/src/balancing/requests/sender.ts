@@ -173,6 +173,7 @@ export class Sender {
   answered(copy: Copy, value: unknown, nowMs: number): void {
     const { request, target } = copy
     this.#ended(copy, 'answered', nowMs)
+    target.missing.answered()
     this.#parts.hedging?.answered(nowMs - copy.sentMs)
     if (request.copies.includes(copy)) {
       this.#endCopies(request)
@@ -252,7 +253,7 @@ export class Sender {
    */
   #obstacle(request: Request, verdict: Verdict): string | null {
     if (verdict === 'full' || verdict === 'draining' || verdict === 'away') return null
-    if (verdict === 'unhandled') return this.#selection.mayHandle(request, this.#ctx.clock.now()).length > 0 ? null : ''
+    if (verdict === 'unhandled') return this.#hasHandlerElsewhere(request) ? null : ''
     if (verdict === 'overloaded') return this.#findSecondChoice(request) ? null : ''
     if (!isSeen(verdict) || !request.idempotent) return ''
     const { budget, limits } = this.#parts
@@ -280,6 +281,12 @@ export class Sender {
     )
     request.tried = [...tried, ...slow]
     return slow.length < others.length
+  }
+
+  /** Another target may lack the state of a key. Only an idempotent request may be handled there, as after any other failure. */
+  #hasHandlerElsewhere(request: Request): boolean {
+    if (this.#isByKey && request.key !== undefined && !request.idempotent) return false
+    return this.#selection.mayHandle(request, this.#ctx.clock.now()).length > 0
   }
 
   get #isByKey(): boolean {

@@ -90,7 +90,15 @@ export class Selection {
   }
 
   #pick(available: readonly Member[], request: Request, nowMs: number): Member | undefined {
-    return this.#chooser.pick(this.#takingPart(available, request, nowMs), request.key, nowMs)
+    const { key, reply } = request
+    const target = this.#chooser.pick(this.#takingPart(available, request, nowMs), key, nowMs)
+    if (reply !== null || target?.missing.mayLoseTells(nowMs) !== true || this.#isByKey(key)) return target
+    const others = available.filter(({ missing }) => !missing.mayLoseTells(nowMs))
+    return others.length === 0 ? target : this.#chooser.pick(others, key, nowMs)
+  }
+
+  #isByKey(key: string | undefined): key is string {
+    return key !== undefined && (this.#chooser.strategy.byKey === true || this.#affinity !== null)
   }
 
   #takingPart(available: readonly Member[], request: Request, nowMs: number): readonly Member[] {
@@ -109,7 +117,7 @@ export class Selection {
    * busiest target's asks, because the request might queue there. No target is hidden from a tell, because no answer would show that queue.
    */
   #countHidden(start: SlowStart, available: readonly Member[], { key, reply }: Request, nowMs: number): number {
-    const isByKey = key !== undefined && (this.#chooser.strategy.byKey === true || this.#affinity !== null)
+    const isByKey = this.#isByKey(key)
     const threshold = isByKey ? thresholdOf(key) : this.#nextThreshold(available.length)
     const group = Math.floor(threshold * KEY_GROUPS)
     let maxLoad: number | undefined
