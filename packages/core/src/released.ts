@@ -13,5 +13,5 @@ import type { CreateSystemOptions } from './system-options.ts'
  */
 export type SystemOptions = Omit<
   CreateSystemOptions,
-  'exitWhenDown' | 'supervise' | 'admit' | 'token' | 'clientRate' | 'clientErrors' | 'defaults'
+  'inheritContext' | 'exitWhenDown' | 'supervise' | 'admit' | 'token' | 'clientRate' | 'clientErrors' | 'defaults'
 >
