@@ -68,7 +68,8 @@ async function promisesOfTells({ runtime }: RouterStage, router: Ref<Work>): Pro
     for (let i = 0; i < notes; i++) router.tell('note', '')
     await runtime.settle()
   }
-  await send(1)
+  // The first drain with a hook makes one more promise, by which it notices the hook.
+  await promisesMade(() => send(1))
   return [await promisesMade(() => send(1)), await promisesMade(() => send(100))]
 }
 
