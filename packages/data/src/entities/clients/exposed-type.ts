@@ -1,9 +1,10 @@
-import { type ActorSystem, type Caller, InvalidOptionError } from '@troupe/core'
+import { type ActorSystem, AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
 import {
   clientUid,
   type Facade,
   type FacadeRequest,
   internalsOf,
+  isReplied,
   markReplied,
   type RequestedJob,
 } from '@troupe/core/internal'
@@ -64,7 +65,9 @@ export class ExposedType {
     const { system } = this.#types
     const entity = this.#types.refTo<Record<string, (payload: unknown) => unknown>>(this.#name, key)
     if (this.facade === null)
-      return entity.askRequested(name, copyOf(payload), { id, fingerprint: fingerprint ?? '', caller, timeoutMs })
+      return entity
+        .askRequested(name, copyOf(payload), { id, fingerprint: fingerprint ?? '', caller, timeoutMs })
+        .catch(showNewerCode)
     const wrong = wrongId(id)
     if (wrong !== null) return Promise.reject(markReplied(wrong))
     timeoutMs ??= internalsOf(system).askTimeoutMs
@@ -93,6 +96,13 @@ export class ExposedType {
     const position = feeds.positionOf({ ...followed, name: view.name, payload: isStream ? payload : undefined })
     return { position, show: (answer) => view.show(answer, source) }
   }
+}
+
+/** A client sees why its ask has timed out only if the entity waits for newer code. Other causes stay on the server. */
+function showNewerCode(error: unknown): never {
+  const cause = error instanceof AskError && error.reason === 'timeout' ? error.cause : null
+  if (cause instanceof ReplyError && cause.causeCode === 'NEWER_FORMAT' && isReplied(cause)) markReplied(error as Error)
+  throw error
 }
 
 /** Ids of signals and jobs have no room for the id of a caller, so they are digests. */

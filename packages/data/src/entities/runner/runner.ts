@@ -1,8 +1,8 @@
 import { type AnyRef, type Caller, inspect, NewerFormatError } from '@troupe/core'
-import { type ActorRef, askIn, backoffMs, type Origin, spawnedActor } from '@troupe/core/internal'
+import { type ActorRef, askIn, backoffMs, markReplied, type Origin, spawnedActor } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
-import { reject } from '../activation/commit.ts'
+import { answerNow, reject } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
 import { type Failure, failureOf } from '../format/outcome.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
@@ -15,6 +15,13 @@ import { Life } from './life.ts'
 const TICKET = '$ticket'
 const MIN_SET_UP_DELAY_MS = 100
 const MAX_SET_UP_DELAY_MS = 2_000
+/** The setup of a newer state is repeated this often, unless a node joins or the state is replaced. */
+const NEWER_RETRY_MS = 60_000
+/** An ask that waits for newer code fails this long before its deadline, so that the reason reaches its caller. */
+const EXPLAIN_MS = 250
+
+/** The asks whose `EXPLAIN_MS` have a timer. */
+const explained = /* @__PURE__ */ new WeakSet<Inbound>()
 
 /** What the runners of one shard share. */
 export interface RunnerHost {
@@ -64,6 +71,8 @@ export class Runner implements MessageRunner {
   #phase: Phase = 'dormant'
   /** The number of consecutive setups that have thrown. */
   #failedSetUps = 0
+  /** The error of the latest setup, if that has found a newer state. */
+  #newerState: NewerFormatError | null = null
   /** The ticket in the actor's mailbox. */
   #ticket: Ticket | null = null
   /** Passes a ticket from `begin` to `handle`, because the runtime does not. */
@@ -82,6 +91,7 @@ export class Runner implements MessageRunner {
     else mailbox.push(message)
     this.#announce(message)
     if (this.#phase instanceof BackingOff) failWithSetUp(message, this.#phase)
+    if (this.#newerState !== null) this.#explainAtDeadline(message)
     this.wake()
     if (this.life?.phase === 'running' && message.receipt?.kind === 'request') this.#host.deadlocks.suspect(this)
   }
@@ -202,6 +212,7 @@ export class Runner implements MessageRunner {
 
   started(): void {
     this.#failedSetUps = 0
+    this.#newerState = null
     this.wake()
   }
 
@@ -211,20 +222,45 @@ export class Runner implements MessageRunner {
     const isNewer = error instanceof NewerFormatError
     const backingOff = new BackingOff(isNewer ? null : failureOf(error))
     this.#failedSetUps++
+    this.#newerState = isNewer ? error : null
     this.#enter(backingOff)
     this.#ticket = null
     mailbox.removeAll((message) => {
       failWithSetUp(message, backingOff)
+      if (isNewer) this.#explainAtDeadline(message)
       return message.hasOutcome
     })
+    const { stateVersion } = row
+    const { regions } = type.router
+    let futileUntilMs = 0
     if (isNewer)
-      void lend(shard, key, { stateVersion: row.stateVersion }).then((isLent) => {
-        if (!isLent) type.warn(error.message, 'newer state')
+      void lend(shard, key, { stateVersion }).then((isLent) => {
+        if (isLent) return
+        type.warn(error.message, 'newer state')
+        futileUntilMs = type.clock.now() + NEWER_RETRY_MS
       })
-    shard.after(backoffMs(MIN_SET_UP_DELAY_MS, MAX_SET_UP_DELAY_MS, this.#failedSetUps - 1), () => {
+    const isFutile = (): boolean =>
+      type.clock.now() < futileUntilMs && type.router.regions === regions && row.stateVersion === stateVersion
+    const endBackOff = (): void => {
       assert(this.#phase === backingOff, 'only its timer ends a back-off')
+      if (isFutile() && this.activation.mailbox.isInUse) return void shard.after(MAX_SET_UP_DELAY_MS, endBackOff)
       this.#phase = 'dormant'
       this.wake()
+    }
+    shard.after(backoffMs(MIN_SET_UP_DELAY_MS, MAX_SET_UP_DELAY_MS, this.#failedSetUps - 1), endBackOff)
+  }
+
+  /** An ask waits for a node with newer code while it can. Its caller's own timeout would advise raising `timeoutMs`. */
+  #explainAtDeadline(message: Inbound): void {
+    const leftMs = message.remainingMs()
+    if (leftMs === null || message.hasOutcome || explained.has(message)) return
+    explained.add(message)
+    this.activation.shard.after(Math.max(0, Math.floor(leftMs - Math.min(EXPLAIN_MS, leftMs / 5))), () => {
+      if (this.#newerState === null || message.phase !== 'open') return
+      const { message: why, code } = this.#newerState
+      // The text is Troupe's own, so clients may see it.
+      const cause = markReplied(Object.assign(new Error(`the entity waits for newer code: ${why}`), { code }))
+      reject(message, { outcome: 'unknown', reason: 'timeout', cause }, answerNow)
     })
   }
 
