@@ -22,6 +22,7 @@ import type { NodeCommandOptions } from './commands/node.ts'
 import { type SchemaOptions, schema } from './commands/schema.ts'
 import type { GivenOptions } from './commands/simulation.ts'
 import { type StatusOptions, status } from './commands/status.ts'
+import { type WaitingOptions, waiting } from './commands/waiting.ts'
 import { watch } from './commands/watch.ts'
 import { type WorkCall, type WorkOptions, work } from './commands/work.ts'
 import type { NodeOptions } from './console-client.ts'
@@ -123,6 +124,13 @@ function addWorkCommands(cli: Invocation): void {
     .option('--group <name>', 'the group of the job, or a filter')
     .option('--reason <text>', 'for cancel')
     .option('--skip <n>', 'for list with --status: how many jobs to leave out')
+  querying(cli, 'waiting [type]', 'list the messages, jobs and alarms of entities that wait for a handler')
+    .option('--message <name>', 'filter: the name of the message, job or alarm')
+    .option('--dead-letter', 'move the listed work to the dead letters')
+    .option('--yes', 'skip the confirmation')
+    .action(async (type: string | undefined, options: WaitingOptions) => {
+      cli.status = await waiting(type, options, cli.terminal)
+    })
 }
 
 function addMaintenanceCommands(cli: Invocation): void {

@@ -82,6 +82,7 @@ export interface Console {
  *   With a `status`, the list is sorted, and `&skip=N` leaves out its first jobs.
  * - `POST /part`: an action of `troupe workflows` or `troupe queues`, such as `{ "kind": "queue", "name": "mails", "action": "retry",
  *   "filter": { "status": "dead" } }`. The progress comes as server-sent events, and closing them ends the action. Requires `allowActions`.
+ *   `{ "kind": "entities", "name": TYPE, "action": "discard", "message": NAME }` is the action of `troupe waiting --dead-letter`.
  * - `/explain?code=CODE`: the error reference for a code.
  * - `/follow?path=PATH`: a trace of the next request to an actor, as server-sent events that end with `"state":"over"`. Nodes
  *   record messages only while a trace is pending or in progress.

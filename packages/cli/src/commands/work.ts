@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto'
 import type { JobInfo, Progress, QueueTotals, RunRow, RunView, Schedule } from '@troupe/console'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
-import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table, UNREACHABLE } from '../terminal.ts'
+import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
+import { performAction } from './action-progress.ts'
 import { payloadOf } from './actions.ts'
-import { eventData } from './watch.ts'
 
 export interface WorkOptions extends NodeOptions {
   readonly json?: boolean
@@ -134,7 +134,12 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
   // Ctrl-C ends the command before it can print anything.
   if (action === 'signal' && id === undefined && options.signalId === undefined)
     terminal.err(`If this is interrupted, run it again with --signal-id ${signalId}.`)
-  const progress = await perform(client, { ...request, signalId }, again, terminal)
+  const texts = {
+    again,
+    countOf: ({ done }: Progress) => done,
+    lineOf: (latest: Progress) => progressText({ ...latest, error: null }),
+  }
+  const progress = await performAction(client, { ...request, signalId }, texts, terminal)
   print(progress, () => `${action}: ${progressText(progress)}`)
   const target = TARGETS[`${kind} ${action}`]
   if (id !== undefined && progress.changed + progress.failed === 0 && target !== undefined)
@@ -272,41 +277,6 @@ async function subjectOf(client: ConsoleClient, part: Part, action: string, filt
   const { status, ...others } = filter
   const isCounted = status !== undefined && status !== 'completed' && Object.keys(others).length === 0
   return isCounted ? `${counts[status] ?? 0} ${status} jobs` : 'all matching jobs'
-}
-
-/** @param again how to continue an action that was interrupted */
-async function perform(client: ConsoleClient, request: object, again: string, terminal: Terminal): Promise<Progress> {
-  const response = await client.download('/part', request)
-  let latest: Progress | null = null
-  try {
-    for await (const data of eventData(decoded(response))) {
-      const event = JSON.parse(data) as {
-        readonly progress?: Progress
-        readonly isDone?: true
-        readonly error?: string
-      }
-      if (latest !== null) terminal.progress?.('\r\u001B[K')
-      if (event.error !== undefined)
-        throw new CommandError(
-          latest === null
-            ? event.error
-            : `The action has ended after at least ${latest.done} items: ${event.error}. ${again}`,
-        )
-      latest = event.progress!
-      if (event.isDone) return latest
-      terminal.progress?.(plain(progressText({ ...latest, error: null })))
-    }
-  } catch (error) {
-    // Errors of the connection have a code.
-    if (!(error instanceof Error && 'code' in error)) throw error
-  }
-  const what = `The connection was lost after at least ${latest?.done ?? 0} items, which has ended the action. ${again}`
-  throw new CommandError(what, UNREACHABLE)
-}
-
-async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder()
-  for await (const chunk of chunks) yield decoder.decode(chunk, { stream: true })
 }
 
 function progressText({ done, changed, failed, error }: Progress): string {

@@ -26,6 +26,7 @@ import { byEntity } from './format/row-keys.ts'
 import { Feeds } from './live/feeds.ts'
 import { LongPolls } from './live/long-polls.ts'
 import { Rosters } from './live/rosters.ts'
+import { discardEverywhere } from './region/discarding.ts'
 import { RegionNode } from './region/region.ts'
 import { SAVE_MS } from './region/residents.ts'
 import { relayOf } from './relay/relay.ts'
@@ -198,6 +199,7 @@ function build<P>(
       requests: { ask: router.asks.view },
       ...(system.extension(localData).defaults?.rehearsal === true && { isRehearsal: true }),
     }),
+    act: (request, options) => discardEverywhere(type, request, options),
     keyed: {
       find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),

@@ -87,6 +87,10 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     return this.call === null && !this.#hasLiveSender
   }
 
+  override discard(failure: Failure): void {
+    commitOutcome(this, failure)
+  }
+
   /** @returns null for a stashed message, which the row has */
   parked(): ParkedDelivery | null {
     const { message, source, failures } = this

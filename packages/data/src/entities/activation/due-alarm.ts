@@ -85,6 +85,19 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     return true
   }
 
+  /** A repeating alarm ends too, or each of its times would wait again. */
+  override discard({ cause }: Failure): void {
+    const { activation, name } = this
+    const { type, path } = activation
+    // Report before the save, so that a crash repeats the report instead of losing it.
+    type.system.log.warn(`the ${this.title} of ${path} is a dead letter: ${cause.message}`)
+    type.carrier.deadLetter({ reason: 'unhandled', target: path, message: name, payload: this.payload() })
+    const turn = new Turn<Inbound>()
+    turn.setAlarm(this.slot, null)
+    startCommit(activation, turn)
+    answerWhenSaved(this, null)
+  }
+
   /** The failures of an alarm without options are not saved. */
   override recover(failure: Failure, cause: FailureCause): Recovery {
     if (cause === 'no-handler' || cause === 'unusable-handler') return 'await-handler'

@@ -2,6 +2,7 @@
 import { backoffMs } from '@troupe/core/internal'
 import type { Failure } from '../format/outcome.ts'
 import { LENT_MS, lend } from '../shard/lending.ts'
+import { DISCARDED } from '../shard/waiting-work.ts'
 import { answerWhenSaved, commitOutcome, reject } from './commit.ts'
 import { crashKeyOf } from './crash-guard.ts'
 import type { Inbound } from './inbound.ts'
@@ -53,7 +54,7 @@ export function unhandled(
   const { regions } = type.router
   hold(message)
   void lend(shard, key, { handler: message.name }).then((isLent) => {
-    if (shard.isOver || message.hasOutcome) return
+    if (shard.isOver || message.phase !== 'held') return
     message.activation.mailbox.unblock(message)
     message.enter('open')
     // A node that has joined meanwhile was not asked.
@@ -65,6 +66,8 @@ export function unhandled(
 
 function awaitHandler(message: Inbound): void {
   const { activation, name, waiting } = message
+  if (activation.shard.waiting.discard(activation.key, name))
+    return void message.discard({ outcome: 'not-sent', reason: 'unhandled', cause: new Error(DISCARDED) })
   const why = 'no node has a handler for it; deploy a program with that handler'
   activation.type.warn(`the ${waiting.kind} "${name}" of ${activation.path} is waiting because ${why}`, name)
   activation.shard.waiting.add(activation.key, message.waitingId!, waiting)

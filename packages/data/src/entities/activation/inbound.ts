@@ -161,6 +161,9 @@ export abstract class Inbound implements Handled {
     return 'reject'
   }
 
+  /** Makes it a dead letter, because an operator has given up waiting for its handler. */
+  discard(_failure: Failure): void {}
+
   /** Called when it has found its handler, or needs none any more. */
   endWaiting(): void {
     const { shard, key } = this.activation

@@ -35,6 +35,16 @@ export interface Region {
   $restore: (step: RestoreStep) => void
   /** Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. */
   $indexed: (query: IndexedQuery) => readonly Span[] | false
+  /** Moves some of the work that waits for a handler to the dead letters. 0.4.0 lacks it. @returns the number moved */
+  $discard: (filter: WaitingFilter) => number
+}
+
+/** Selects work that waits for a handler. */
+export interface WaitingFilter {
+  /** The region's own type, or one that its entities have sent messages to, and that no node has joined. */
+  readonly type: string
+  /** Null for any. */
+  readonly message: string | null
 }
 
 export interface IndexedQuery extends Addressed {

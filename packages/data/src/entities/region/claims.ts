@@ -229,8 +229,8 @@ export class Claims implements ShardListener, ShardOwner {
     const { router } = this.#type
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
-    if (regions.some(({ id }) => !known.has(id)))
-      for (const { shard } of this.claimed.values()) shard.waiting.nodeJoined()
+    const joined = regions.filter(({ id }) => !known.has(id))
+    for (const { shard } of this.claimed.values()) shard.waiting.nodesJoined(joined)
     // The storage shows each claim.
     if (this.#arePublished) return
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)

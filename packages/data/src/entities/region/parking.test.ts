@@ -6,6 +6,9 @@ import { EntityCluster } from '../../testing/entity-cluster.ts'
 
 const THREE = ['a', 'b', 'c']
 
+const partOf = (cluster, node, type) =>
+  [...cluster.systems.get(node).extension(statusParts)].find(({ kind, name }) => kind === 'entities' && name === type)
+
 /** A cluster that was rolled back while each key had a message "added", an alarm "remind" and a job "export" to handle. */
 async function rolledBack({ keys = ['x'], nodes = ['a'], ...options } = {}) {
   const releases = new Map(nodes.map((node) => [node, 'broken']))
@@ -25,6 +28,7 @@ async function rolledBack({ keys = ['x'], nodes = ['a'], ...options } = {}) {
       }
       return {
         push,
+        slow: () => new Promise((resolve) => cluster.systems.get(node).after(900, resolve)),
         read: () => state.items,
         later: (afterMs) => ctx.alarm('push', { afterMs }, 'later'),
         plan: () => {
@@ -60,10 +64,7 @@ async function rolledBack({ keys = ['x'], nodes = ['a'], ...options } = {}) {
     ]),
   )
   await deploy('old')
-  const partOn = (node) =>
-    [...cluster.systems.get(node).extension(statusParts)].find(
-      ({ kind, name }) => kind === 'entities' && name === 'list',
-    )
+  const partOn = (node) => partOf(cluster, node, 'list')
   const views = () => nodes.flatMap((node) => partOn(node).read().waiting)
   const waiting = () =>
     views()
@@ -110,6 +111,102 @@ test('an entity with waiting work still gets its other alarms, and can cancel th
   t.deepEqual([waiting(), active()], [[ALL[2]], 0])
 })
 
+const discard = (cluster, part, filter) =>
+  cluster.during(part.act({ action: 'discard', ...filter }, { signal: new AbortController().signal, onProgress() {} }))
+
+for (const [where, waitMs] of [
+  ['in memory', 20_000],
+  ['evicted', 90_000],
+])
+  test(`an operator moves waiting work to the dead letters, and the messages behind it flow (E5, E8), entity: ${where}`, async (t) => {
+    const { cluster, deploy, partOn, waiting } = await rolledBack()
+    await cluster.world.advance(waitMs)
+    t.deepEqual(await discard(cluster, partOn('a'), { message: 'push' }), { moved: 0, missed: [] })
+    t.like(await discard(cluster, partOn('a'), { message: 'added' }), { moved: 2 })
+    t.deepEqual([waiting(), await cluster.ask('x', 'read')], [ALL.slice(0, 2), [2]])
+    t.like(await discard(cluster, partOn('a')), { moved: 2 })
+    t.deepEqual(waiting(), [])
+    t.deepEqual(
+      cluster.deadLetters.toSorted(),
+      ['added', 'added', 'export', 'remind'].map((name) => `unhandled ${name} /entities/list/x`),
+    )
+    await deploy('fixed')
+    await cluster.world.advance(15_000)
+    t.deepEqual(await cluster.ask('x', 'read'), [2])
+  })
+
+slowTest('an operator also moves the messages beyond the window of their sender', async (t) => {
+  const { cluster, send, deploy, partOn, waiting } = await rolledBack({ nodes: THREE })
+  const numbers = Array.from({ length: 600 }, (_, i) => 10 + i)
+  await send(numbers.map((i) => ['x', i % 2 === 0 ? 'added' : 'push', i]))
+  await deploy('old')
+  await cluster.world.advance(30_000)
+  t.like(await discard(cluster, partOn('front'), { message: 'added' }), { moved: 302 })
+  t.deepEqual(await cluster.ask('x', 'read'), [2, ...numbers.filter((i) => i % 2 === 1)])
+  t.deepEqual([waiting(), cluster.deadLetters.length], [ALL.slice(0, 2), 302])
+})
+
+test('an operator moves all messages, although those between them take longer than a round', async (t) => {
+  const { cluster, send, partOn, waiting } = await rolledBack()
+  await send(Array.from({ length: 60 }, (_, i) => ['x', i % 2 === 0 ? 'slow' : 'added']))
+  await cluster.world.advance(20_000)
+  t.like(await discard(cluster, partOn('a'), { message: 'added' }), { moved: 32 })
+  await cluster.world.advance(20_000)
+  t.deepEqual(waiting(), ALL.slice(0, 2))
+})
+
+test('an operator ends a cron alarm that the program no longer has, and a later deploy declares it again', async (t) => {
+  let hasCron = true
+  let ticks = 0
+  const clock = (ctx) => {
+    if (hasCron) ctx.alarm('tick', { cron: '* * * * *' })
+    return { start() {}, ...(hasCron && { tick: () => void ticks++ }) }
+  }
+  const cluster = await EntityCluster.start({ clock })
+  await cluster.ask('x', 'start')
+  hasCron = false
+  await cluster.restart()
+  await cluster.world.advance(80_000)
+  t.like(await discard(cluster, partOf(cluster, 'a', 'clock')), { moved: 1 })
+  await cluster.world.advance(130_000)
+  t.deepEqual([partOf(cluster, 'a', 'clock').read().waiting, ticks], [[], 0])
+  hasCron = true
+  await cluster.restart()
+  await cluster.ask('x', 'start')
+  await cluster.world.advance(60_000)
+  t.is(ticks, 1)
+})
+
+test('messages to a type that no node has any more are reported, and can be moved (E5)', async (t) => {
+  let hasAudit = true
+  const noted = []
+  const till = (ctx) => ({
+    pay: () => {
+      for (const name of ['note', 'count', 'note']) ctx.tell(ctx.entity({ id: 'audit' }, 'x'), name)
+    },
+  })
+  let audit = () => ({ note: () => new Promise(() => {}) })
+  const cluster = await EntityCluster.start(() => (hasAudit ? { till, audit } : { till }))
+  await cluster.ask('one', 'pay')
+  hasAudit = false
+  await cluster.restart()
+  await cluster.world.advance(15_000)
+  const part = partOf(cluster, 'a', 'till')
+  t.like(part.read().waiting, [
+    { type: 'audit', message: 'note', count: 2 },
+    { type: 'audit', message: 'count', count: 1 },
+  ])
+  t.like(await discard(cluster, part, { type: 'audit', message: 'note' }), { moved: 2 })
+  t.like(part.read(), { undelivered: 1, waiting: [{ message: 'count' }] })
+  t.deepEqual(cluster.deadLetters, Array(2).fill('unhandled note /entities/audit/x'))
+  await cluster.world.advance(1_000)
+  hasAudit = true
+  audit = () => ({ note: () => void noted.push('note'), count: () => void noted.push('count') })
+  await cluster.restart()
+  await cluster.world.advance(15_000)
+  t.deepEqual([noted, partOf(cluster, 'a', 'till').read().waiting], [['count'], []])
+})
+
 slowTest('waiting work causes few setups, and runs as soon as one node has its handlers', async (t) => {
   const keys = Array.from({ length: 30 }, (_, i) => `k${i}`)
   const { cluster, counts, deploy, waiting, active } = await rolledBack({ keys, nodes: THREE })
@@ -128,3 +225,36 @@ slowTest('waiting work causes few setups, and runs as soon as one node has its h
     t.deepEqual([numbersIn(items), items.length], [[1, 2, 3], 5])
   }
 })
+
+for (const nodes of [['a'], THREE])
+  slowTest(
+    `an ask to a newer state says that it waits for newer code, and causes few setups, nodes: ${nodes}`,
+    async (t) => {
+      let version = 2
+      let setUps = 0
+      const cell = (ctx) => {
+        setUps++
+        const state = ctx.state({ n: 0 }, { version })
+        return { add: () => ++state.n }
+      }
+      const cluster = await EntityCluster.start({ cell }, { nodes })
+      await cluster.ask('x', 'add')
+      version = 1
+      await cluster.restart(nodes)
+      await cluster.ask('other', 'add')
+      for (const options of [{ timeoutMs: 500 }, { timeoutMs: 5_000, id: 'once' }]) {
+        const error = await cluster.ask('x', 'add', undefined, options)
+        t.like(error, { outcome: 'unknown', reason: 'timeout', cause: { causeCode: 'NEWER_FORMAT' } })
+        t.regex(error.message, /waits for newer code: .* has version 2.*redeploy the newer program/)
+        t.notRegex(error.message, /timeoutMs/)
+      }
+      setUps = 0
+      const waiting = cluster.send('x', 'add', undefined, { timeoutMs: 120_000 })
+      await cluster.world.advance(50_000)
+      t.true(setUps <= 4, `${setUps} setups`)
+      if (nodes.length === 1) return
+      version = 2
+      await cluster.restart([nodes.find((node) => cluster.regionOf(node).claims.claimed.size === 0)])
+      t.is(await cluster.world.during(waiting, 10_000), 2)
+    },
+  )

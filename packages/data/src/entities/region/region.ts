@@ -42,6 +42,7 @@ import {
   unpackProbe,
   unpackProgramQuery,
   unpackRequest,
+  type WaitingFilter,
 } from '../format/region-protocol.ts'
 import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
@@ -52,6 +53,7 @@ import type { Flushing, HostedType } from '../shard/hosted-type.ts'
 import { canRun } from '../shard/lending.ts'
 import { ReturnAddress } from '../shard/streams.ts'
 import { Claims } from './claims.ts'
+import { discardIn } from './discarding.ts'
 import { type MemoryLimits, Residents } from './residents.ts'
 import { takeRestoreStep } from './restores.ts'
 import type { ShardEntities } from './shard-entities.ts'
@@ -170,6 +172,7 @@ export class RegionNode {
       $delivered: answered((query, origin) => this.#delivered(unpackOutboxQuery(query), origin)),
       $restore: answered((step, origin) => this.#restore(step, origin)),
       $indexed: answered((query, origin) => this.#indexed(query, origin)),
+      $discard: answered((filter, origin) => this.#discard(filter, origin)),
       $stage: (slice) => this.#staged.add(slice),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
@@ -298,6 +301,13 @@ export class RegionNode {
     const hasAll = indexes.every(([name, sorted]) => Object.hasOwn(own, name) && isSorted(own[name]!) === sorted)
     if (entities?.shard.fence !== fence || !hasAll) origin.settle(false)
     else void entities.indexes?.fill().then(() => origin.settle(!entities.shard.isOver && entities.shard.spans))
+  }
+
+  #discard(filter: WaitingFilter, origin: Origin): void {
+    Promise.all(Array.from(this.claims.claimed.values(), (entities) => discardIn(entities, filter))).then(
+      (counts) => origin.settle(counts.reduce((sum, count) => sum + count, 0)),
+      (error) => origin.fail(error, 'refused'),
+    )
   }
 
   #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {

@@ -178,7 +178,11 @@ export class Residents {
 
   /** The work for which no node has a handler. */
   waiting(): readonly WaitingView[] {
-    return sumWaiting([...this.#shards.values()].flatMap(({ parking }) => [...parking.views()])).slice(0, SHOWN_WAITING)
+    const all = [...this.#shards.values()].flatMap(({ parking, shard }) => [
+      ...parking.views(),
+      ...shard.outbox.waiting(),
+    ])
+    return sumWaiting(all).slice(0, SHOWN_WAITING)
   }
 
   hotKeys(): readonly HotKey[] {

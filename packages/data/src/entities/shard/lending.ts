@@ -19,14 +19,24 @@ export async function lend(shard: ClaimedShard, key: string, need: Need): Promis
   if (!type.hasPeers || canRun(type, key, need)) return false
   // After an await, asks are no longer attributed to the entity.
   await undefined
-  const region = await new Promise<Ref<Region> | null>((resolve) => {
-    const offers = type.router.regions.map(async (other) => {
+  const region = await firstAble(type.router.regions, shard, key, need)
+  if (region !== null) shard.lendTo(region)
+  return region !== null
+}
+
+/** The first of some nodes to answer that its program has what an entity needs; null if none does. */
+export function firstAble(
+  regions: readonly Ref<Region>[],
+  shard: ClaimedShard,
+  key: string,
+  need: Need,
+): Promise<Ref<Region> | null> {
+  return new Promise((resolve) => {
+    const offers = regions.map(async (other) => {
       if (await canRunOn(other, shard, key, need)) resolve(other)
     })
     void Promise.all(offers).then(() => resolve(null))
   })
-  if (region !== null) shard.lendTo(region)
-  return region !== null
 }
 
 /** Asks another node about its program, and retries while that node is listed, because a lost answer does not mean no. */

@@ -1,20 +1,24 @@
 import { assert } from '../../rows/errors.ts'
 import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
+import type { WaitingView } from '../../shards/views.ts'
+import { plainName } from '../format/callers.ts'
 import {
   bytesOfMessage,
   compareStamps,
   type DurableMessage,
   decodeOutboxRow,
+  decodePayload,
   encodeOutboxRow,
   type Source,
   type Stamp,
 } from '../format/durable-message.ts'
-import { pathOf } from '../format/region-protocol.ts'
+import { pathOf, type WaitingFilter } from '../format/region-protocol.ts'
 import { keyOf, outboxRow, positionOf } from '../format/row-keys.ts'
 import type { DeliveryListener } from '../routing/pending.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { lend } from './lending.ts'
+import { DISCARDED, REPORTED_MS } from './waiting-work.ts'
 
 /** A message that is not yet delivered. */
 export interface OutboxEntry {
@@ -76,6 +80,8 @@ export class Outbox {
   readonly #channels = new Map<string, Channel>()
   /** By sender. */
   readonly #bytes = new Map<string, number>()
+  /** The channels to types that no node has joined, with the time of that finding in ms of the system's clock. */
+  readonly #unjoined = new Map<Channel, number>()
   /** Above the numbers of all rows, so that a new row overwrites none. */
   #lastNumber = 0
 
@@ -165,12 +171,16 @@ export class Outbox {
     while (!shard.isOver && !channel.isPaused && channel.sent < WINDOW && channel.sentBytes < WINDOW_BYTES) {
       const entry = channel.unsent
       if (entry === null || entry.phase === 'unsaved' || entry.behind?.phase === 'saved') return
+      if (entry.phase === 'delivered') {
+        channel.unsent = entry.next
+        continue
+      }
       const { message, sender } = entry
       const router = types.joined.get(message.type)?.router
       if (router === undefined) this.#awaitType(channel, sender, message.type)
+      else this.#unjoined.delete(channel)
       if (router?.isStopped !== false) return
       channel.unsent = entry.next
-      if (entry.phase === 'delivered') continue
       channel.sent++
       channel.sentBytes += message.payload.length
       router.deliver(message, this.#sourceOf(entry), this.#listenerOf(entry))
@@ -205,14 +215,51 @@ export class Outbox {
     const own = this.#shard.type
     this.#pause(channel)
     void lend(this.#shard, sender, { type }).then((isLent) => {
-      if (!isLent)
+      if (isLent || channel.first === null) this.#unjoined.delete(channel)
+      else {
+        this.#unjoined.set(channel, this.#unjoined.get(channel) ?? own.clock.now())
         own.warn(
           `messages to ${channel.receiver} are delayed: no node that runs "${own.name}" has joined "${type}"; ` +
             'call entities(...) for both types on the same nodes',
           type,
         )
+      }
       this.#shard.after(UNJOINED_MS, () => this.#resume(channel))
     })
+  }
+
+  /** The messages that have long waited for a node to join their type. */
+  *waiting(): Generator<WaitingView> {
+    for (const [{ message }, ageMs] of this.#waitingEntries()) {
+      const { type, key, name } = message
+      yield { type, key, kind: 'message', message: plainName(name), count: 1, behind: 0, ageMs: Math.round(ageMs) }
+    }
+  }
+
+  /** Makes dead letters of such messages. @returns their number */
+  discard({ type, message: name }: WaitingFilter): number {
+    const { system, carrier, codec, name: own } = this.#shard.type
+    let count = 0
+    for (const [entry] of [...this.#waitingEntries()]) {
+      const { message, channel, sender } = entry
+      const letter = { reason: 'unhandled', target: channel.receiver, message: plainName(message.name) } as const
+      if (message.type !== type || (name ?? letter.message) !== letter.message) continue
+      system.log.warn(
+        `"${letter.message}" from ${pathOf(own, sender)} to ${letter.target} is a dead letter: ${DISCARDED}`,
+      )
+      carrier.deadLetter({ ...letter, payload: decodePayload(message, codec).payload })
+      this.#remove(entry)
+      if (channel.first === null) this.#unjoined.delete(channel)
+      count++
+    }
+    return count
+  }
+
+  *#waitingEntries(): Generator<readonly [entry: OutboxEntry, ageMs: number]> {
+    const nowMs = this.#shard.type.clock.now()
+    for (const [{ first }, sinceMs] of this.#unjoined)
+      for (let entry = first; entry !== null && nowMs - sinceMs >= REPORTED_MS; entry = entry.next)
+        if (entry.phase === 'saved') yield [entry, nowMs - sinceMs]
   }
 
   #pause(channel: Channel): void {
@@ -229,13 +276,19 @@ export class Outbox {
   }
 
   #delivered(entry: OutboxEntry): void {
+    const { channel, message } = entry
+    channel.sent--
+    channel.sentBytes -= message.payload.length
+    this.#remove(entry)
+    this.#send(channel)
+  }
+
+  #remove(entry: OutboxEntry): void {
     const { channel, sender, message, stamp } = entry
     assert(entry.phase === 'saved', 'a message is delivered once, and after it is saved')
     entry.phase = 'delivered'
     entry.behind = null
     this.size--
-    channel.sent--
-    channel.sentBytes -= message.payload.length
     while (channel.first?.phase === 'delivered') channel.first = channel.first.next
     if (channel.first === null) channel.last = null
     if (channel.latest.get(sender) === entry) channel.latest.delete(sender)
@@ -246,6 +299,5 @@ export class Outbox {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
     })
     for (const task of entry.asks ?? []) task()
-    this.#send(channel)
   }
 }

@@ -1,7 +1,8 @@
-import type { Cancellable } from '@troupe/core'
+import type { Cancellable, Ref } from '@troupe/core'
 import type { WaitingView } from '../../shards/views.ts'
+import type { Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
-import { LENT_MS, lend } from './lending.ts'
+import { firstAble, LENT_MS, lend } from './lending.ts'
 
 /** A durable message, an alarm or a job for which no node has a handler. */
 export interface Waiting {
@@ -23,6 +24,8 @@ export interface Discard {
 
 /** Work is reported after this time, so that the restart of the only node with its handler causes no fault. */
 export const REPORTED_MS = 10_000
+/** The reason in the log for work that an operator has moved. */
+export const DISCARDED = 'no node has a handler for it, and an operator has given it up'
 /** How often the other nodes are asked again, although none has joined. One may have reloaded its code, or missed the query. */
 const RECHECK_MS = 60_000
 
@@ -37,6 +40,8 @@ export class WaitingWork {
   readonly #shard: ClaimedShard
   /** By key, and by an id that outlasts an eviction. `foundMs` is in ms of the system's clock. */
   readonly #work = new Map<string, Map<string, Waiting & { readonly foundMs: number }>>()
+  /** The ids of the regions that have joined since the last complete search. */
+  readonly #unasked = new Set<Ref<Region>['id']>()
   #timer: Cancellable | null = null
   /** Counts the searches. Only the latest one continues. */
   #searches = 0
@@ -68,7 +73,7 @@ export class WaitingWork {
     const ofKey = this.#work.get(key) ?? new Map()
     this.#work.set(key, ofKey)
     if (!ofKey.has(id)) ofKey.set(id, { ...work, foundMs: this.#shard.type.clock.now() })
-    if (this.#timer === null) this.#searchAfter(RECHECK_MS, 'sample')
+    if (this.#timer === null) this.#searchAfter(RECHECK_MS)
   }
 
   delete(key: string, id: string): void {
@@ -98,29 +103,36 @@ export class WaitingWork {
 
   // The search for a node with a handler
 
-  /** Called when a node has joined the type. */
-  nodeJoined(): void {
-    if (!this.isEmpty) this.#searchAfter(0, 'all')
+  /** Called when nodes have joined the type. */
+  nodesJoined(regions: readonly Ref<Region>[]): void {
+    if (this.isEmpty || regions.length === 0) return
+    for (const { id } of regions) this.#unasked.add(id)
+    this.#searchAfter(0)
   }
 
-  #searchAfter(delayMs: number, scope: 'all' | 'sample'): void {
+  #searchAfter(delayMs: number): void {
     const search = ++this.#searches
     this.#timer?.cancel()
-    this.#timer = this.#shard.after(delayMs, () => void this.#search(search, scope))
+    this.#timer = this.#shard.after(delayMs, () => void this.#search(search))
   }
 
-  async #search(search: number, scope: 'all' | 'sample'): Promise<void> {
+  /** Asks the new nodes about all work. Without any, it asks all nodes about a sample. */
+  async #search(search: number): Promise<void> {
     const shard = this.#shard
+    const { regions } = shard.type.router
+    const joined = regions.filter(({ id }) => this.#unasked.has(id))
     // An idle shard would not notice that another node has claimed it, and has done the work.
     shard.confirm()
-    for (const [key, handler] of this.#needs(scope)) {
-      const isLent = await lend(shard, key, { handler })
+    for (const [key, handler] of this.#needs(joined.length > 0 ? 'all' : 'sample')) {
+      const isOffered = (await firstAble(joined.length > 0 ? joined : regions, shard, key, { handler })) !== null
+      const isLent = isOffered && (await lend(shard, key, { handler }))
       if (shard.isOver || search !== this.#searches) return
       // The other node may not be able to claim the shard yet.
-      if (isLent) return this.#searchAfter(LENT_MS, scope)
+      if (isLent) return this.#searchAfter(LENT_MS)
     }
+    this.#unasked.clear()
     this.#timer = null
-    if (!this.isEmpty) this.#searchAfter(RECHECK_MS, 'sample')
+    if (!this.isEmpty) this.#searchAfter(RECHECK_MS)
   }
 
   /** One key for each name comes first. The others follow, because the handlers may depend on the key. */

@@ -1,0 +1,134 @@
+// [slow]
+// Tests of the fault `handler-missing` and of `troupe waiting`.
+import { Readable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { appearInConsole, faultsOf, serveConsole } from '@troupe/console'
+import { createSystem, protocol } from '@troupe/core'
+import { entities, entity, job, memoryEngine, query, store } from '@troupe/data'
+import { times } from '@troupe/test-tools/slow-suite'
+import test from 'ava'
+import { World } from 'troupe/testkit'
+import { run } from './index.ts'
+
+const PATIENT = { timeoutMs: 120_000 }
+const NODES = ['a', 'b', 'c']
+const Ledger = protocol('ledger')
+
+/** The release `broken` has handlers that never end, `old` lacks them, and `fixed` has working ones. */
+function shop(system, release, options) {
+  const ledger = entity(Ledger, (ctx) => {
+    const state = ctx.state({ lines: [] })
+    const book = (line) => void state.lines.push(line)
+    const hang = () => new Promise(() => {})
+    const added = {
+      broken: { points: hang, export: job(hang) },
+      fixed: { points: book, remind: () => book('remind'), export: job(async () => () => book('export')) },
+    }
+    const plan = () => {
+      ctx.alarm('remind', { afterMs: 20_000 })
+      ctx.job('export')
+    }
+    return { book, plan, lines: query(() => state.lines), ...added[release] }
+  })
+  const till = entity(protocol('till'), (ctx) => ({
+    send: ([key, name, line]) => ctx.tell(ctx.entity(Ledger, key), name, line),
+  }))
+  return { ledgers: entities(system, ledger, options), tills: entities(system, till, options) }
+}
+
+async function site(seed, hasEngine) {
+  const world = new World({ seed, mode: 'explore', turnLimitMs: 60_000 })
+  const nodes = {}
+  const done = (work) => world.during(work, 300_000)
+  for (const name of NODES)
+    world.add(name, async (node) => {
+      const engine = hasEngine ? node.outside(memoryEngine) : null
+      const cluster = hasEngine
+        ? { membership: engine.membership }
+        : { seeds: node.others, membership: { minMembers: 2 } }
+      const system = await node.createSystem({ ...cluster, log: false })
+      store(system, hasEngine ? { engine } : { disk: node.disk })
+      appearInConsole(system)
+      nodes[name] = { system, ...shop(system, node.version, { shards: 2, idleMs: seed % 2 === 0 ? 50 : 60_000 }) }
+    })
+  const restart = async (release, names) => {
+    for (const name of names) world.crash(name)
+    await done(Promise.all(names.map((name) => world.boot(name, release))))
+  }
+  const causes = async () =>
+    (await done(faultsOf(nodes.a.system))).flatMap(({ kind, cause }) => (kind === 'handler-missing' ? cause : []))
+  await world.start()
+  return { world, nodes, done, restart, causes }
+}
+
+for (const hasEngine of [false, true])
+  for (let seed = 0; seed < times(2, 6); seed++)
+    test(`waiting work is a fault through crashes, and runs once and in order after a deploy (E5, E7), engine: ${hasEngine}, seed ${seed}`, async (t) => {
+      const { world, nodes, done, restart, causes } = await site(seed, hasEngine)
+      const send = (name, line) => done(nodes.a.tills.get('one').ask('send', ['main', name, line], PATIENT))
+      await restart('broken', NODES)
+      await done(nodes.a.ledgers.get('main').ask('plan', undefined, PATIENT))
+      for (const [i, name] of ['points', 'book', 'points'].entries()) await send(name, i)
+      await restart('old', NODES)
+      for (const [i, crashed] of [[], [NODES[seed % 3]], NODES].entries()) {
+        await restart('old', crashed)
+        await send('book', 3 + i)
+        await world.advance(75_000)
+        const [alarm, work, messages] = (await causes()).map((cause) => cause.replace(/^.* handler for /, '')).sort()
+        t.regex(alarm, /^1 alarm "remind": the oldest, for the key "main", has waited for \d+ s$/)
+        t.regex(work, /^1 job "export"/)
+        t.regex(messages, new RegExp(`^2 messages "points".*, and ${2 + i} other messages cannot pass$`))
+      }
+      // The other nodes lack the handlers meanwhile, as in any rolling update.
+      await restart('fixed', [NODES[(seed + 1) % 3]])
+      await world.advance(25_000)
+      const lines = await done(nodes.a.ledgers.get('main').ask('lines', undefined, PATIENT))
+      t.deepEqual([lines.filter(Number.isInteger), lines.length], [[0, 1, 2, 3, 4, 5], 8])
+      await send('points', 6)
+      for (let i = 0; i < 3; i++) {
+        t.deepEqual(await causes(), [])
+        await world.advance(10_000)
+      }
+    })
+
+test('the command lists waiting work, and moves it only when told to [real time]', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const { url } = await serveConsole(system, { allowActions: true })
+  const readOnly = await serveConsole(system)
+  const troupe = async (args, answer = '', at = url) => {
+    const printed = []
+    const print = (text) => void printed.push(text)
+    const terminal = { out: print, err: print, input: Readable.from([answer]), isTerminal: false, env: {}, folder: '.' }
+    return `${await run([...args.split(' '), '--url', at], terminal)} ${printed.join('\n')}`
+  }
+  const letters = []
+  system.events.subscribe((event) => void (event.type === 'dead-letter' && letters.push(event.message)))
+  const { ledgers, tills } = shop(system, 'old')
+  const key = 'main\u001b[2J\n'
+  t.regex(
+    await troupe('waiting'),
+    /^0 No message, job or alarm waits.*\n.*"troupe workflows NAME list --status blocked"/,
+  )
+  await ledgers.get(key).ask('plan', undefined, PATIENT)
+  for (const name of ['points', 'book']) await tills.get('one').ask('send', [key, name, name], PATIENT)
+  while (!/points/.test(await troupe('waiting'))) await sleep(500)
+
+  t.regex(await troupe('status'), /^1 .*entities ledger have no handler for 1 message "points"/s)
+  t.regex(await troupe('status --ignore-work'), /^0 /)
+  t.regex(
+    await troupe('waiting ledger --message points'),
+    /^0 TYPE .*\nledger +message +points +1 +1 +\d+ s +main \[2J\nDeploy/,
+  )
+  t.like(JSON.parse((await troupe('waiting --message export --json')).slice(2)), [{ kind: 'job', count: 1, key }])
+  t.regex(await troupe('waiting ledgr'), /^1 The cluster has no entity type "ledgr"/)
+  t.regex(await troupe('waiting --message  --dead-letter --yes'), /^2 --message is empty/)
+  t.regex(await troupe('waiting --yes'), /^2 --yes needs --dead-letter/)
+  t.regex(await troupe('waiting --dead-letter', 'no'), /^1 TYPE .*Nothing was changed/s)
+  t.regex(await troupe('waiting --dead-letter --yes', '', readOnly.url), /^1 This console is read-only/)
+  t.is(await troupe('waiting till --dead-letter --yes'), '0 Moved 0 items to the dead letters.')
+  t.deepEqual(letters, [])
+
+  t.is(await troupe('waiting ledger --message points --dead-letter --yes --json'), '0 {"moved":1,"missed":[]}')
+  t.deepEqual([letters, await ledgers.get(key).ask('lines', undefined, PATIENT)], [['points'], ['book']])
+})
