@@ -7,10 +7,8 @@ import test from 'ava'
 import pg from 'pg'
 
 const KEYS = Array.from({ length: 50 }, (_, i) => `${i}`)
-/** The table is locked for 28 s, and the default `loadTimeoutMs` is 10 s. */
-const PROBES = 2
 const TITLE =
-  'a cache sends a locked PostgreSQL table one query per key and one per loadTimeoutMs, and keeps the late rows (C5)'
+  'a cache sends a locked PostgreSQL table one query per key and at most two repeats, and keeps the late rows (C5)'
 
 if (noPostgres === null) test.serial(TITLE, readLockedTable)
 else test.skip(`${TITLE} [${noPostgres}]`, readLockedTable)
@@ -29,9 +27,9 @@ async function readLockedTable(t) {
   t.teardown(() => admin.end())
   await admin.query('CREATE TABLE products AS SELECT generate_series(0, 49)::text AS id')
 
-  for (const [options, sent] of [
-    [{}, 50],
-    [{ maxLoadsInFlight: 10 }, 10],
+  for (const [options, sent, repeats] of [
+    [{}, 50, 2],
+    [{ maxLoadsInFlight: 10 }, 10, 0],
   ]) {
     const runtime = manualRuntime()
     const system = await createSystem({ name: 'shop', runtime, log: false })
@@ -49,7 +47,7 @@ async function readLockedTable(t) {
       await runtime.advance(7_000)
       t.true((await reads).every(({ status }) => status === 'rejected'))
     }
-    t.deepEqual([queries.length, pool.waitingCount], [sent + PROBES, sent + PROBES - 10])
+    t.deepEqual([queries.length, pool.waitingCount], [sent + repeats, sent + repeats - 10])
 
     await admin.query('COMMIT')
     const all = products.ask('getMany', KEYS)
@@ -58,7 +56,7 @@ async function readLockedTable(t) {
       await runtime.settle()
     }
     t.deepEqual(await within(runtime, all), KEYS)
-    t.true(queries.length <= KEYS.length + PROBES)
+    t.is(queries.length, KEYS.length + repeats)
     await within(runtime, system.stop())
   }
 }

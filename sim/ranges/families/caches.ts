@@ -9,7 +9,7 @@ const BROWNOUT = { fromMs: 8_000, untilMs: 30_000 } as const
 
 interface Cached extends Layout {
   readonly source: 'database' | 'entity'
-  readonly trouble: 'late results' | 'lost results' | 'brownout' | 'frequent writes'
+  readonly trouble: 'late results' | 'lost results' | 'brownout' | 'lasting slowdown' | 'frequent writes'
   /** The share of the loads that are late or lost, or of the reads that follow a write. */
   readonly share: number
   readonly keys: number
@@ -17,24 +17,29 @@ interface Cached extends Layout {
   readonly queryMs: number
   readonly loadTimeoutMs: number
   readonly attempts: number
+  readonly connections: number
+  /** The duration of a query after a lasting slowdown, as a multiple of `loadTimeoutMs`. */
+  readonly slowdown: number
 }
 
 export const caches: Family<Cached> = {
   draw(draw) {
-    const trouble = draw.oneOf('late results', 'lost results', 'brownout', 'frequent writes')
+    const trouble = draw.oneOf('late results', 'lost results', 'brownout', 'lasting slowdown', 'frequent writes')
     const isWritten = trouble === 'frequent writes'
-    const source = isWritten ? 'database' : draw.oneOf('database', 'entity')
+    const source = isWritten || trouble === 'lasting slowdown' ? 'database' : draw.oneOf('database', 'entity')
     return {
       source,
       hasEntities: source === 'entity',
       latencyMs: draw.oneOf(0, 0, 2, 40),
       trouble,
-      share: draw.between(0.02, 0.15),
+      share: draw.between(0.02, isWritten ? 0.5 : 0.15),
       keys: draw.oneOf(1, 4, 30, 300),
       ttlMs: draw.oneOf(300, 2_000, 15_000),
       queryMs: isWritten ? draw.between(100, 4_200) : draw.between(5, 40),
       loadTimeoutMs: isWritten ? 10_000 : draw.oneOf(400, 1_500, 4_000, 10_000),
       attempts: draw.oneOf(1, 2, 3),
+      connections: isWritten ? draw.oneOf(2, CONNECTIONS, 1_000) : CONNECTIONS,
+      slowdown: draw.between(1.2, 5),
     }
   },
 
@@ -62,15 +67,18 @@ export const caches: Family<Cached> = {
 }
 
 /** A value is the time at which its query has ended. Like most loaders, it ignores its signal. */
-async function loaderOf(site: Site, { source, trouble, share, queryMs }: Cached): Promise<() => Promise<number>> {
+async function loaderOf(site: Site, program: Cached): Promise<() => Promise<number>> {
+  const { source, trouble, share, queryMs, connections, slowdown, loadTimeoutMs } = program
   let startMs = Number.POSITIVE_INFINITY
   const run = (ms: number): Promise<void> => {
     const atMs = site.nowMs - startMs
+    if (trouble === 'lasting slowdown' && atMs > BROWNOUT.fromMs)
+      return site.sleep(slowdown * loadTimeoutMs, site.server)
     const isSlow = trouble === 'brownout' && atMs > BROWNOUT.fromMs && atMs < BROWNOUT.untilMs
     return site.sleep(isSlow ? 12_000 : ms, site.server)
   }
   const stored = source === 'entity' ? await site.entity(run) : null
-  const database = pooled(trouble === 'frequent writes' ? Number.POSITIVE_INFINITY : CONNECTIONS, run)
+  const database = pooled(connections, run)
   startMs = site.nowMs
   return async () => {
     await (stored === null ? database(queryMs) : stored.ask('work', queryMs))

@@ -42,8 +42,8 @@ export interface CacheOptions<V> {
   /** How long the error of a load is remembered and answers further gets, in ms. Default 0. */
   readonly errorTtlMs?: number
   /**
-   * The time after which a load is aborted, and its gets fail with CACHE_LOAD_TIMEOUT, in ms. The next get loads again, unless the
-   * whole source is slow. A late result is cached, and its delay counts against `ttlMs`. Default 10,000.
+   * The time after which a load is aborted, and its gets fail with CACHE_LOAD_TIMEOUT, in ms. The next get loads again, and the
+   * delay of a late result counts against `ttlMs`. Both end if the loads stay late. Default 10,000.
    */
   readonly loadTimeoutMs?: number
   /**

@@ -294,7 +294,7 @@ export class Finder {
     // No load of this key would ever be new enough.
     warnLimited(
       this.#ctx,
-      'the loads of a key are always late, so its values can be older than ttlMs allows; raise loadTimeoutMs',
+      'the loads of a key stay late, so its values can be older than ttlMs allows; raise loadTimeoutMs',
     )
     return cached
   }

@@ -41,17 +41,13 @@ const KINDS = {
 async function stage(tookMs, options = {}, kind = KINDS.local, systemOptions = {}) {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false, ...systemOptions })
-  const source = { value: 1, loads: 0, running: 0, maxRunning: 0, maxInTime: 0 }
-  const starts = new Set()
+  const startMs = runtime.clock.now()
+  const source = { value: 1, loads: 0, running: 0, maxRunning: 0 }
   const load = async () => {
     const { value } = source
-    const ms = tookMs(++source.loads)
+    const ms = tookMs(++source.loads, runtime.clock.now() - startMs)
     source.maxRunning = Math.max(source.maxRunning, ++source.running)
-    const start = { overdueAtMs: runtime.clock.now() + (options.loadTimeoutMs ?? 10_000) }
-    const inTime = [...starts.add(start)].filter(({ overdueAtMs }) => runtime.clock.now() < overdueAtMs)
-    source.maxInTime = Math.max(source.maxInTime, inTime.length)
     await new Promise((resolve) => ms === NEVER || runtime.scheduler.after(ms, resolve))
-    starts.delete(start)
     source.running--
     return new Loaded(value, { tags: ['all'] })
   }
@@ -94,10 +90,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
     }
   })
 
-  test(`each lost load costs the readers of a ${name} cache at most loadTimeoutMs (C5)`, async (t) => {
+  test(`a lost load costs the readers of a ${name} cache at most loadTimeoutMs, twice in a row (C5)`, async (t) => {
     for (const [loadTimeoutMs, lost] of [
       [400, 1],
-      [400, 6],
+      [400, 2],
       [10_000, 2],
     ]) {
       const tookMs = (n) => (n > 1 && n <= 1 + lost ? NEVER : 10)
@@ -126,9 +122,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
     }
   })
 
-  test(`a ${name} cache returns no value that is too old while its source is slow (C7)`, async (t) => {
-    const { read } = await stage((n) => (n > 1 && n < 8 ? 3_000 : 10), { loadTimeoutMs: 500, ttlMs: 200 }, kind)
-    const answers = await read(8_000)
+  test(`a ${name} cache returns no value that is too old while its source is briefly slow (C7)`, async (t) => {
+    const tookMs = (n, atMs) => (n > 1 && atMs < 8_000 ? 3_000 : 10)
+    const { read } = await stage(tookMs, { loadTimeoutMs: 500, ttlMs: 200 }, kind)
+    const answers = await read(12_000)
     t.deepEqual(
       answers.filter(({ atMs, value }) => atMs - value > 700),
       [],
@@ -142,6 +139,26 @@ for (const [name, kind] of Object.entries(KINDS)) {
     const { read } = await stage(() => 1_400, { loadTimeoutMs: 500, ttlMs: 500 }, kind, { log })
     t.true((await read(8_000)).filter(({ value }) => value !== 'failed').length > 20)
     t.regex(lines.join(), /older than ttlMs allows; raise loadTimeoutMs/)
+  })
+
+  test(`a ${name} cache serves its only key again if the source stays slow, with one load at a time (C5)`, async (t) => {
+    const { source, read } = await stage((n) => (n === 1 ? 10 : 14_000), { ttlMs: 3_000 }, kind)
+    const served = (await read(70_000)).filter(({ atMs, value }) => atMs > 3_000 && value !== 'failed')
+    t.true(served[0].atMs < 30_000, `the first answer came at ${served[0].atMs} ms`)
+    t.true(served.length >= 180, `${served.length} answers`)
+    t.true(source.loads <= 7, `${source.loads} loads`)
+  })
+
+  test(`a ${name} cache adds at most two loads to those that a slow source gets for hung ones (C5)`, async (t) => {
+    for (const [maxLoadsInFlight, maxRunning] of [
+      [undefined, 2 + 4],
+      [1, 4],
+    ]) {
+      const options = { loadTimeoutMs: 500, ttlMs: 100, ...(maxLoadsInFlight && { maxLoadsInFlight }) }
+      const { source, read } = await stage((n) => (n === 1 ? 10 : 5_800), options, kind)
+      await read(20_000)
+      t.true(source.maxRunning <= maxRunning, `${source.maxRunning} loads with a limit of ${maxLoadsInFlight}`)
+    }
   })
 
   test(`a ${name} cache discards a late result after a change (C2)`, async (t) => {
@@ -163,7 +180,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
   test(`a ${name} cache answers each get with a current value, under random changes and delays (C2, C5)`, async (t) => {
     for (let seed = 0; seed < times(1, 10); seed++) {
       const random = new SeededRandom(seed)
-      const tookMs = () => [10, 100, 700, 2_000][random.below(4)]
+      const tookMs = () => [10, 100, 700, 2_500][random.below(4)]
       const { runtime, ref, source, poll } = await stage(tookMs, { maxLoadsInFlight: 3, loadTimeoutMs: 1_000 }, kind)
       const ages = []
       for (let i = 0; i < 60; i++) {
@@ -188,7 +205,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
       }
       t.deepEqual(await poll(keysOf(3), 4), Array(3).fill(source.value), `seed ${seed}`)
       t.true(Math.max(...(await Promise.all(ages))) <= 0, `seed ${seed}`)
-      t.true(source.maxInTime <= 3, `seed ${seed}`)
+      t.true(source.maxRunning <= 3, `seed ${seed}`)
     }
   })
 }
@@ -209,19 +226,19 @@ test('a borrowed loader is aborted after the loadTimeoutMs of its owner, which f
   t.is(await within(runtime, reader.ask('get', 'k')), 1)
 })
 
-test('a cold cache adds one load in each loadTimeoutMs to a backlog of two minutes (C5)', async (t) => {
+test('a cold cache repeats only one load behind a backlog of two minutes (C5)', async (t) => {
   const { source, poll } = await stage((n) => n * 6_000)
   t.false((await poll(keysOf(20), 21)).includes('failed'))
-  t.true(source.loads <= 20 + 12)
+  t.is(source.loads, 20 + 1)
 })
 
-test('a silent source gets one extra load in each loadTimeoutMs (C5)', async (t) => {
+test('a silent source gets two prompt repeats, and then one extra load in 30 s (C5)', async (t) => {
   const { source, poll } = await stage(() => NEVER)
   await poll(keysOf(10), 17)
-  t.is(source.loads, 10 + 10)
+  t.is(source.loads, 14)
 })
 
-test('a fast key that keeps changing has at most three loads, and each get has a current value (C5)', async (t) => {
+test('a fast key that keeps changing has at most two loads, and each get has a current value (C5)', async (t) => {
   const { runtime, ref, source, get } = await stage(() => 1_000)
   const answers = []
   for (source.value = 0; source.value < 50; source.value++) {
@@ -230,14 +247,14 @@ test('a fast key that keeps changing has at most three loads, and each get has a
     await runtime.advance(100)
   }
   t.true((await within(runtime, Promise.all(answers))).every((value, i) => value >= i))
-  t.true(source.maxRunning <= 3)
+  t.is(source.maxRunning, 2)
 })
 
 test('a key that keeps changing stays readable if its loads take most of the timeout (C5)', async (t) => {
   for (const [tookMs, everyMs, maxLoads] of [
     [2_000, 100, 5],
     [3_500, 1_000, 4],
-    [4_400, 100, 16],
+    [4_000, 100, 8],
   ]) {
     const { ref, source, read } = await stage(() => tookMs)
     const answers = await read(15_000, (atMs) => atMs % everyMs === 0 && ref.tell('delete', 'k'))
@@ -277,6 +294,24 @@ test('a key that keeps changing gets no pile of loads that no get could wait for
   const { ref, source, read } = await stage(() => 8_000)
   await read(30_000, () => ref.tell('delete', 'k'))
   t.true(source.loads <= 20, `${source.loads} loads`)
+})
+
+test('a key that keeps changing stops its further loads when they queue in a pool (C5)', async (t) => {
+  for (const [queryMs, minShare] of [
+    [2_400, 1],
+    [3_000, 0.7],
+  ]) {
+    const freeAtMs = [0, 0]
+    const tookMs = (n, atMs) => {
+      freeAtMs[n % 2] = Math.max(freeAtMs[n % 2], atMs) + queryMs
+      return freeAtMs[n % 2] - atMs
+    }
+    const { ref, source, read } = await stage(tookMs)
+    const answers = await read(60_000, (atMs) => atMs % 200 === 0 && ref.tell('delete', 'k'))
+    const served = answers.filter(({ value }) => value !== 'failed')
+    t.true(served.length >= minShare * answers.length, `${served.length} answers with ${queryMs} ms`)
+    t.true(source.maxRunning <= 5, `${source.maxRunning} loads of ${queryMs} ms`)
+  }
 })
 
 test('a slow key beside fast ones is repeated only twice in a row after loadTimeoutMs (C5)', async (t) => {
@@ -347,7 +382,7 @@ test('grace serves while loads are overdue or queued, and hung ones are repeated
   for (const key of keysOf(2)) ref.tell('set', { key, value: 0, ttlMs: 1 })
   await runtime.advance(5)
   await poll(keysOf(2), 1)
-  t.deepEqual(await poll(keysOf(2), 1), [0, 0])
+  for (let i = 0; i < 4; i++) t.deepEqual(await poll(keysOf(2), 1), [0, 0], `round ${i}`)
   t.deepEqual(await poll(keysOf(2), 4), [1, 1])
 })
 
@@ -425,14 +460,15 @@ test('an overloaded cache answers near the capacity of its slots, and leaves no 
 
 test('a reader without owners limits its own loads, and does not repeat a running one (C5)', async (t) => {
   const alone = (system, options) => system.spawn(distributedCache({ caches: () => ({}), ...options }))
-  for (const [options, loads] of [
-    [{}, 3],
-    [{ maxLoadsInFlight: 2 }, 2],
+  for (const [options, loads, blockedMs] of [
+    [{}, 3, 9_000],
+    [{ maxLoadsInFlight: 2 }, 2, 28_000],
   ]) {
     const { runtime, source, get, poll } = await stage((n) => (n <= loads ? NEVER : 10), options, alone)
-    await poll(keysOf(3), 1)
-    for (const key of keysOf(3)) void get(key)
-    await runtime.advance(3_000)
+    for (let atMs = 0; atMs < blockedMs; atMs += 1_000) {
+      for (const key of keysOf(3)) void get(key)
+      await runtime.advance(1_000)
+    }
     t.is(source.loads, loads)
     t.deepEqual(await poll(keysOf(3), 3), [1, 1, 1])
   }

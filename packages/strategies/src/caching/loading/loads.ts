@@ -126,7 +126,7 @@ export class Loads {
     for (const batch of [free, busy]) if (batch.length > 0) this.#call(batch, loader)
   }
 
-  /** Whether the loads of a key always exceed `loadTimeoutMs`, as far as the cache can tell. */
+  /** Whether the loads of a key are expected to exceed `loadTimeoutMs`. */
   isSlow(key: string): boolean {
     return this.#queue.lateness.isSlow(key)
   }
@@ -322,11 +322,11 @@ export class Loads {
   }
 
   #timeoutAtMs({ startedMs, createdMs, flights }: LoadCall): number {
-    const { timeoutMs, lateness } = this.#queue
+    const { timeoutMs, answeredAtMs } = this.#queue
     if (startedMs !== null) return startedMs + timeoutMs
     if (flights.some(({ loaders }) => loaders > 0)) return createdMs + timeoutMs
     // The wait for a slot does not count while the source answers.
-    return Math.max(createdMs, lateness.answeredAtMs) + timeoutMs
+    return Math.max(createdMs, answeredAtMs) + timeoutMs
   }
 
   #arm(call: LoadCall, nowMs: number): void {
