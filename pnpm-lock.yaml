@@ -842,6 +842,9 @@ importers:
       publint:
         specifier: 0.3.25
         version: 0.3.25
+      troupe:
+        specifier: workspace:^
+        version: link:..
       tsx:
         specifier: 4.23.15
         version: 4.23.15
