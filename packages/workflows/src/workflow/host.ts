@@ -37,6 +37,8 @@ export class RunHost {
   settings: HostSettings
   /** Changes whenever the code may have changed: with each process, and with each reload. */
   codeId: string
+  /** The time of that change, in ms since 1970. */
+  codeSinceMs: number
   /** Set once the entities exist, which is before any run starts. */
   runs!: Entities<RunMessages>
   readonly counts: { -readonly [K in keyof WorkflowsView]: number } = {
@@ -60,6 +62,7 @@ export class RunHost {
     this.system = system
     this.settings = settings
     this.codeId = system.uid
+    this.codeSinceMs = system.clock.wall()
     this.#freeSlots = settings.concurrency
     system.extension(local).hosts.set(settings.id, this)
   }
@@ -76,6 +79,7 @@ export class RunHost {
   reload(changes: Partial<HostSettings>): void {
     this.settings = { ...this.settings, ...changes }
     this.codeId = this.newUid()
+    this.codeSinceMs = this.system.clock.wall()
   }
 
   /** Unique among all runs of the cluster. */

@@ -1,16 +1,20 @@
 // Finds the runs that wait at a sleep or a wait which the code no longer has. No signal may ever come, so nothing else would wake them.
 
 import type { Cancellable } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
-import { History } from './history.ts'
+import { internalsOf, logRetry, warnLimited } from '@troupe/core/internal'
+import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
 import type { RunState } from './messages.ts'
 import { isTimer, Replay } from './replay.ts'
 import type { Run } from './run.ts'
 
-/** A search starts when the cluster's code has not changed for this time. */
-const QUIET_MS = 15_000
+/** A search starts this long after a node's start, when its shards have arrived. */
+const START_MS = 15_000
+/** A node that has been removed for this long is taken for a canary, and not for a slow restart. */
+const ABSENCE_MS = 240_000
 const RETRY_MS = 30_000
+/** A run that keeps failing must not hide those on later pages. */
+const PAGE_ATTEMPTS = 3
 const CHECK = { timeoutMs: 30_000 } as const
 /** A search reads this many runs a second, so that its cost on a node does not grow with their number. */
 const PAGE_RUNS = 500
@@ -26,10 +30,6 @@ const MAX_SAMPLES = 500
  */
 export async function isStranded({ ctx, host, state, calls, program }: Run): Promise<boolean> {
   if (state.status !== 'running') return false
-  // During a rolling update, the node that has added the wait is still there, and this one is about to get its code.
-  const { members, uid } = host.system
-  if (members.some((member) => member.uid === state.addedBy && member.uid !== uid && member.state === 'up'))
-    return false
   const history = calls.loaded ?? (await History.load(ctx.rows('history'), state.rewind))
   const timers = [...history.open].filter(isTimer)
   if (timers.length === 0 || !history.canReplay) return false
@@ -41,23 +41,49 @@ export async function isStranded({ ctx, host, state, calls, program }: Run): Pro
   if (lost.length === 0) return false
   const missing = replay.missing()
   if (missing !== undefined && (await replay.unreachable(missing)) !== undefined) return true
-  return lost.every((entry) => history.isOptional(entry)) && (replay.fresh.size > 0 || replay.outcome !== null)
+  const canContinue = replay.fresh.size > 0 || replay.outcome !== null
+  return canContinue && lost.every((entry) => history.isOptional(entry) && isRolledBack(host, state.addedBy, entry))
+}
+
+/**
+ * Whether the code that has added a wait is gone. A node that is still to be updated lacks the wait too, and must not pass it.
+ *
+ * In a rollback, this node has started after the one that had the wait. After a canary, no node has.
+ */
+function isRolledBack({ system, codeSinceMs }: RunHost, addedBy: RunState['addedBy'], wait: Entry): boolean {
+  const { members } = system
+  const author = members.find(({ uid }) => uid === addedBy?.uid && uid !== system.uid)
+  if (author?.state === 'up') return false
+  if (codeSinceMs > wait.startedMs) return true
+  // A run of 0.4.0 names no node.
+  if (addedBy === undefined) return false
+  // The next member gets the number of a removed one again.
+  const later = members.filter(
+    ({ uid, upNumber }) => uid !== addedBy.uid && (upNumber === 0 || upNumber >= addedBy.upNumber),
+  )
+  return later.some(({ uid }) => uid === system.uid) || (later.length === 0 && author === undefined)
 }
 
 /** Gives each stranded run a turn, after this node has started, and after another one has left with its code. */
 export class LostWaits {
   readonly #host: RunHost
   #timer: Cancellable | null = null
-  /** Null between searches. A change of the code replaces it. */
+  #absence: Cancellable | null = null
+  /** A change of the code replaces it. */
   #search: Search | null = null
 
   constructor(host: RunHost) {
     this.#host = host
     const { system, runs } = host
     system.events.subscribe((event) => {
-      if (event.type === 'member-removed') this.codeChanged()
+      if (event.type !== 'member-removed') return
+      this.#absence?.cancel()
+      this.#absence = this.#after(ABSENCE_MS, () => this.codeChanged())
     })
-    system.onStop('before-stop', `lost waits of ${runs.name}`, () => this.#cancel())
+    system.onStop('before-stop', `lost waits of ${runs.name}`, () => {
+      this.#absence?.cancel()
+      this.#cancel()
+    })
     this.codeChanged()
   }
 
@@ -65,7 +91,7 @@ export class LostWaits {
     this.#cancel()
     if (this.#host.system.stopped) return
     this.#search = new Search(this.#host)
-    this.#continueAfter(QUIET_MS, this.#search)
+    this.#continueAfter(START_MS, this.#search)
   }
 
   #cancel(): void {
@@ -74,9 +100,12 @@ export class LostWaits {
   }
 
   #continueAfter(delayMs: number, search: Search): void {
-    if (search !== this.#search) return
-    const { scheduler } = internalsOf(this.#host.system).runtime
-    this.#timer = scheduler.after(delayMs, () => void this.#continue(search), true)
+    if (search === this.#search) this.#timer = this.#after(delayMs, () => void this.#continue(search))
+  }
+
+  /** It keeps no process alive. */
+  #after(delayMs: number, task: () => void): Cancellable {
+    return internalsOf(this.#host.system).runtime.scheduler.after(delayMs, task, true)
   }
 
   async #continue(search: Search): Promise<void> {
@@ -97,6 +126,7 @@ class Search {
   /** By version and wait: the number of runs that are still to be replayed. */
   readonly #samples = new Map<string, number>()
   #start = ''
+  #attempts = 0
 
   constructor(host: RunHost) {
     this.#host = host
@@ -108,6 +138,7 @@ class Search {
     const page: { readonly key: string; readonly state: RunState | undefined }[] = []
     const options = { where: { status: 'running' }, start: this.#start, limit: PAGE_RUNS }
     for await (const run of this.#host.runs.list<RunState>(options)) page.push(run)
+    this.#attempts++
     const suspects: string[] = []
     for (const { key, state } of page) {
       if (state === undefined || state.pending.length === 0 || state.startedMs >= this.#changedMs) continue
@@ -118,6 +149,7 @@ class Search {
     }
     await Promise.all(suspects.map((key) => this.#check(key)))
     if (page.length < PAGE_RUNS) return false
+    this.#attempts = 0
     this.#start = page.at(-1)!.key
     return true
   }
@@ -130,9 +162,17 @@ class Search {
 
   /** @returns whether the run was stranded */
   async #check(key: string): Promise<boolean> {
-    const run = this.#host.runs.get(key)
-    if ((await run.ask('$times', 'stranded', CHECK)).isStranded !== true) return false
-    await run.ask('$advance', undefined, CHECK)
-    return true
+    const { system, runs } = this.#host
+    const run = runs.get(key)
+    try {
+      if ((await run.ask('$times', 'stranded', CHECK)).isStranded !== true) return false
+      await run.ask('$advance', undefined, CHECK)
+      return true
+    } catch (error) {
+      if (this.#attempts < PAGE_ATTEMPTS) throw error
+      const line = `cannot check whether the code still has the wait of run "${key}" of ${runs.name}; call retry on it`
+      warnLimited(system, line, error, `lost waits ${runs.name}`)
+      return false
+    }
   }
 }

@@ -111,8 +111,8 @@ export interface RunState
   rewinding?: { readonly from: string; readonly numbers: readonly number[] }
   /** Whether an operator has retried a child whose failure the function had caught. */
   hasRetriedChildren?: true
-  /** The `uid` of the node that has last started an added sleep or wait. */
-  addedBy?: string
+  /** The member that has last started an added sleep or wait. Absent on a node without membership. */
+  addedBy?: { readonly uid: string; readonly upNumber: number }
   /** The trace context of the start, which the steps and children continue. */
   trace?: string
 }

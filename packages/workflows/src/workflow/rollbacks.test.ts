@@ -1,5 +1,6 @@
 // Each change of docs/guides/workflow-changes.md, with a run that the new release starts and the old one ends.
 import { store } from '@troupe/data'
+import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { workflow, workflows } from '../index.ts'
@@ -168,31 +169,68 @@ test('a waiting run of a newer version is blocked after a rollback, and continue
   t.deepEqual(counts(), { charge: 1 })
 })
 
-test('the runs of a canary continue when it has left, and no old node passes its wait before that', async (t) => {
+/** Three nodes, and a fourth whose code has an added wait. It has started some runs. */
+async function withCanary() {
   const world = new World({ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 60_000 })
   const runs = {}
-  for (const name of ['canary', 'a', 'b', 'd'])
+  for (const name of ['canary', 'a', 'b', 'c'])
     world.add(name, async (node) => {
       const options = { defaults: '0.4', seeds: node.others, membership: { minMembers: 2 }, log: false }
       const system = await node.createSystem(options)
       store(system, { disk: node.disk })
-      const code = async (ctx) => name === 'canary' && ctx.waitFor('go', { added: true })
+      const code = async (ctx) => node.version === '2' && ctx.waitFor('go', { added: true })
       runs[name] = workflows(system, workflow(Flow, code), { shards: 8, spread: true })
     })
+  const stop = (name) => world.during(world.stop(name), 120_000)
+  const boot = (name, version) => world.during(world.boot(name, version), 120_000)
+  const countRunning = async () => (await world.during(runs.a.counts())).running
   await world.start()
+  await stop('canary')
+  await boot('canary', '2')
   await world.advance(120_000)
   await world.during(Promise.all(Array.from({ length: 40 }, (_, i) => runs.a.start(`run ${i}`))))
   await world.advance(1_000)
-  const { running } = await world.during(runs.a.counts())
-  t.true(running > 0)
+  return { world, runs, stop, boot, countRunning, waiting: await countRunning() }
+}
 
-  const { nodes } = await world.during(runs.a.entities.status())
-  await world.during(runs.a.entities.drain(nodes.find(({ name }) => name === 'canary').id), 120_000)
-  await world.during(world.stop('d'), 120_000)
-  await world.advance(3 * SEARCH_MS)
-  t.like(await world.during(runs.a.counts()), { running })
+slowTest('the runs of a canary continue some minutes after it has left (W6)', async (t) => {
+  const { world, stop, countRunning, waiting } = await withCanary()
+  await stop('canary')
+  await world.advance(180_000)
+  t.true(waiting > 0)
+  t.is(await countRunning(), waiting)
+  await world.advance(180_000)
+  t.is(await countRunning(), 0)
+})
 
-  await world.during(world.stop('canary'), 120_000)
-  await world.advance(3 * SEARCH_MS)
-  t.like(await world.during(runs.a.counts()), { running: 0, completed: 40 })
+slowTest(
+  'a node that is still to be updated passes no added wait after the first updated node has restarted (W6)',
+  async (t) => {
+    const { world, runs, stop, boot, countRunning, waiting } = await withCanary()
+    const { nodes } = await world.during(runs.a.entities.status())
+    await world.during(runs.a.entities.drain(nodes.find(({ name }) => name === 'canary').id), 120_000)
+    await stop('canary')
+    await world.advance(120_000)
+    await boot('canary', '2')
+    await world.advance(300_000)
+    t.true(waiting > 0)
+    t.is(await countRunning(), waiting)
+  },
+)
+
+test('a run that must undo an added step after a rollback is blocked until a downgrade skips that undo', async (t) => {
+  const { work, counts } = effects()
+  const code = (isNew) => async (ctx) => {
+    await ctx.step('charge', work('charge'), { undo: work('refund') })
+    if (isNew) await ctx.step('reserve', work('reserve'), { added: true, undo: work('release') })
+    await ctx.waitFor('go')
+  }
+  const stage = await begun(code(true))
+  await stage.deploy(code(false))
+  await stage.during(stage.run.cancel())
+  t.like(await stage.status(), { status: 'blocked' })
+
+  await stage.during(stage.run.retry({ downgrade: true }))
+  await stage.error(t)
+  t.deepEqual(counts(), { charge: 1, reserve: 1, refund: 1 })
 })
