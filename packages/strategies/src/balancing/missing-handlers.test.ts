@@ -109,3 +109,16 @@ test('a target that has no handler for its asks gets no tells, until it answers 
   stuck.tell('connect')
   t.deepEqual(await tellAfterAsks(), ['fine', 'fine', 'stuck', 'stuck'])
 })
+
+test('the first target with a new handler does not get the tells of the others', async (t) => {
+  const { runtime, system, targets, askAll } = await start({ count: 5 })
+  const front = system.spawn(balancer({ strategy: new RoundRobin(), targets }))
+  await askAll(front, 'quote', 10)
+  for (let i = 0; i < 50; i++) front.tell('price')
+  await runtime.advance(100)
+  const reports = await within(runtime, Promise.all(targets.map((target) => target.ask('$report'))))
+  t.deepEqual(
+    reports.map(({ answered }) => answered),
+    [10, 10, 10, 10, 20],
+  )
+})

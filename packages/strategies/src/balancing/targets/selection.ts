@@ -94,7 +94,8 @@ export class Selection {
     const target = this.#chooser.pick(this.#takingPart(available, request, nowMs), key, nowMs)
     if (reply !== null || target?.missing.mayLoseTells(nowMs) !== true || this.#isByKey(key)) return target
     const others = available.filter(({ missing }) => !missing.mayLoseTells(nowMs))
-    return others.length === 0 ? target : this.#chooser.pick(others, key, nowMs)
+    // If most targets lack a handler, its message is new, and the few updated ones must not get all tells.
+    return 2 * others.length < available.length ? target : this.#chooser.pick(others, key, nowMs)
   }
 
   #isByKey(key: string | undefined): key is string {
