@@ -1,5 +1,5 @@
 import type { Ref, Terminated } from '@troupe/core'
-import { ActorRef } from '@troupe/core/internal'
+import { ActorRef, warnLimited } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import type { Cache } from '../../cache-protocol.ts'
 import { localVersions } from '../local-versions.ts'
@@ -129,13 +129,26 @@ export class Owners {
     const previous = [...this.former, ...this.all]
     this.former = previous.filter((owner) => !owners.includes(owner) && !owner.hasEnded)
     this.all = owners
-    for (const { ref } of owners) this.valueVersion = this.terms.version ?? localVersions.get(ref) ?? this.valueVersion
+    if (this.terms.version === undefined) this.#adoptVersion(owners, previous.length > 0)
     this.unknown = names.filter((name) => !owners.some((owner) => owner.name === name))
     this.#placement = names.length === 0 ? null : new RendezvousSharding(names)
     this.#ranked = new Array(SLOTS).fill(undefined)
     this.version++
     this.terms.dropHeld({ all: true })
     for (const owner of [...this.all, ...this.former]) owner.catchUp()
+  }
+
+  /** @param hadOwners whether it may have read values under another version */
+  #adoptVersion(owners: readonly Owner[], hadOwners: boolean): void {
+    const version = owners.map(({ ref }) => localVersions.get(ref)).findLast((own) => own !== undefined)
+    if (version === undefined || version === this.valueVersion) return
+    this.valueVersion = version
+    if (!hadOwners) return
+    const wayOut = 'give distributedCache the option "version" too'
+    warnLimited(
+      this.#ctx,
+      `has started before the owner on its node, and may have read values of another version; ${wayOut}`,
+    )
   }
 
   #ownerFor(name: string, ref: Ref<Cache<unknown>> | undefined): Owner | undefined {
