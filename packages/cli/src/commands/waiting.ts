@@ -74,9 +74,10 @@ function unlistedNodes({ nodes, silent = [] }: ClusterView): readonly string[] {
 /** A message to a type that no node has joined waits in the type of its sender, which then has to move it. */
 async function move(client: ConsoleClient, view: ClusterView, filter: Filter, terminal: Terminal): Promise<Moved> {
   const requests = new Map<string, object>()
+  // Each request names its message, so that unlisted work behind it stays.
   for (const { name, waiting } of partsOf(view))
-    for (const { type } of waiting.filter((one) => matches(one, filter)))
-      requests.set(`${name}/${type}`, { kind: 'entities', name, action: 'discard', type, message: filter.message })
+    for (const { type, message } of waiting.filter((one) => matches(one, filter)))
+      requests.set(JSON.stringify([name, type, message]), { kind: 'entities', name, action: 'discard', type, message })
   const results: Moved[] = []
   for (const request of requests.values()) {
     const texts = { again: 'Run it again.', countOf: ({ moved }: Moved) => moved, lineOf }
