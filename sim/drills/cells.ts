@@ -84,7 +84,9 @@ export function changesOf({ parts }: Cell, seed: number | string): Changes {
 
 /** The misses of a drill that count against the product. A hasty release leaves work without a handler, which may wait if the status says so. */
 export function missesOf({ program }: Cell, { overBudget }: DrillReport): DrillReport['overBudget'] {
-  if (!program.endsWith('hasty') || !overBudget.operator?.startsWith('handler-missing:')) return overBudget
+  const problems = overBudget.operator?.split('; ') ?? []
+  const onlyWaits = problems.length > 0 && problems.every((problem) => problem.startsWith('handler-missing:'))
+  if (!program.endsWith('hasty') || !onlyWaits) return overBudget
   const { stage, lost: _waiting, operator: _fault, ...others } = overBudget
   return Object.keys(others).length === 0 ? {} : { ...(stage && { stage }), ...others }
 }
