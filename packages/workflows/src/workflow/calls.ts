@@ -200,7 +200,8 @@ export class Calls {
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
     const isAdded = options.added === true
     const fields = { target, id, after, hasUndo, isLate, isAdded, choices, formerName: options.formerly ?? null }
-    if (isTimer(call) && (isAdded || isLate)) this.#noteAuthor()
+    if (isTimer(call) && (isAdded || isLate))
+      this.#state.addedBy = { uid: this.#host.system.uid, sinceMs: this.#host.codeSinceMs }
     const isShared = kind === 'step' && this.history.open.size >= MAX_OWN_JOBS
     const entry = this.history.add(kind, name, ctx.clock.wall(), isShared ? { ...fields, phase: 'parked' } : fields)
     if (isShared) {
@@ -210,12 +211,6 @@ export class Calls {
     if (child !== null)
       ctx.tell(child, '$start', { input: input!, parent: this.#asParentOf(id!), ...traced(this.#state.trace) })
     return entry
-  }
-
-  #noteAuthor(): void {
-    const { members, uid } = this.#host.system
-    const own = members.find((member) => member.uid === uid)
-    if (own !== undefined) this.#state.addedBy = { uid, upNumber: own.upNumber }
   }
 
   /** A child takes the options of a step only for its undo. A replay does not check that, so started children continue. */

@@ -39,6 +39,8 @@ export class RunHost {
   codeId: string
   /** The time of that change, in ms since 1970. */
   codeSinceMs: number
+  /** The times at which members have come up since this node's start, by `uid`. `LostWaits` keeps them. */
+  readonly joinedMs: Map<string, number> = new Map()
   /** Set once the entities exist, which is before any run starts. */
   runs!: Entities<RunMessages>
   readonly counts: { -readonly [K in keyof WorkflowsView]: number } = {

@@ -50,18 +50,13 @@ export async function isStranded({ ctx, host, state, calls, program }: Run): Pro
  *
  * In a rollback, this node has started after the one that had the wait. After a canary, no node has.
  */
-function isRolledBack({ system, codeSinceMs }: RunHost, addedBy: RunState['addedBy'], wait: Entry): boolean {
-  const { members } = system
-  const author = members.find(({ uid }) => uid === addedBy?.uid && uid !== system.uid)
+function isRolledBack({ system, codeSinceMs, joinedMs }: RunHost, addedBy: RunState['addedBy'], wait: Entry): boolean {
+  const author = system.members.find(({ uid }) => uid === addedBy?.uid && uid !== system.uid)
   if (author?.state === 'up') return false
-  if (codeSinceMs > wait.startedMs) return true
   // A run of 0.4.0 names no node.
-  if (addedBy === undefined) return false
-  // The next member gets the number of a removed one again.
-  const later = members.filter(
-    ({ uid, upNumber }) => uid !== addedBy.uid && (upNumber === 0 || upNumber >= addedBy.upNumber),
-  )
-  return later.some(({ uid }) => uid === system.uid) || (later.length === 0 && author === undefined)
+  if (codeSinceMs > (addedBy?.sinceMs ?? wait.startedMs)) return true
+  const hasLaterNode = [...joinedMs.values()].some((atMs) => atMs > wait.startedMs)
+  return addedBy !== undefined && author === undefined && !hasLaterNode
 }
 
 /** Gives each stranded run a turn, after this node has started, and after another one has left with its code. */
@@ -76,7 +71,9 @@ export class LostWaits {
     this.#host = host
     const { system, runs } = host
     system.events.subscribe((event) => {
+      if (event.type === 'member-up') host.joinedMs.set(event.member.uid, system.clock.wall())
       if (event.type !== 'member-removed') return
+      host.joinedMs.delete(event.member.uid)
       this.#absence?.cancel()
       this.#absence = this.#after(ABSENCE_MS, () => this.codeChanged())
     })

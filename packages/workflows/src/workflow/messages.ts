@@ -111,8 +111,8 @@ export interface RunState
   rewinding?: { readonly from: string; readonly numbers: readonly number[] }
   /** Whether an operator has retried a child whose failure the function had caught. */
   hasRetriedChildren?: true
-  /** The member that has last started an added sleep or wait. Absent on a node without membership. */
-  addedBy?: { readonly uid: string; readonly upNumber: number }
+  /** The node that has last started an added sleep or wait, and the start of its code. */
+  addedBy?: { readonly uid: string; readonly sinceMs: number }
   /** The trace context of the start, which the steps and children continue. */
   trace?: string
 }
