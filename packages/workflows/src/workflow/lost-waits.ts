@@ -33,7 +33,9 @@ export async function isStranded({ ctx, host, state, calls, program }: Run): Pro
   const history = calls.loaded ?? (await History.load(ctx.rows('history'), state.rewind))
   const timers = [...history.open].filter(isTimer)
   if (timers.length === 0 || !history.canReplay) return false
-  if (program === null) return true
+  // The `uid` of a run begins with that of the node which has started it. While that node is up, the update may still be under way.
+  if (program === null)
+    return !host.system.members.some(({ uid, state: own }) => own === 'up' && state.uid.startsWith(uid))
 
   const replay = new Replay(program, history, { passed: Number.POSITIVE_INFINITY })
   await replay.advance()
@@ -151,9 +153,9 @@ class Search {
     return true
   }
 
-  /** The names of a loop differ only in their counter. */
+  /** The names of one wait may differ in a counter or an id. */
   #waitOf({ version, pending }: RunState): string {
-    const wait = JSON.stringify([version, pending.map((name) => name.replace(/\d+/g, ''))])
+    const wait = JSON.stringify([version, pending.map((name) => name.replace(/[\w-]*\d[\w-]*/g, ''))])
     return this.#samples.has(wait) || this.#samples.size < MAX_SAMPLES ? wait : ''
   }
 

@@ -119,6 +119,8 @@ export class Replay {
   /** The highest `order` that the code had seen when it ended. */
   endedAfter: number | null = null
   thrown: Error | undefined
+  /** It has taken a new call for a renamed one, and has to be repeated. The history then no longer offers that name. */
+  isMismatched = false
   readonly #options: ReplayOptions
   readonly #program: Program
   readonly #history: History
@@ -142,6 +144,8 @@ export class Replay {
   #quiet: QuietScope | null = null
   /** The calls of the last rehearsal that reached all entries. */
   #rehearsed: ReadonlyMap<string, Call> | null = null
+  /** The former names by which the code has called entries, by their saved names. */
+  readonly #calledFormerly = new Map<string, string>()
   /** An entry that the code has called as another kind. */
   #conflict: Entry | undefined
 
@@ -389,11 +393,14 @@ export class Replay {
   /** The name under which the history has a call. Older code may have saved its former name, and newer code a later one. */
   #savedName(name: string, options: StepOptions<never>): string {
     const { calls, renamed } = this.#history
+    if (this.#calledFormerly.has(name)) this.isMismatched = renamed.delete(this.#calledFormerly.get(name)!)
     if (calls.has(name)) return name
     if (options?.formerly !== undefined && calls.has(options.formerly)) return options.formerly
     const later = renamed.get(name)
     // Code that has called the renamed step uses its former name for another one.
-    return later !== undefined && this.#missing.has(later) ? later.name : name
+    if (later === undefined || !this.#missing.has(later)) return name
+    this.#calledFormerly.set(later.name, name)
+    return later.name
   }
 
   #wait(signal: string | readonly string[], options: WaitOptions | undefined): Promise<never> {

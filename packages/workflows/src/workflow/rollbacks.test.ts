@@ -62,6 +62,23 @@ test('a renamed child is not started again after a rollback (W6)', async (t) => 
   t.deepEqual(counts(), { charge: 1 })
 })
 
+test('a new step may take the former name of a later one (W6)', async (t) => {
+  const { work, counts } = effects()
+  const stage = await begun(async (ctx) => [
+    await ctx.step('email', work('email'), { formerly: 'notify' }),
+    await ctx.waitFor('go'),
+  ])
+  await stage.deploy(async (ctx) => [
+    await ctx.step('notify', work('notify'), { added: true }),
+    await ctx.step('email', work('email')),
+    await ctx.waitFor('go'),
+  ])
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), ['notify', 'email', true])
+  t.deepEqual(counts(), { email: 1, notify: 1 })
+})
+
 const ADDED = {
   step: (ctx) => ctx.step('check', never, { added: true }),
   sleep: (ctx) => ctx.sleep('cool off', 30 * DAY, { added: true }),

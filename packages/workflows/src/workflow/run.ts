@@ -331,6 +331,10 @@ export class Run {
     const { replay } = calls
     do {
       await replay.advance()
+      if (replay.isMismatched) {
+        calls.replay = null
+        return this.#advance()
+      }
       const missing = replay.missing(undo?.covers)
       if (missing !== undefined) {
         const entry = await replay.unreachable(missing)
