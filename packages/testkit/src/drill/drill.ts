@@ -98,7 +98,7 @@ async function runStage<App>(
   platform.setLinksLimited(false)
   const audited = await countLost(context)
   const { needlessSteps, repeatedSteps } = work
-  const status = await remainingFaults(platform, problems.length === 0)
+  const status = await remainingFaults(platform, platform.isStrict && problems.length === 0)
   platform.setLinksLimited(true)
 
   const findings = { ...(platform.killed !== null && { killed: platform.killed }), ...status }
