@@ -126,7 +126,8 @@ function runOutside(task: () => void): Promise<void> {
   return new Promise((resolve, reject) =>
     deferIsolated(() => {
       try {
-        resolve(task())
+        task()
+        resolve()
       } catch (error) {
         reject(error)
       }

@@ -588,3 +588,14 @@ test('skip of a manual runtime runs a periodic task once, late', async (t) => {
 
   t.deepEqual(times, [1e9, 1e9 + 1_000])
 })
+
+test('a manual runtime does not wait for the promise of an async timer', async (t) => {
+  const runtime = manualRuntime()
+  const times = []
+  runtime.scheduler.after(10, async () => {
+    await new Promise((resolve) => runtime.scheduler.after(10, resolve))
+    times.push(runtime.clock.now())
+  })
+  await runtime.advance(30)
+  t.deepEqual(times, [20])
+})
