@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import {
   type ActorSystem,
   AskError,
@@ -608,4 +609,12 @@ test('a set-up may destructure its context', async (t) => {
   )
   t.deepEqual(alone.started.effects, [{ type: 'after', ms: 10, name: 'tick', payload: undefined, key: null }])
   t.is((await alone.handle('later')).reply, 1)
+})
+
+test('behave lets a handler see a mock around it only with inheritContext', async (t) => {
+  const mocks = new AsyncLocalStorage()
+  const mailer = actor('mailer', () => ({ send: () => mocks.getStore() ?? 'real' }))
+  const replyWith = (options) =>
+    mocks.run('mock', async () => (await (await behave(mailer, options)).handle('send')).reply)
+  t.deepEqual([await replyWith({ inheritContext: true }), await replyWith({})], ['mock', 'real'])
 })

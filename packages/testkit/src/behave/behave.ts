@@ -9,6 +9,8 @@ export interface BehaveOptions extends SpawnOptions {
   readonly seed?: number
   /** The option `defaults` of the actor's system. */
   readonly defaults?: DefaultsRelease
+  /** The option `inheritContext` of the actor's system: handlers see the asynchronous context around this call. */
+  readonly inheritContext?: boolean
 }
 
 /**
@@ -39,11 +41,12 @@ export async function behave<P, A = void>(actor: Actor<P, A>, ...options: Behave
   const {
     seed = 1,
     defaults,
+    inheritContext = false,
     argsFrom,
     ...rest
   }: BehaveOptions & { argsFrom?: (standIn: StandIn) => A } = options[0] ?? {}
   checkOptions('behave', { seed, argsFrom }, { seed: is.integer(0), argsFrom: is.function })
-  const stage = await Stage.around<P>(manualRuntime(seed), defaults)
+  const stage = await Stage.around<P>(manualRuntime(seed), defaults, inheritContext)
   const args = argsFrom === undefined ? {} : { args: argsFrom((name, answer) => stage.standIn(name, answer)) }
   await stage.start(actor, { name: 'subject', ...rest, ...args })
   return stage

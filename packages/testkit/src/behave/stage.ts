@@ -46,11 +46,16 @@ export class Stage<P> implements Alone<P>, Recorder {
     this.runtime = runtime
   }
 
-  static async around<P>(runtime: ManualRuntime, defaults: DefaultsRelease | undefined): Promise<Stage<P>> {
+  static async around<P>(
+    runtime: ManualRuntime,
+    defaults: DefaultsRelease | undefined,
+    inheritContext: boolean,
+  ): Promise<Stage<P>> {
     const stage = new Stage<P>(runtime)
     stage.#system = await createSystem({
       name: 'alone',
       ...(defaults !== undefined && { defaults }),
+      inheritContext,
       runtime,
       log: false,
       interceptors: [stage.#interceptor],
