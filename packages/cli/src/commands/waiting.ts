@@ -94,7 +94,8 @@ function lineOf({ moved }: Moved): string {
 }
 
 function listOf(work: readonly WaitingView[]): string {
-  if (work.length === 0) return 'No message, job or alarm waits for a handler.'
+  if (work.length === 0)
+    return 'No message, job or alarm waits for a handler. Work is listed once it has waited for 10 s.'
   const rows = work.map(({ type, kind, message, count, behind, ageMs, key }) =>
     [type, kind, message, `${count}`, `${behind}`, `${Math.round(ageMs / 1_000)} s`, key].map(plain),
   )

@@ -58,9 +58,11 @@ export function disagreement(entry: Entry, { outcome, fresh, thrown: original }:
   }
   const added = [...fresh].find(({ options }) => options.added !== true)
   const mark =
-    thrown !== null || added === undefined ? '' : `if "${added.name}" is new, pass it { added: true }; otherwise `
+    thrown !== null || added === undefined
+      ? ''
+      : `if "${added.name}" was renamed, pass its old name as "formerly"; only if "${added.name}" is new, pass it { added: true }, which runs it; otherwise `
   const why = thrown?.message ?? 'the code no longer reaches it'
-  const wayOut = `${mark}restore the call, pass its old name as "formerly", guard the change with ctx.version, or retry a failed step`
+  const wayOut = `${mark}restore the call, guard the change with ctx.version, or retry a failed step`
   const message = `${saved}, but ${why}; ${wayOut}`
   return { ...runError('blocked', message, entry.name), cause: thrown?.cause ?? null }
 }
