@@ -206,6 +206,19 @@ test.serial('a batch that fits is served whole again soon after a rush (law 20)'
   t.true(failedAtMs > 0 && failedAtMs < calmFromMs + 3 * TIMEOUT_MS, `${failedAtMs - calmFromMs} ms`)
 })
 
+test.serial('least connections before separate services leaves callers time at each of them (law 20)', async (t) => {
+  const { world, a, handlerOf } = await start({ askTimeoutMs: 5_000 })
+  const targets = ['x', 'y', 'z'].map((id) => a.system.spawn(actor(id, () => ({ work: handlerOf('awaits') }))))
+  const front = a.system.spawn(balancer({ targets, strategy: new LeastConnections() }))
+  const request = async (index) => {
+    const sentMs = a.system.clock.now()
+    await front.ask('work', { ms: 50 + ((index * 37) % 101) })
+    if (a.system.clock.now() - sentMs > 3_750) throw new Error('too late')
+  }
+  const report = await world.offer({ perSecond: 39, warmUpMs: 60_000, forMs: 60_000, request })
+  t.true(report.answered >= 0.9 * 1_800, JSON.stringify(report))
+})
+
 test.serial('a least-connections pool keeps both overloaded routees busy (law 20)', async (t) => {
   const scene = await start({ askTimeoutMs: 5_000 })
   const workers = pool(serviceOf(scene.handlerOf('awaits')), { size: 2, strategy: new LeastConnections() })

@@ -199,11 +199,11 @@ class BalancedTarget implements Askable {
   }
 
   get inFlight(): number {
-    return this.openAsks + this.recent.penalty
+    return this.openAsks + this.penalty
   }
 
   get penalty(): number {
-    return this.recent.penalty
+    return this.recent.penaltyBeside(this.openAsks)
   }
 }
 

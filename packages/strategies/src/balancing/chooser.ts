@@ -165,7 +165,7 @@ export class Chooser<T extends Askable> {
       return void this.#askToServe(target, name, payload, options, listener)
     const sentMs = this.#clock.now()
     this.#choices.started(target)
-    this.#settle(target, target.ref.ask(name, payload, options), sentMs, listener, (value) => {
+    this.#settle(target, target.ref.ask(name, payload, options), sentMs, options, listener, (value) => {
       listener.answered(value, this.#answered(target, sentMs, null))
       // It did not report its load when it joined: it may have been starting.
       if (this.#hearsReports && target.reports === null && !this.#asked.has(target)) this.#askForLoad(target)
@@ -178,7 +178,7 @@ export class Chooser<T extends Askable> {
     const request = atMost === Number.POSITIVE_INFINITY ? [name, payload] : [name, payload, atMost]
     const sentMs = this.#clock.now()
     this.#choices.started(target)
-    this.#settle(target, target.ref.ask('$serve', request, options), sentMs, listener, (answer) => {
+    this.#settle(target, target.ref.ask('$serve', request, options), sentMs, options, listener, (answer) => {
       if (isServed(answer)) {
         listener.answered(answer[0], this.#answered(target, sentMs, [answer[1], answer[2]]))
         return
@@ -195,6 +195,7 @@ export class Chooser<T extends Askable> {
     target: T,
     answer: Promise<unknown>,
     sentMs: number,
+    { timeoutMs }: AskOptions,
     listener: OutcomeListener,
     answered: (value: unknown) => void,
   ): void {
@@ -202,6 +203,8 @@ export class Chooser<T extends Askable> {
     answer
       .then(answered, (error) => {
         const verdict = error instanceof AskError ? verdictOf(error) : 'answered'
+        if (verdict === 'overloaded' && timeoutMs !== undefined)
+          this.#errorLoad?.refused(target, sentMs, timeoutMs, this.#clock.now())
         const isPassedOn = verdict === 'unhandled' && listener.findsHandler === true
         listener.failed(error, verdict, this.#failed(target, sentMs, verdict, isComparable && !isPassedOn))
       })

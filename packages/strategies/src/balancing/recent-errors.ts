@@ -9,6 +9,16 @@ export class RecentErrors {
   load = 0
   /** The same, rounded. */
   penalty = 0
+  /** It sheds the asks of a lasting overload until about this time; null if it does not. */
+  shedsUntilMs: number | null = null
+
+  /**
+   * The requests that count beside the open ones. Shedding halves the queue of a target, so its open asks count twice. Otherwise
+   * it would attract the whole excess, and the other targets would stay just short of shedding, with the longest waits.
+   */
+  penaltyBeside(openAsks: number): number {
+    return this.shedsUntilMs === null ? this.penalty : this.penalty + openAsks
+  }
 }
 
 /** A target with a record of its errors. */
@@ -23,6 +33,8 @@ const MEMORY = 64
  * that only returns errors then gets one request while each of the others gets about 25.
  */
 const WEIGHT = 10
+/** The shares of its timeout after which an ask is shed. */
+const SHED_SHARES = { min: 0.4, max: 0.7 } as const
 /** The assumed service time before the first successful answer, in ms. */
 const UNKNOWN_MS = 100
 
@@ -79,6 +91,14 @@ export class ErrorLoad {
     return Math.max(tookMs, recent.meanMs || this.#meanMs)
   }
 
+  /** A target has refused an ask for overload. Only a refusal near half of the timeout shows that it sheds; a batch meets the others too. */
+  refused({ recent }: Recorded, sentMs: number, timeoutMs: number, nowMs: number): void {
+    const share = (nowMs - sentMs) / timeoutMs
+    if (share < SHED_SHARES.min || share > SHED_SHARES.max) return
+    recent.shedsUntilMs = nowMs + timeoutMs / 2
+    this.#loaded.add(recent)
+  }
+
   #count(recent: RecentErrors, errors: 0 | 1): void {
     recent.answers++
     recent.errors += errors
@@ -100,7 +120,8 @@ export class ErrorLoad {
     for (const recent of this.#loaded) {
       recent.load *= kept
       recent.penalty = Math.round(recent.load)
-      if (recent.penalty === 0) this.#loaded.delete(recent)
+      if (recent.shedsUntilMs !== null && nowMs >= recent.shedsUntilMs) recent.shedsUntilMs = null
+      if (recent.penalty === 0 && recent.shedsUntilMs === null) this.#loaded.delete(recent)
     }
   }
 }

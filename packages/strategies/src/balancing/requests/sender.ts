@@ -266,18 +266,20 @@ export class Sender {
 
   /**
    * One other target is tried, unless a key ties the request to the first. More attempts would multiply the load of a whole cluster.
-   * A refusal leaves little time, so a target counts as tried if its latest request took longer, or if it is overloaded too.
+   * A refusal leaves little time, so a target counts as tried if its latest request took longer.
+   * After a long wait, so does a target that is overloaded too: the request would expire in its queue.
    */
   #findSecondChoice(request: Request): boolean {
     const { tried, key, dueMs } = request
     if (tried.length - request.unhandledBy.length > 1 || (this.#isByKey && key !== undefined)) return false
     const nowMs = this.#ctx.clock.now()
     const leftMs = dueMs - nowMs
+    const hasWaited = tried.at(-1)!.lastTookMs > leftMs / 2
     const others = this.#targets
       .available(nowMs)
       .filter((target) => !tried.includes(target) && !target.missing.has(request.name, nowMs))
     const slow = others.filter(
-      ({ lastTookMs, overloadedAtMs }) => lastTookMs >= leftMs || nowMs - overloadedAtMs < leftMs,
+      ({ lastTookMs, overloadedAtMs }) => lastTookMs >= leftMs || (hasWaited && nowMs - overloadedAtMs < leftMs),
     )
     request.tried = [...tried, ...slow]
     return slow.length < others.length

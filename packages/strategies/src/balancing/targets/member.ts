@@ -77,11 +77,11 @@ export class Member implements Askable {
   }
 
   get inFlight(): number {
-    return this.openAsks + this.recent.penalty
+    return this.openAsks + this.penalty
   }
 
   get penalty(): number {
-    return this.recent.penalty
+    return this.recent.penaltyBeside(this.openAsks)
   }
 
   standing(nowMs: number): Standing {
