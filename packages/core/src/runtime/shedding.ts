@@ -5,7 +5,7 @@ const GROWTH = 1.2
 
 // These durations are in timeouts.
 /** An overload is lasting if late answers follow this long a time in which all asks were old. A slow call or a short rush is not. */
-const LASTING = 3
+const LASTING = 2
 /** The first period of shedding. Callers who replace a refused ask have done so by its end. Each further period is twice as long. */
 const FIRST_PERIOD = 0.5
 const MAX_PERIOD = 4
