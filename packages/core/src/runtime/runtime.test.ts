@@ -592,6 +592,7 @@ test('skip of a manual runtime runs a periodic task once, late', async (t) => {
 test('a manual runtime does not wait for the promise of an async timer', async (t) => {
   const runtime = manualRuntime()
   const times = []
+  // biome-ignore lint/nursery/noMisusedPromises: the returned promise is the subject of the test
   runtime.scheduler.after(10, async () => {
     await new Promise((resolve) => runtime.scheduler.after(10, resolve))
     times.push(runtime.clock.now())
