@@ -19,7 +19,7 @@ const CHECK = { timeoutMs: 30_000 } as const
 /** A search reads this many runs a second, so that its cost on a node does not grow with their number. */
 const PAGE_RUNS = 500
 const PAGE_MS = 1_000
-/** Of the runs at one wait, a search replays this many. It replays the others only if one of these is stranded. */
+/** A search replays this many runs at each wait. It replays the others only if one of these is stranded. */
 const SAMPLE_RUNS = 20
 /** Waits with further names share one sample. */
 const MAX_SAMPLES = 500

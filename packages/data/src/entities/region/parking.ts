@@ -14,7 +14,7 @@ interface Queued {
   readonly name: string
 }
 
-/** What remains of an entity that was evicted while its work waited for a handler. */
+/** The record of an entity that was evicted while its work waited for a handler. */
 interface Parked {
   /** The messages from outboxes, in their order. The row has all other work. */
   readonly deliveries: readonly ParkedDelivery[]
