@@ -538,7 +538,7 @@ const others = `
   HashBalancing JumpHash LeastConnections LeastLoaded RoundRobin TwoChoices balanced keyOfPayload
   Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease Asynchronous Majority Synchronous compareStamps
+  Fence lease Asynchronous Majority Synchronous compareStamps query replicated
   ColumnSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 

@@ -1,9 +1,10 @@
-import { type Actor, type AnyRef, actor, type Deferred, type Forwarded, protocol, type Ref } from '@troupe/core'
-import { withReads } from '@troupe/core/internal'
-import { Client, type ClientMessages } from '../consensus/raft/client.ts'
+import { type Actor, type AnyRef, actor, type Context, protocol, type Ref } from '@troupe/core'
+import { type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
+import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'
 import type { Route } from './host.ts'
+import type { Facade } from './programs/program.ts'
 import type { ReplicaGroupStatus } from './status.ts'
 import { protocolOf } from './view.ts'
 
@@ -16,30 +17,40 @@ export interface ReplicaGroup<O, R, Q, A> {
   status: () => ReplicaGroupStatus
 }
 
-export type AnyReplicaGroup = ReplicaGroup<unknown, unknown, unknown, unknown>
-
-interface Front extends AnyReplicaGroup, ClientMessages {
+interface Front extends ClientMessages {
   $routed: () => void
   $replicas: (listed: { readonly history: string; readonly refs: readonly MemberRef[] }) => void
 }
 
 /** The actor behind the ref of a group: a Raft client of the current history, which holds requests while there is none. */
-export function frontOf(name: string, routeNow: () => Route): Actor<Front> {
+export function frontOf(name: string, facade: Facade, routeNow: () => Route): Actor<Front> {
   const definition = actor(
-    protocol<Front>('replica-group'),
+    protocol<Front>(facade.id),
     (ctx) => {
-      const client = new Client(ctx, `replica group "${name}"`)
+      const client = new Client(ctx, `replica group "${name}"`, true)
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
       let route: Omit<Route, 'status'> = { history: null, conflict: null }
       let followed: { readonly history: string; readonly lister: AnyRef; refs: readonly MemberRef[] } | null = null
-      const send = (kind: 'write' | 'read', payload: unknown): Deferred<unknown> | Forwarded => {
-        if (route.conflict !== null) return ctx.replyError(new GroupConflictError(route.conflict))
-        return route.history === null ? ctx.stash() : client.add(payload, kind)
+      const handlerOf = (message: string, kind: 'write' | 'read'): Handler => {
+        const told = toldReply(ctx, `replica group "${name}"`, message)
+        return (payload) => {
+          const isTold = kind === 'write' && ctx.remainingMs === null
+          if (route.conflict !== null) {
+            const error = new GroupConflictError(route.conflict)
+            return isTold ? told.reject(error) : ctx.replyError(error)
+          }
+          if (route.history === null) return ctx.stash()
+          const wrapped = facade.wrap(message, payload)
+          return isTold ? client.addTold(wrapped, told) : client.add(wrapped, kind)
+        }
       }
+      const status = (): ReplicaGroupStatus => routeNow().status
+      const handlers = [...facade.kinds].map(([message, kind]) => [
+        message,
+        kind === 'status' ? status : handlerOf(message, kind),
+      ])
       return {
-        write: (operation) => send('write', operation),
-        query: (query) => send('read', query),
-        status: () => routeNow().status,
+        ...(Object.fromEntries(handlers) as object),
         $routed: () => {
           route = routeNow()
           const { history } = route
@@ -64,7 +75,22 @@ export function frontOf(name: string, routeNow: () => Route): Actor<Front> {
     },
     { stashCapacity: 100_000 },
   )
-  return withReads(definition, ['query', 'status'])
+  const reads = [...facade.kinds].filter(([, kind]) => kind !== 'write').map(([message]) => message)
+  return withReads(definition, reads)
+}
+
+/** Logs the failure of a told write, which no caller learns of. */
+function toldReply(ctx: Context<Front>, title: string, message: string): Reply {
+  const rejected = `${title} has rejected a told "${message}"`
+  return {
+    resolve() {},
+    reject: (error) => warnLimited(ctx, `${rejected}: ${toError(error).message}`, undefined, rejected),
+    expire: () =>
+      warnLimited(
+        ctx,
+        `${title} has not confirmed a told "${message}", which may be lost; use ask to learn the outcome`,
+      ),
+  }
 }
 
 /** Reports the members of one history. It is an actor of its own, because a subscription ends only with its actor. */

@@ -250,7 +250,7 @@ export class LocalReplica {
 
   #start({ history, storage }: Held): void {
     const { id } = this
-    const { name, machine, terms, acknowledgements } = this.#settings
+    const { name, program, terms, acknowledgements } = this.#settings
     const host: MemberHost = {
       rule: {
         commitsAlone: terms.acks === 0 && terms.copies > 1,
@@ -259,12 +259,15 @@ export class LocalReplica {
       },
       // A log from the time when it was the only voter would replace the logs of all later replicas.
       mayLeadAlone: (last) => this.isViewConfirmed && isAtLeast(last, this.view!),
+      prepare: program.prepare,
       loaded: (member) => {
         started.member = member
       },
     }
     const options = { id, storage, members: id === history ? [id] : [], isNewId: true }
-    const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), machine, options, host), { name: 'replica' })
+    const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), program.machine, options, host), {
+      name: 'replica',
+    })
     const started: Started = { ref, member: null, phase: 'catching-up' }
     this.#started = started
     this.#ctx.watch(ref, '$ended')

@@ -1,12 +1,41 @@
-import { type ActorSystem, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
+import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
 import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
-import { type AnyReplicaGroup, frontOf, type ReplicaGroup } from './front.ts'
+import { frontOf, type ReplicaGroup } from './front.ts'
 import { Host, hostProtocol, type Route } from './host.ts'
-import { type AnyMachine, type GroupMachine, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
+import { GROUP_NAME, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
+import { actorProgram } from './programs/actor-machine.ts'
+import type { Program } from './programs/program.ts'
+import { isReplicated, type Replicated, type ReplicatedStatus } from './programs/replicated.ts'
+import { type AnyMachine, type GroupMachine, machineProgram } from './programs/state-machine.ts'
 
 /**
- * Replicates a state machine. Call it on every node. The group starts with a majority of its replicas, elects a primary, and replaces
- * lost replicas. Readiness and a graceful stop of the node wait until the state is safe.
+ * Replicates an actor. Call it on every node. The group starts with a majority of its replicas, elects a primary, and replaces lost
+ * replicas. Readiness and a graceful stop of the node wait until the state is safe.
+ *
+ * ```ts
+ * const sales: Ref<Office> = replicaGroup(system, office, { strategy: new PrimaryBackup(), disk })
+ * await sales.ask('sell', { seat: 'a1', guest: 'ada' })
+ * ```
+ * @param definition made by `replicated`. The id of its protocol names the group
+ * @returns a ref that reaches the primary. While there is none, requests wait until their timeout
+ * @throws {InvalidOptionError | UnknownOptionError}
+ * @throws {NotSerializableError} when the initial state is not plain data
+ * @throws {NameTakenError} when this node has called it with that name before
+ */
+export function replicaGroup<P>(
+  system: ActorSystem,
+  definition: Replicated<P>,
+  options?: ReplicaGroupOptions,
+): Ref<P & ReplicatedStatus>
+/** Replicates an actor under a name of its own, so that one definition can have several groups. */
+export function replicaGroup<P>(
+  system: ActorSystem,
+  name: string,
+  definition: Replicated<P>,
+  options?: ReplicaGroupOptions,
+): Ref<P & ReplicatedStatus>
+/**
+ * Replicates a state machine.
  *
  * ```ts
  * const board = replicaGroup(system, 'board', leaderboard, { strategy: new PrimaryBackup() })
@@ -25,14 +54,12 @@ export function replicaGroup<O, R, Q = void, A = never>(
   machine: () => GroupMachine<O, R, Q, A>,
   options?: ReplicaGroupOptions,
 ): Ref<ReplicaGroup<O, R, Q, A>>
-export function replicaGroup(
-  system: ActorSystem,
-  name: string,
-  machine: () => AnyMachine,
-  options: ReplicaGroupOptions = {},
-): Ref<AnyReplicaGroup> {
+export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   checkSystem('replicaGroup', system)
-  const settings = settingsOf(name, machine, options, system.address === '')
+  const named = isReplicated(rest[0]) ? [nameOf(rest[0]), ...rest] : rest
+  const [name, code, options = {}] = named as [string, Replicated<unknown> | (() => AnyMachine), ReplicaGroupOptions?]
+  const programOf = (): Program => (isReplicated(code) ? actorProgram(code, name, system.clock) : machineProgram(code))
+  const settings = settingsOf(name, programOf, options, system.address === '')
   if (internalsOf(system).isOutsider) {
     const expected =
       'a node that listens, so give its transport a port; for a client, register the ref of the group on a node, and expose it'
@@ -46,7 +73,14 @@ export function replicaGroup(
   return joinOnce(system, `replica group ${name}`, () => join(system, settings))
 }
 
-function join(system: ActorSystem, settings: Settings): Ref<AnyReplicaGroup> {
+function nameOf({ id }: Replicated<unknown>): string {
+  if (GROUP_NAME.test(id)) return id
+  const expected =
+    'passed before the definition, because the id of its protocol is not 1 to 32 characters of A-Z, a-z, 0-9, _ and -'
+  throw new InvalidOptionError('replicaGroup', 'name', expected, id)
+}
+
+function join(system: ActorSystem, settings: Settings): AnyRef {
   const { name, terms, holdsCopies } = settings
   const problem = `replica group "${name}" is starting`
   const status = {
@@ -65,7 +99,7 @@ function join(system: ActorSystem, settings: Settings): Ref<AnyReplicaGroup> {
   const hosting = actor(hostProtocol(name), (ctx) => new Host(ctx, system, settings, onRoute).handlers)
   const host = system.spawn(neverRefused(hosting), { name: `replicas-${name}`, supervise: alwaysResume })
   const front = system.spawn(
-    frontOf(name, () => route),
+    frontOf(name, settings.program.facade, () => route),
     { name: `to-replicas-${name}`, supervise: alwaysResume },
   )
 

@@ -1,3 +1,4 @@
+export { query } from '@troupe/core/internal'
 export {
   type Append,
   type Appended,
@@ -12,6 +13,7 @@ export {
 export { GroupConflictError } from '../replica-group/errors.ts'
 export type { ReplicaGroup } from '../replica-group/front.ts'
 export type { ReplicaGroupOptions } from '../replica-group/options.ts'
+export { type Replicated, type ReplicatedContext, replicated } from '../replica-group/programs/replicated.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'
 export type { ReplicaGroupStatus } from '../replica-group/status.ts'
 export { type Appointment, type AppointOptions, appoint } from './appoint.ts'

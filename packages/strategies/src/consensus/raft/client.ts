@@ -1,6 +1,7 @@
 import {
   type Actor,
   AskError,
+  type AskOptions,
   actor,
   alwaysResume,
   type Context,
@@ -53,14 +54,22 @@ interface Attempt {
   sinceMs: number
 }
 
+/** Gets the outcome of a request. An ask times out by itself, so `expire` is optional. */
+export interface Reply extends Deferred<unknown> {
+  expire?(): void
+}
+
 /** A request to the members. */
 interface Request {
-  readonly reply: Deferred<unknown>
+  readonly reply: Reply
   /** The deadline of the caller, in ms of the system's clock. */
   readonly untilMs: number
   readonly kind: 'write' | 'part' | 'read' | 'followerRead' | 'staleRead'
   readonly payload: unknown
-  /** The position of an operation in its session, assigned when it is first sent. It never changes. */
+  /**
+   * The position of an operation in its session, assigned when it is first sent. It never changes. The question of an ordered client
+   * has the position that the next operation gets.
+   */
   place: { readonly session: number; readonly sequence: number } | null
   /** Whether the member on this node is to be asked first. */
   isForNearest: boolean
@@ -180,7 +189,12 @@ export class Client {
   #silentSinceMs: number | null = null
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(ctx: ClientContext, group: string) {
+  /** The requests that were never sent, in their order; null unless this client is ordered. */
+  readonly #unsent: Set<number> | null
+
+  /** @param isOrdered whether writes and reads take effect in the order in which they were added */
+  constructor(ctx: ClientContext, group: string, isOrdered = false) {
+    this.#unsent = isOrdered ? new Set() : null
     this.#ctx = ctx
     this.#group = group
   }
@@ -204,12 +218,14 @@ export class Client {
   startAgain(): void {
     const requests = [...this.#requests.values()]
     this.#requests.clear()
+    this.#unsent?.clear()
     this.#forgetSession()
     this.#opening = null
     this.#openingName = null
     this.update([])
     for (const request of requests) {
-      if (request.place === null) this.#start({ ...request, attempt: null, overdue: NONE })
+      if (request.place === null || !isWrite(request.kind))
+        this.#start({ ...request, place: null, attempt: null, overdue: NONE })
       else request.reply.reject(new SessionExpiredError(request.place.session))
     }
   }
@@ -279,6 +295,12 @@ export class Client {
     return reply
   }
 
+  /** Adds the write of a `tell`, for which no ask waits. */
+  addTold(payload: unknown, reply: Reply): void {
+    const request = { reply, untilMs: this.#deadline, kind: 'write', payload } as const
+    this.#start({ ...request, place: null, isForNearest: false, attempt: null, overdue: NONE })
+  }
+
   /** Read it before `ctx.reply`, which ends the current message. */
   get #deadline(): number {
     return this.#ctx.clock.now() + (this.#ctx.remainingMs ?? DEFAULT_MS)
@@ -286,6 +308,7 @@ export class Client {
 
   #start(request: Request): void {
     this.#requests.set(++this.#lastNumber, request)
+    this.#unsent?.add(this.#lastNumber)
     this.send(this.#lastNumber)
   }
 
@@ -332,6 +355,14 @@ export class Client {
   }
 
   send(number: number): void {
+    if (this.#unsent?.has(number) !== true) return void this.#send(number)
+    for (const first of this.#unsent) {
+      this.#send(first)
+      if (this.#unsent.has(first)) return
+    }
+  }
+
+  #send(number: number): void {
     const request = this.#requests.get(number)
     if (request === undefined || request.attempt !== null) return
     const leftMs = request.untilMs - this.#ctx.clock.now()
@@ -339,7 +370,8 @@ export class Client {
     // The ask of the caller has timed out.
     if (leftMs <= 0) {
       if (kind === 'part') request.reply.reject(new Error('the upload has timed out'))
-      return void this.#end(number, request)
+      request.reply.expire?.()
+      return void this.#end(number, request, true)
     }
     const member = this.#memberFor(request)
     if (member === undefined) {
@@ -350,18 +382,58 @@ export class Client {
     }
     if (request.overdue.length > 0 && this.#resume(request, member)) return
     const options = { timeoutMs: leftMs }
+    if (kind === 'read' && this.#unsent !== null) return void this.#readInOrder(number, request, member, options)
     if (!isWrite(kind)) return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
       request.place = { session: this.#session, sequence: ++this.#lastSequence }
       this.#unanswered.add(this.#lastSequence)
+      this.#unsent?.delete(number)
     }
     const [first = request.place.sequence] = this.#unanswered
     const { session, sequence } = request.place
-    const write = { session, sequence, answered: first - 1, operation: payload }
+    const write: SessionWrite<unknown> =
+      this.#unsent === null
+        ? { session, sequence, answered: first - 1, operation: payload }
+        : { session, sequence, answered: first - 1, operation: payload, after: this.#predecessorOf(request) }
     const answer =
       kind === 'part' ? member.ask('$part', write as SessionWrite<Part>, options) : member.ask('$write', write, options)
     this.#attempt(number, request, member, answer)
+  }
+
+  #readInOrder(number: number, request: Request, member: MemberRef, options: AskOptions): void {
+    request.place ??= { session: this.#session ?? 0, sequence: this.#lastSequence + 1 }
+    this.#unsent!.delete(number)
+    const read = { session: request.place.session, after: this.#predecessorOf(request), question: request.payload }
+    if (this.#leader?.keepsOrder === true) this.#attempt(number, request, member, member.ask('$read', read, options))
+    // Otherwise the end of its predecessor sends it.
+    else if (read.after === 0) this.#attempt(number, request, member, member.ask('read', read.question, options))
+  }
+
+  /** The sequence number of the last unanswered operation before a request; 0 if there is none. */
+  #predecessorOf({ place }: Request): number {
+    if (place?.session !== this.#session || this.#unanswered.size === 0) return 0
+    let sequence = place.sequence - 1
+    if (this.#unanswered.has(sequence)) return sequence
+    const [first] = this.#unanswered
+    while (sequence >= first! && !this.#unanswered.has(sequence)) sequence--
+    return sequence >= first! ? sequence : 0
+  }
+
+  /** Continues the requests that follow a write directly. @param hasFailed whether the leader may wait for that write in vain */
+  #sendSuccessors(number: number, hasFailed: boolean): void {
+    for (let next = number + 1; next <= this.#lastNumber; next++) {
+      const request = this.#requests.get(next)
+      if (request === undefined) continue
+      if (request.place === null) return
+      if (hasFailed) {
+        request.attempt = null
+        request.overdue = NONE
+      }
+      // A message, so that a long row of expired writes needs no deep stack.
+      if (request.attempt === null && !this.#ctx.signal.aborted) this.#ctx.self.tell('$again', next)
+      if (isWrite(request.kind)) return
+    }
   }
 
   /** Waits for an overdue attempt again. @returns false if the member has none */
@@ -438,13 +510,13 @@ export class Client {
         this.#answeredMs = this.#ctx.clock.now()
         this.#avoided.delete(member.id)
         if (!this.#requests.has(number)) return
-        this.#end(number, request)
+        this.#end(number, request, false)
         request.reply.resolve(result)
       },
       (error) => {
         if (!this.#requests.has(number) || this.#ctx.signal.aborted) return
         if (isFinal(error)) {
-          this.#end(number, request)
+          this.#end(number, request, true)
           if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
           request.reply.reject(error.cause ?? error)
           return
@@ -499,9 +571,12 @@ export class Client {
     this.#ctx.after(PAUSE_MS, '$again', number)
   }
 
-  #end(number: number, { place }: Request): void {
+  #end(number: number, { kind, place }: Request, hasFailed: boolean): void {
     this.#requests.delete(number)
-    if (place !== null && place.session === this.#session) this.#unanswered.delete(place.sequence)
+    this.#unsent?.delete(number)
+    if (place === null || !isWrite(kind)) return
+    if (place.session === this.#session) this.#unanswered.delete(place.sequence)
+    if (this.#unsent !== null) this.#sendSuccessors(number, hasFailed)
   }
 }
 

@@ -41,6 +41,8 @@ export interface RaftGroup<O, R, Q, A> {
   $open: (request?: string) => number
   /** An operation of a session. It is applied once, however often it is sent. */
   $write: (request: SessionWrite<O>) => R
+  /** A `read` in the order of a session's operations. Members of 0.4.0 lack it. */
+  $read: (request: SessionRead<Q>) => A
   /** A part of a large operation of a session. Members of preview 3 lack it. */
   $part: (request: SessionWrite<Part>) => PartResult
   /** Stores a snapshot of this member, and removes the entries before it from its storage. Returns false if that has failed. */
@@ -74,6 +76,8 @@ export interface LeaderListener {
 export interface LeaderNotice {
   readonly term: number
   readonly member: MemberRef
+  /** The leader knows `$read`, and the field `after` of a write. Absent up to 0.4.0. */
+  readonly keepsOrder?: true
 }
 
 /** 0 < from <= to. */
@@ -104,6 +108,15 @@ export interface SessionWrite<O> {
   /** The client has the results of all operations up to this one, so they can be dropped. */
   readonly answered: number
   readonly operation: O
+  /** The sequence number of an unanswered operation that must be applied first; 0 or absent for none. */
+  readonly after?: number
+}
+
+export interface SessionRead<Q> {
+  readonly session: number
+  /** As for a write. The session is ignored with 0. */
+  readonly after: number
+  readonly question: Q
 }
 
 export interface SnapshotPiece {

@@ -36,6 +36,7 @@ export function memberHandlers(
     $write: (request) => whenLoaded((member) => member.writeOnce(request)),
     $part: (request) => whenLoaded((member) => member.writePart(request) as Deferred<PartResult> | Forwarded),
     read: (query) => whenLoaded(({ queries }) => queries.read(query)),
+    $read: (request) => whenLoaded((member) => member.readInOrder(request)),
     followerRead: (query) => whenLoaded(({ queries }) => queries.followerRead(query)),
     staleRead: (query) => whenLoaded(({ queries }) => queries.staleRead(query)),
     $readIndex: () => whenLoaded(({ queries }) => queries.readIndex()),

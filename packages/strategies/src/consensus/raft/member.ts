@@ -8,7 +8,7 @@ import {
   type Ref,
   StashFullError,
 } from '@troupe/core'
-import { type AcknowledgementRule, Acknowledgements } from './acknowledgements.ts'
+import { Acknowledgements } from './acknowledgements.ts'
 import { CatchUp } from './archived-entries.ts'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
 import { isInFavour } from './core/election.ts'
@@ -25,12 +25,14 @@ import type {
   Introduction,
   LeaderListener,
   MemberRef,
+  SessionRead,
   SessionWrite,
   SnapshotPiece,
 } from './group.ts'
 import { ConnectionWatch, checkFounders, type Peers } from './peers.ts'
 import { OPENING, Proposals } from './proposals.ts'
 import { Queries } from './queries.ts'
+import type { MemberHost } from './raft.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
 import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
@@ -38,7 +40,16 @@ import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
 import type { Part } from './uploads.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
-import { isChange, isMemberList, isMessageTo, isPartWrite, isPiece, isSessionWrite, isView } from './well-formed.ts'
+import {
+  isChange,
+  isMemberList,
+  isMessageTo,
+  isPartWrite,
+  isPiece,
+  isSessionRead,
+  isSessionWrite,
+  isView,
+} from './well-formed.ts'
 import { Writes } from './writes.ts'
 
 /** The parts of a member, once its storage is loaded. */
@@ -56,8 +67,8 @@ export interface MemberParts {
   readonly reporter: EventReporter | null
   /** Null unless an external arbiter chooses the leader. */
   readonly arbiter: ArbiterOptions | null
-  /** Null if a commit is enough to acknowledge a write. */
-  readonly rule: AcknowledgementRule | null
+  /** Null for a member that its user has spawned. */
+  readonly host: MemberHost | null
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
   readonly firstLeader?: string
@@ -107,7 +118,10 @@ export class Member {
   readonly #acknowledgements: Acknowledgements
   readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
+  readonly #host: MemberHost | null
   #isTurnQueued = false
+  /** Whether requests are stashed until an earlier write of their session has arrived. */
+  #hasEarlyRequests = false
   /** Whether writes are stashed until the node has memory for them. */
   #isThrottled = false
   /** Whether writes are stashed until they can be acknowledged. */
@@ -141,11 +155,12 @@ export class Member {
     this.#electionMs = parts.electionMs
     this.#reporter = parts.reporter
     this.#clients = parts.clients
+    this.#host = parts.host
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
     this.#mustBootstrap = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
     this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
-    this.#acknowledgements = new Acknowledgements(core, parts.rule)
+    this.#acknowledgements = new Acknowledgements(core, parts.host?.rule ?? null)
     this.#proposals = new Proposals(core.id, this.#acknowledgements)
     this.#results = new ResultChecks(ctx, core, peers, parts.reporter)
     machine.onFailure((error) => {
@@ -209,8 +224,33 @@ export class Member {
 
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
     if (!isSessionWrite(request)) return this.refuse('malformed')
-    const { session, sequence, answered, operation } = request
+    const { session, sequence, answered, after = 0 } = request
+    if (this.#isEarly(session, after)) return this.#stashEarly()
+    let { operation } = request
+    try {
+      if (this.#host !== null && this.#core.role === 'leader') operation = this.#host.prepare(operation)
+    } catch (error) {
+      if (this.#machine.outcomeOf(session, sequence) === undefined) return this.#ctx.replyError(error)
+    }
     return this.#writeUnlessApplied(request, [ONCE, session, sequence, answered, operation])
+  }
+
+  readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
+    if (!isSessionRead(request)) return this.refuse('malformed')
+    return this.#isEarly(request.session, request.after) ? this.#stashEarly() : this.queries.readInOrder(request)
+  }
+
+  /** Whether a request has overtaken the write that it must follow. A log keeps the order of its entries, so a proposal is enough. */
+  #isEarly(session: number, after: number): boolean {
+    const { role, term, log } = this.#core
+    if (after === 0 || role !== 'leader') return false
+    const isProposed = this.#proposals.repliesOf(`${session} ${after}`, term) !== undefined
+    return !isProposed && !this.#machine.hasSettled(session, after, log.applied)
+  }
+
+  #stashEarly(): Forwarded {
+    this.#hasEarlyRequests = true
+    return stashOrRefuse(this.#ctx, this.#core.id)
   }
 
   writePart(request: SessionWrite<Part>): Deferred<unknown> | Forwarded {
@@ -368,7 +408,7 @@ export class Member {
   }
 
   #announce(client: Ref<LeaderListener>): void {
-    client.tell('$leads', { term: this.#core.term, member: this.#ctx.self })
+    client.tell('$leads', { term: this.#core.term, member: this.#ctx.self, keepsOrder: true })
   }
 
   // Messages of other members
@@ -470,6 +510,8 @@ export class Member {
     }
     this.queries.answerApplied()
     this.#releaseWrites()
+    if (this.#hasEarlyRequests) this.#ctx.unstash()
+    this.#hasEarlyRequests = false
     if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
@@ -664,6 +706,7 @@ export class Member {
     for (const entry of committed) {
       if (count > 0 && this.#clock.now() >= untilMs) break
       count++
+      this.queries.beforeEntry(entry, this.#host?.rule.commitsAlone === true)
       this.#proposals.applied(entry, this.#outcomeOf(entry))
       if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, this.#machine.checksumAt(entry.index))
     }

@@ -1,11 +1,12 @@
 import { type Context, type Deferred, DiskFailedError, type Forwarded, relayed } from '@troupe/core'
+import { settle } from './acknowledgements.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry } from './core/raft-log.ts'
 import type { ReadyRead } from './core/ready.ts'
 import { LeaderLostError, RaftRefusedError } from './errors.ts'
-import type { EntryRange, Inner } from './group.ts'
+import type { EntryRange, Inner, SessionRead } from './group.ts'
 import type { Member } from './member.ts'
-import type { SessionMachine } from './sessions.ts'
+import type { Outcome, SessionMachine } from './sessions.ts'
 import type { Views } from './views.ts'
 import { isRange } from './well-formed.ts'
 
@@ -13,11 +14,18 @@ import { isRange } from './well-formed.ts'
 interface Query {
   readonly answer: () => unknown
   readonly reply: Deferred<unknown>
-}
-
-interface QueryAtIndex extends Query {
   /** The entry that must be applied. */
   readonly index: number
+}
+
+/** A question that must not see the entries that were proposed after its arrival. */
+interface OrderedRead {
+  readonly request: SessionRead<unknown>
+  readonly reply: Deferred<unknown>
+  /** The leader's term and last index at its arrival. */
+  readonly term: number
+  readonly lastIndex: number
+  outcome: Outcome | null
 }
 
 /** Size of the entries in one answer to a backup. */
@@ -36,7 +44,9 @@ export class Queries {
   readonly #unconfirmed = new Map<number, Query>()
   #lastTag = 0
   /** Queries that wait for an entry to be applied. */
-  #early: QueryAtIndex[] = []
+  #early: Query[] = []
+  /** The ordered reads without an outcome, by rising `lastIndex` within a term. */
+  readonly #ordered = new Set<OrderedRead>()
 
   constructor(ctx: Context<Inner>, member: Member, core: RaftCore, machine: SessionMachine, views: Views | null) {
     this.#ctx = ctx
@@ -68,6 +78,47 @@ export class Queries {
     }
   }
 
+  /** Answers after the write that the request names, and before all writes that arrive later. */
+  readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
+    const { role, term, log } = this.#core
+    if (role !== 'leader') return this.#member.forwardToLeader()
+    const reply = this.#ctx.reply<unknown>()
+    const read: OrderedRead = { request, reply, term, lastIndex: log.lastIndex, outcome: null }
+    this.#ordered.add(read)
+    const answer = (): unknown => {
+      const outcome = this.#evaluate(read)
+      if ('error' in outcome) throw outcome.error
+      return outcome.result
+    }
+    this.#confirm({ answer, reply, index: request.after > 0 ? read.lastIndex : 0 })
+    return reply
+  }
+
+  /** Evaluates the ordered reads that must not see this entry. @param commitsAlone see `RaftCoreOptions` */
+  beforeEntry({ term, index }: Entry, commitsAlone: boolean): void {
+    if (this.#ordered.size === 0) return
+    for (const read of this.#ordered) {
+      if (read.lastIndex >= index) return
+      const outcome = this.#evaluate(read)
+      // A majority has stored an entry that this leader proposed after the read, which confirms the read too.
+      if (term === read.term && !commitsAlone) settle(read.reply, outcome)
+    }
+  }
+
+  #evaluate(read: OrderedRead): Outcome {
+    if (read.outcome !== null) return read.outcome
+    this.#ordered.delete(read)
+    try {
+      // Another leader may have replaced the write that it follows.
+      if (read.request.after > 0 && read.term !== this.#core.term)
+        throw new LeaderLostError(this.#core.id, 'it could answer')
+      read.outcome = { result: this.#query(read.request.question) }
+    } catch (error) {
+      read.outcome = { error }
+    }
+    return read.outcome
+  }
+
   readIndex(): Deferred<unknown> | Forwarded {
     return this.#whenConfirmed(() => {
       // The follower that asks waits for it.
@@ -80,10 +131,14 @@ export class Queries {
   #whenConfirmed(answer: () => unknown): Deferred<unknown> | Forwarded {
     if (this.#core.role !== 'leader') return this.#member.forwardToLeader()
     const reply = this.#ctx.reply<unknown>()
-    this.#unconfirmed.set(++this.#lastTag, { answer, reply })
+    this.#confirm({ answer, reply, index: 0 })
+    return reply
+  }
+
+  #confirm(query: Query): void {
+    this.#unconfirmed.set(++this.#lastTag, query)
     this.#core.read(this.#lastTag, this.#ctx.clock.now())
     this.#member.wake()
-    return reply
   }
 
   /** @see Ongaro 2014, 6.4 */
@@ -130,8 +185,9 @@ export class Queries {
   // Effects of the core
 
   /** A majority has confirmed a read. */
-  confirmed({ tag, index }: ReadyRead): void {
+  confirmed({ tag, index: committed }: ReadyRead): void {
     const query = this.#unconfirmed.get(tag)!
+    const index = Math.max(committed, query.index)
     if (index <= this.#core.log.applied) answer(query)
     else this.#early.push({ ...query, index })
     this.#unconfirmed.delete(tag)
@@ -141,6 +197,7 @@ export class Queries {
   lost(tag: number): void {
     this.#unconfirmed.get(tag)?.reply.reject(new LeaderLostError(this.#core.id, 'it could answer'))
     this.#unconfirmed.delete(tag)
+    this.#ordered.clear()
   }
 
   /** Answers the queries whose entry is applied by now. */

@@ -188,6 +188,8 @@ export function raft(
 /** A part of this package that runs a member on its own node. */
 export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone'>> {
   readonly rule: AcknowledgementRule
+  /** Completes an operation before the leader puts it into the log. If it throws, the operation is rejected. */
+  prepare(operation: unknown): unknown
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
 }
@@ -227,7 +229,6 @@ export function raftMember(
   if (settings.heartbeatMs >= settings.electionMs[0])
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
-  const rule = host?.rule ?? null
   const ofHost = host && { commitsAlone: host.rule.commitsAlone, mayLeadAlone: host.mayLeadAlone }
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
@@ -247,7 +248,7 @@ export function raftMember(
         host?.loaded({ core, machine, signal: ctx.signal })
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
-        return { ...settings, arbiter, rule, reporter, core, storage, machine, stateBytes, clients }
+        return { ...settings, arbiter, host, reporter, core, storage, machine, stateBytes, clients }
       }
       ctx.pipe(
         load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0)),

@@ -185,6 +185,12 @@ export class SessionMachine {
     return kept === undefined || 'result' in kept ? kept : { error: new Error(kept.message) }
   }
 
+  /** Whether an operation was applied, or never will be. @param applied the last applied entry */
+  hasSettled(id: number, sequence: number, applied: number): boolean {
+    const session = this.#sessions.get(id)
+    return session === undefined ? id <= applied : sequence <= session.answered || session.outcomes.has(sequence)
+  }
+
   #do(apply: () => unknown): Outcome {
     this.#isUsed = true
     try {

@@ -1,6 +1,6 @@
 import type { ConfigurationChange } from './core/configuration.ts'
 import type { RaftMessage } from './core/message.ts'
-import type { EntryRange, Introduction, SessionWrite, SnapshotPiece } from './group.ts'
+import type { EntryRange, Introduction, SessionRead, SessionWrite, SnapshotPiece } from './group.ts'
 import type { Part } from './uploads.ts'
 import type { GroupView } from './views.ts'
 
@@ -96,7 +96,10 @@ export const isSessionWrite: (value: SessionWrite<unknown>) => boolean = shaped(
   session: isCount,
   sequence: isCount,
   answered: isCount,
+  after: isCountIfAny,
 })
+
+export const isSessionRead: (value: SessionRead<unknown>) => boolean = shaped({ session: isCount, after: isCount })
 
 export const isPartWrite: (value: SessionWrite<Part>) => boolean = shaped({
   session: isCount,

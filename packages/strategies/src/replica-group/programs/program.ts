@@ -1,0 +1,30 @@
+import { DataCodec } from '@troupe/core'
+import type { RaftMachine } from '../../consensus/raft/raft.ts'
+
+/** The user's code in a group: a state machine or a replicated actor. */
+export interface Program {
+  readonly facade: Facade
+  /** Makes a new, empty state. */
+  machine(): RaftMachine<unknown, unknown, unknown, unknown>
+  /** Completes an operation on the primary, or rejects it by throwing. */
+  prepare(operation: unknown): unknown
+}
+
+/** The messages of the ref of a group. */
+export interface Facade {
+  /** The id of their protocol. */
+  readonly id: string
+  readonly kinds: ReadonlyMap<string, 'write' | 'read' | 'status'>
+  /** Makes the operation or the query of a message. */
+  wrap(message: string, payload: unknown): unknown
+}
+
+export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
+
+/**
+ * A result may be a part of the state. Without a copy, later writes would change it while it waits for backups, and a local caller
+ * could change the state.
+ */
+export function copyOf(result: unknown): unknown {
+  return typeof result === 'object' && result !== null ? codec.decode(codec.encode(result).slice()) : result
+}
