@@ -108,3 +108,9 @@ export function refuseMalformed(ctx: Context<unknown>, name: keyof typeof PAYLOA
 export function areKeys(value: unknown): boolean {
   return Array.isArray(value) && value.every((key) => typeof key === 'string')
 }
+
+/**
+ * The `version` of each cache that states one, by its own ref. A ref from another node is another object, so a reader finds only the
+ * owners of its own node here. Those belong to the same program.
+ */
+export const localVersions: WeakMap<object, string> = /* @__PURE__ */ new WeakMap()

@@ -1,10 +1,9 @@
 // [slow]
-import { createSystem, protocol, SeededRandom } from '@troupe/core'
-import { manualRuntime } from '@troupe/core/testing'
+import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
+import { virtualNodes } from '../../testing/virtual-nodes.ts'
 import { cache, distributedCache, Grace, Loaded, MemoryStore, StaleWhileRevalidate, WriteBehind } from '../index.ts'
 import { slotOf } from './slots.ts'
 
@@ -14,18 +13,7 @@ const all = (value) => KEYS.map(() => value)
 
 /** Three owners on nodes of their own, in front of one table. Readers list the first two, unless their `names` change. */
 async function stage(ownerOptions = {}, ofRed = {}) {
-  const runtime = manualRuntime()
-  const network = simulatedNetwork({ random: new SeededRandom(1) })
-  const done = async (work) => {
-    let isOver = false
-    void Promise.allSettled([work]).then(() => {
-      isOver = true
-    })
-    for (let i = 0; !isOver && i < 1_000; i++) await runtime.advance(20)
-    return work
-  }
-  const start = (name, seeds = []) =>
-    done(createSystem({ name, runtime, transport: network.transport(name), seeds, log: false }))
+  const { runtime, network, done, boot } = virtualNodes()
   const source = { rows: new Map(KEYS.map((key) => [key, 1])), loads: 0, saveMs: { red: 1, green: 1, blue: 1 } }
   const load = async (key) => {
     source.loads++
@@ -38,17 +26,14 @@ async function stage(ownerOptions = {}, ofRed = {}) {
       if (value === 'invalid') throw new Error('a check has failed')
       source.rows.set(key, value)
     }
-    systems[name] = await start(name)
+    systems[name] = await boot(name)
     systems[name].register(
       protocol(name),
       systems[name].spawn(cache(new MemoryStore(), { load, save, ...ownerOptions, ...(name === 'red' && ofRed) })),
     )
   }
   const reader = async (name, options = {}, names = ['red', 'green']) => {
-    const system = await start(
-      name,
-      OWNERS.map((each) => `sim://${each}`),
-    )
+    const system = await boot(name, OWNERS)
     await runtime.advance(500)
     const caches = () => Object.fromEntries(names.map((each) => [each, system.findAll(protocol(each))[0]]))
     const ref = system.spawn(distributedCache({ caches, ...options }))

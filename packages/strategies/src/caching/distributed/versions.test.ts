@@ -1,12 +1,8 @@
 // [slow]
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { createSystem, protocol, SeededRandom } from '@troupe/core'
+import { createSystem, protocol } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
-import { releasedProgram } from '@troupe/test-tools/released-program'
-import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
+import { previousRelease, virtualNodes } from '../../testing/virtual-nodes.ts'
 import { within } from '../../testing/within.ts'
 import { cache, distributedCache, MemoryStore, WriteBehind } from '../index.ts'
 
@@ -14,41 +10,15 @@ const NAMES = ['a', 'b', 'c']
 const KEYS = Array.from({ length: 12 }, (_, i) => `user ${i}`)
 const CURRENT = { createSystem, cache, distributedCache, MemoryStore, WriteBehind }
 
-let release = null
-function previousRelease() {
-  release ??= (async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'))
-    writeFileSync(
-      join(folder, 'all.ts'),
-      ['core', 'strategies/caching'].map((name) => `export * from '@troupe/${name}'`).join('\n'),
-    )
-    return import(await releasedProgram(join(folder, 'all.ts'), folder, '9c5509b1')).finally(() =>
-      rmSync(folder, { recursive: true }),
-    )
-  })()
-  return release
-}
-
 /** Nodes with an owner and a reader each. A value has the row, and the version of the program that has made it. */
 function stage({ loadsAt, isBehind = false }) {
-  const runtime = manualRuntime()
-  const network = simulatedNetwork({ random: new SeededRandom(1) })
+  const { runtime, done, boot } = virtualNodes()
   const source = { rows: new Map(KEYS.map((key) => [key, 0])), loads: 0 }
   const nodes = {}
-  const done = async (work) => {
-    let isOver = false
-    void Promise.allSettled([work]).then(() => {
-      isOver = true
-    })
-    for (let i = 0; !isOver && i < 1_000; i++) await runtime.advance(20)
-    return work
-  }
   const start = async (name, { version, troupe = CURRENT }) => {
     if (nodes[name] !== undefined) await done(nodes[name].system.stop())
-    const seeds = NAMES.filter((other) => other !== name).map((other) => `sim://${other}`)
-    const system = await done(
-      troupe.createSystem({ name, runtime, transport: network.transport(name), seeds, log: false }),
-    )
+    const seeds = NAMES.filter((other) => other !== name)
+    const system = await boot(name, seeds, troupe)
     const load = (key) => {
       source.loads++
       return { row: source.rows.get(key), shape: version ?? 'none' }
@@ -150,5 +120,26 @@ test('an owner borrows no loader of another version when the first reader stops 
     await runtime.advance(10)
     await within(runtime, system.stop(first))
     t.is(await within(runtime, reader(own, () => 'own').ask('get', 'k')), 'own')
+  }
+})
+
+test('a reader warns if it has read before it learns the version of the owner on its node', async (t) => {
+  for (const [isLate, version, count] of [
+    [true, undefined, 1],
+    [true, 2, 0],
+    [false, undefined, 0],
+  ]) {
+    const runtime = manualRuntime()
+    const lines = []
+    const system = await createSystem({ name: 'a', runtime, log: (_level, _path, line) => void lines.push(line) })
+    const owner = (options) => system.spawn(cache(new MemoryStore(), { load: () => 1, ...options }))
+    const [older, own] = [owner({}), owner({ version: 2 })]
+    let caches = isLate ? { older } : { older, own }
+    const reader = system.spawn(distributedCache({ caches: () => caches, version }))
+    await within(runtime, Promise.allSettled([reader.ask('get', 'k')]))
+    caches = { older, own }
+    await runtime.advance(3_000)
+    t.is(await within(runtime, reader.ask('get', 'k')), 1)
+    t.is(lines.filter((line) => /may have read values of another version; give .* "version"/.test(line)).length, count)
   }
 })

@@ -12,18 +12,22 @@ interface VersionedEntry extends Omit<Cached, 'freshUntilMs'> {
 
 type Store = StoreFor<unknown> & Shareable
 
+/** A store does not look into its entries, and `sizeOf` reads only their value. So it takes an entry without `freshUntilMs` too. */
+interface OpaqueStore extends Omit<Store, 'set'> {
+  set(key: string, entry: Omit<Cached, 'freshUntilMs'>, expiresAtMs: number, nowMs: number): unknown
+}
+
 /** A view of a store that marks entries with the `version` of a cache's values, and hides all others. */
-export function versioned(store: Store, version: string): Store {
+export function versioned(store: OpaqueStore, version: string): Store {
   /** A shared store recognizes a copy in memory by its identity. */
   const originals = new WeakMap<VersionedEntry, Cached>()
   const keepsCopies = store.dropLocalCopy !== undefined
 
-  function marked(cached: Cached): Cached {
+  function marked(cached: Cached): VersionedEntry {
     const { freshUntilMs, ...others } = cached
     const entry: VersionedEntry = { ...others, version, untilMs: freshUntilMs }
     if (keepsCopies) originals.set(entry, cached)
-    // Stores do not look into their entries, and `sizeOf` finds the value in its usual place.
-    return entry as unknown as Cached
+    return entry
   }
 
   function own(found: unknown): Cached | undefined {
