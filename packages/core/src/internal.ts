@@ -3,7 +3,15 @@
 export { hosted, neverRefused, urgent, withReads } from './actor/actor.ts'
 export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
-export { causeOfInterruption, failFor, handOn, interruptionOf, refuse } from './actor/ask/ask-failure.ts'
+export {
+  causeOfInterruption,
+  failFor,
+  handOn,
+  hasRunNoHandler,
+  interruptionOf,
+  refuse,
+  relayedByRouter,
+} from './actor/ask/ask-failure.ts'
 export { Attempt } from './actor/ask/attempt.ts'
 export { askingFor, callerIn, tellBy } from './actor/ask/caller.ts'
 export { type AbandonReason, askIn, type Origin } from './actor/ask/origin.ts'

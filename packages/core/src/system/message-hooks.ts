@@ -154,6 +154,10 @@ class PassingMessage implements Origin {
     this.#inner?.markHandled?.()
   }
 
+  markHandlerMissing(): void {
+    this.#inner?.markHandlerMissing?.()
+  }
+
   begin(): boolean {
     const inner = this.#inner
     const name = inner?.message

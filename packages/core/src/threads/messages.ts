@@ -66,7 +66,7 @@ export type Outcome =
   | readonly ['reply', id: number, value: Value]
   | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorFields]
   | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorFields | null]
-  | readonly ['undelivered', id: number, reason: DeadLetterReason, cause: ErrorFields | null]
+  | readonly ['undelivered', id: number, reason: DeadLetterReason, cause: ErrorFields | null, hasRunNoHandler?: boolean]
 
 /** An error without its stack, as it would reach another node. */
 export interface ErrorFields {
@@ -95,6 +95,8 @@ export abstract class PortOrigin implements Origin {
   message: string
   readonly own: boolean = false
   protected readonly id: number
+  #isHandled = false
+  #hasRunNoHandler = false
 
   constructor(id: number, name: string) {
     this.id = id
@@ -106,6 +108,14 @@ export abstract class PortOrigin implements Origin {
   protected abstract addressOf(ref: AnyRef): RefAddress
   /** @throws if the outcome cannot be cloned */
   protected abstract end(outcome: Outcome, moved?: Moved): void
+
+  markHandled(): void {
+    this.#isHandled = true
+  }
+
+  markHandlerMissing(): void {
+    this.#hasRunNoHandler = !this.#isHandled
+  }
 
   settle(value: unknown): void {
     try {
@@ -125,7 +135,7 @@ export abstract class PortOrigin implements Origin {
 
   /** The system outside the thread reports the dead letter. */
   undelivered(reason: DeadLetterReason, cause?: Error): boolean {
-    this.end(['undelivered', this.id, reason, cause ? errorFields(cause) : null])
+    this.end(['undelivered', this.id, reason, cause ? errorFields(cause) : null, this.#hasRunNoHandler])
     return false
   }
 }
@@ -158,7 +168,8 @@ export function conclude(
       return void origin.abandoned(reason, cause === null ? undefined : errorOf(cause))
     }
     case 'undelivered': {
-      const [, , reason, cause] = outcome
+      const [, , reason, cause, hasRunNoHandler] = outcome
+      if (hasRunNoHandler === true) origin.markHandlerMissing?.()
       origin.undelivered(reason, cause === null ? undefined : errorOf(cause))
     }
   }

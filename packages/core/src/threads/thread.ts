@@ -279,8 +279,9 @@ export class Thread implements LinkListener {
         return
       }
       case 'undelivered': {
-        const [, id, reason, cause] = message
+        const [, id, reason, cause, hasRunNoHandler] = message
         const task = this.#release(id)
+        if (hasRunNoHandler === true) task?.origin?.markHandlerMissing?.()
         if (task !== null) reject(cell, task, reason, cause === null ? undefined : errorOf(cause))
         return
       }

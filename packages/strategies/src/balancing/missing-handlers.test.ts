@@ -1,8 +1,9 @@
 import { actor, createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
+import { threaded } from '@troupe/core/threads'
 import test from 'ava'
 import { within } from '../testing/within.ts'
-import { balanced, balancer, HashBalancing, LeastConnections, LeastLoaded, node, RoundRobin } from './index.ts'
+import { balanced, balancer, HashBalancing, LeastConnections, LeastLoaded, node, pool, RoundRobin } from './index.ts'
 
 /** The last `updated` targets also have the message `quote`. */
 async function start({ count = 3, updated = 1, quoteMs = 10 } = {}) {
@@ -82,6 +83,21 @@ test('a balancer does not repeat an ask whose handler has got unhandled from ano
     within(runtime, system.spawn(balancer({ strategy: new RoundRobin(), targets: shops })).ask('buy')),
   )
   t.is(runs, 1)
+})
+
+test('a balancer passes on an ask to a pool of threads only if no handler has run', async (t) => {
+  const { runtime, system, targets, askAll } = await start()
+  let runs = 0
+  const setup = (ctx) => {
+    const empty = ctx.spawn(actor('empty', () => ({})))
+    return { buy: () => ++runs && ctx.forward(empty) }
+  }
+  const threads = pool(threaded(import.meta.url, actor('prices', setup)), { size: 1, strategy: new LeastConnections() })
+  const front = (to) => system.spawn(balancer({ strategy: new RoundRobin(), targets: to }))
+  const pools = [system.spawn(threads), system.spawn(threads)]
+  await runtime.advance(1_000)
+  t.deepEqual(await askAll(front([...pools, targets[2]]), 'quote', 6), [2])
+  t.deepEqual([await askAll(front(pools), 'buy', 2), runs], [['not-sent unhandled'], 2])
 })
 
 test('an ask that a key ties to its target is not passed on, unless it is idempotent', async (t) => {

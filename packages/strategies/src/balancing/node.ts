@@ -10,7 +10,6 @@ import {
   is,
   type Protocol,
   type Ref,
-  relayed,
   type Supervision,
 } from '@troupe/core'
 import {
@@ -22,6 +21,7 @@ import {
   inFrontOf,
   isOverloaded,
   isStopping,
+  relayedByRouter,
 } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
@@ -254,7 +254,7 @@ class Node {
         if (error.outcome !== 'not-sent' || error.reason === 'timeout') onEnd?.()
         // Not measured: a service that fails fast is not fast.
         this.#inFlight--
-        reply.reject(refusal ?? relayed(error))
+        reply.reject(refusal ?? relayedByRouter(error))
         this.#next()
       },
     )

@@ -1,5 +1,5 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
-import { isDeclined, isOverloaded } from '@troupe/core/internal'
+import { hasRunNoHandler, isDeclined, isOverloaded } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 
 /**
@@ -14,7 +14,7 @@ import { refusalOf } from '../relay.ts'
  * - `unread`: the deadline passed before the request reached a handler.
  * - `full`, `draining`: it refused the request unseen.
  * - `overloaded`: it refused the request unseen, because it could not have answered in time.
- * - `unhandled`: nothing; it has no handler for the message, as during an update. Another target may have one.
+ * - `unhandled`: nothing; it has no handler for the message, as during an update, and no other handler has run. Another target may have one.
  * - `away`: it was not reached, so no handler saw the request.
  * - `lost`: the connection or the target ended before the answer. The request may have been handled.
  */
@@ -36,7 +36,7 @@ export function verdictOf(error: AskError): Verdict {
   const { outcome, reason } = error
   if (outcome === 'failed') return verdictOfAnswer(error)
   if (outcome === 'not-sent' && isOverloaded(error.cause)) return 'overloaded'
-  if (outcome === 'not-sent' && reason === 'unhandled') return 'unhandled'
+  if (hasRunNoHandler(error)) return 'unhandled'
   // The target has answered: it can be reached, whatever it could not reach itself.
   if (outcome === 'unknown' && reason !== 'not-serializable' && error.cause instanceof ReplyError) return 'silent'
   if (reason === 'timeout') return outcome === 'unknown' ? 'silent' : 'unread'

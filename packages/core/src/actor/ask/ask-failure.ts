@@ -16,8 +16,29 @@ const CAUSE: unique symbol = Symbol.for('troupe.relayed')
  * @returns `error`, be it the failure of an ask or not
  */
 export function relayed<E>(error: E, cause?: Error): E {
+  if (isInstance(error, Error)) Reflect.deleteProperty(error, NO_HANDLER_RAN)
+  return relayedByRouter(error, cause)
+}
+
+/** `relayed` for an actor that only routes. It does not count as a handler for `hasRunNoHandler`. */
+export function relayedByRouter<E>(error: E, cause?: Error): E {
   if (isInstance(error, Error)) Reflect.defineProperty(error, CAUSE, { configurable: true, value: cause ?? error })
   return error
+}
+
+/** The same in all copies. */
+const NO_HANDLER_RAN: unique symbol = Symbol.for('troupe.noHandlerRan')
+
+export function markNoHandlerRan(error: AskError): void {
+  Reflect.defineProperty(error, NO_HANDLER_RAN, { configurable: true, value: true })
+}
+
+/**
+ * Whether an `unhandled` ask is known to have had no effect. The reason alone does not show that: a handler may have acted, and then
+ * forwarded the ask to an actor without a handler. Nodes of 0.4.0 and clients answer both cases alike.
+ */
+export function hasRunNoHandler(error: AskError): boolean {
+  return NO_HANDLER_RAN in error
 }
 
 export function isRelayed(error: Error): boolean {
@@ -58,6 +79,7 @@ function unknownAskIn(error: unknown): AskError | null {
 export function handOn(origin: Origin, error: AskError, why?: Error): void {
   const { outcome, reason } = error
   const cause = isOverloaded(error.cause) ? (error.cause as Error) : why
+  if (hasRunNoHandler(error)) origin.markHandlerMissing?.()
   if (outcome === 'failed') origin.fail(toError(error.cause), reason === 'handler' ? 'handler' : 'refused')
   // The actor in between has been asked: with the time over, nobody knows what came of it.
   else if (outcome === 'not-sent' && !OF_ASKERS.has(reason)) origin.undelivered(reason as DeadLetterReason, cause)

@@ -36,6 +36,8 @@ export interface Origin {
   readonly arrival?: number | undefined
   /** A handler has stashed or forwarded the ask, and may have had effects. So a later refusal ends it as `unknown`. */
   markHandled?(): void
+  /** Precedes `undelivered`: an actor lacks the handler. Unless the ask was marked as handled, it has had no effect. */
+  markHandlerMissing?(): void
   /** A handler is about to run. @returns false when nobody wants that any more: the message is skipped */
   begin(): boolean
   /** The handler's answer. */

@@ -5,7 +5,7 @@ import type { DeadLetterReason } from '../dead-letter.ts'
 import { onAbort } from './abort-signals.ts'
 import { Answer, failing, type UnawaitedAsks } from './answer.ts'
 import { ABANDONED, AskError, type AskFailureReason, type AskOutcome, UNDELIVERED } from './ask.ts'
-import { endedWithAsker } from './ask-failure.ts'
+import { endedWithAsker, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
 import type { AbandonReason, Origin } from './origin.ts'
 
@@ -38,6 +38,8 @@ const OF_TELL = 64
 const HANDLED = 128
 /** Given up before its timeout. */
 const ENDED_EARLY = 256
+/** See `Origin.markHandlerMissing`. */
+const HANDLER_MISSING = 512
 
 /** Asks of this process that nobody waited for any more before they timed out: a full stash may have room again. */
 export let endedEarly = 0
@@ -176,6 +178,10 @@ export class PendingAsk implements Origin, LazyTimeout {
 
   markHandled(): void {
     this.#state |= HANDLED
+  }
+
+  markHandlerMissing(): void {
+    this.#state |= HANDLER_MISSING
   }
 
   /** Its time begins now: for asks that take a look at the clock anyway. */
@@ -349,6 +355,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     const isAskers = (this.#state & (reason === 'timeout' ? LIMITED : ABORTED_WITH_ASKER)) !== 0
     this.failWith(() => {
       const error = new AskError(this.target, this.asked, outcome, reason, detail, options)
+      if ((this.#state & (HANDLED | HANDLER_MISSING)) === HANDLER_MISSING) markNoHandlerRan(error)
       return isAskers ? endedWithAsker(error) : error
     })
   }

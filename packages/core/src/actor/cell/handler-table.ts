@@ -51,6 +51,7 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
   }
   if (handlers.unhandled !== undefined) return handlers.unhandled(name, payload)
   const origin = cell.takeOrigin()
+  origin?.markHandlerMissing?.()
   cell.undelivered('unhandled', origin ?? name, payload)
   return undefined
 }

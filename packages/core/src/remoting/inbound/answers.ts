@@ -92,10 +92,12 @@ export class AnswerRoute {
     this.#association.answer(this.#link, answer, encoded.end - encoded.start, question)
   }
 
-  fail(correlation: number, reason: WireReason, error: Error | null, question: Question): void {
+  /** @param marks further flags, which only members get */
+  fail(correlation: number, reason: WireReason, error: Error | null, question: Question, marks = 0): void {
     const shown = error && this.#shown(error, question)
     const isMember = this.#association.peer.role !== 'client'
     const cause: Cause = shown === null ? ['', '', null] : causeOf(shown, reason, this.#marksReplies, isMember)
+    if (marks !== 0 && isMember) cause[3] = (cause[3] ?? 0) | marks
     const [message, , , , causes = ''] = cause
     this.#association.answer(
       this.#link,
@@ -117,6 +119,8 @@ const RETRYABLE = 1
 const REPLIED = 2
 /** A node of 0.2.0 neither sets nor reads it. */
 const DECLINED = 4
+/** See `hasRunNoHandler`. A node of 0.4.0 neither sets nor reads it. */
+const NO_HANDLER_RAN = 8
 
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
 const MAX_TEXT = 16 * 1024
@@ -138,6 +142,7 @@ export class RemoteReply implements Origin, Question {
   readonly #deadlineMs: number
   #answered = false
   #isHandled = false
+  #hasRunNoHandler = false
 
   constructor(
     target: { readonly path: string } | string,
@@ -174,6 +179,10 @@ export class RemoteReply implements Origin, Question {
 
   markHandled(): void {
     this.#isHandled = true
+  }
+
+  markHandlerMissing(): void {
+    this.#hasRunNoHandler = !this.#isHandled
   }
 
   /** An ask that has timed out has failed on the asking side, and is not handled. */
@@ -213,7 +222,7 @@ export class RemoteReply implements Origin, Question {
   #send(reason: WireReason, error: Error | null): void {
     this.waitLimit?.cancel()
     this.#answered = true
-    this.route.fail(this.#correlation, reason, error, this)
+    this.route.fail(this.#correlation, reason, error, this, this.#hasRunNoHandler ? NO_HANDLER_RAN : 0)
   }
 }
 
@@ -259,6 +268,7 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   if (reason === 'refused') return void origin.fail(cause, reason)
   // The failure of another ask, which the actor made for this one. Nodes of preview 1 do not send it.
   const behind = causeName === '' ? undefined : cause
+  if ((flags & NO_HANDLER_RAN) !== 0) origin.markHandlerMissing?.()
   if (isDeadLetterReason(detail) && reason.startsWith('undelivered:')) origin.undelivered(detail, behind)
   else origin.abandoned(isAbandonReason(detail) ? detail : 'stopped', behind)
 }

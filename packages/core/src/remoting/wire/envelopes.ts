@@ -76,7 +76,7 @@ export type Envelope =
       message: string,
       causeName: string,
       causeCode: string | null,
-      /** 1 if the same ask may succeed later, plus 2 if the error was replied on purpose. Older nodes do not send it. */
+      /** The sum of the flags in inbound/answers.ts. Older nodes do not send it. */
       flags?: number,
       /** See causes.ts. Nodes of 0.3.0 skip it. */
       causes?: string,

@@ -1,5 +1,5 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
+import { askingFor, onAbort, relayedByRouter, warnLimited } from '@troupe/core/internal'
 import { passOn, waitingFor } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'
@@ -328,7 +328,7 @@ export class Sender {
 }
 
 function notRetried(error: unknown, obstacle: string): unknown {
-  if (obstacle === '' || !(error instanceof TroupeError)) return relayed(error)
+  if (obstacle === '' || !(error instanceof TroupeError)) return relayedByRouter(error)
   const message = `${error.message}; not retried: ${obstacle}`
   return relayed(error, new ReplyError(message, error.name, error.code, { cause: error }))
 }

@@ -10,9 +10,16 @@ import {
   type Message,
   type OptionCheck,
   type Ref,
-  relayed,
 } from '@troupe/core'
-import { askingFor, captureContext, Forwarded, relay, type SharedQueue, threadLoadOf } from '@troupe/core/internal'
+import {
+  askingFor,
+  captureContext,
+  Forwarded,
+  relay,
+  relayedByRouter,
+  type SharedQueue,
+  threadLoadOf,
+} from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
@@ -213,7 +220,7 @@ export class Router {
     this.#chooser.ask(target, name, payload, askingFor(request.caller, waitingFor(reply, timeoutMs)), {
       rejections,
       answered: (value) => reply.resolve(value),
-      failed: (error) => reply.reject(relayed(error)),
+      failed: (error) => reply.reject(relayedByRouter(error)),
       rejected: () => this.#askAnother({ ...request, rejections: rejections + 1 }),
     })
   }
