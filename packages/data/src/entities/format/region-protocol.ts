@@ -20,8 +20,8 @@ export interface Region {
   $pending: (numbers: readonly number[]) => readonly number[]
   /** Returns the span around a position if its outbox has no message for the entity at that path, and otherwise null. */
   $delivered: (query: PackedOutboxQuery) => Span | null
-  /** Whether the program of this node has what the entity of a key needs. */
-  $canRun: (query: PackedProgramQuery) => boolean
+  /** Whether the program of this node has what the entity of a key needs. Null if its setup has failed; a node of 0.4.0 says false. */
+  $canRun: (query: PackedProgramQuery) => boolean | null
   /** Makes this node claim a shard that is assigned to another node. */
   $borrow: (shard: number) => void
   /** Whether this node has claimed a shard, or is claiming it. */

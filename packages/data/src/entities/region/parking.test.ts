@@ -12,11 +12,12 @@ const partOf = (cluster, node, type) =>
 /** A cluster that was rolled back while each key had a message "added", an alarm "remind" and a job "export" to handle. */
 async function rolledBack({ keys = ['x'], nodes = ['a'], ...options } = {}) {
   const releases = new Map(nodes.map((node) => [node, 'broken']))
-  const counts = { setUps: 0 }
+  const counts = { setUps: 0, failures: 0 }
   const program = (node) => {
     const release = releases.get(node)
     const list = (ctx) => {
       counts.setUps++
+      if (release === 'fixed' && counts.failures-- > 0) throw new Error('not ready')
       const state = ctx.state({ items: [] })
       const push = (item) => void state.items.push(item)
       const added = {
@@ -223,6 +224,33 @@ slowTest('waiting work causes few setups, and runs as soon as one node has its h
   for (const key of keys) {
     const items = await cluster.ask(key, 'read')
     t.deepEqual([numbersIn(items), items.length], [[1, 2, 3], 5])
+  }
+})
+
+for (const [failures, withinMs] of [
+  [3, 3_000],
+  [9, 10_000],
+])
+  slowTest(`waiting work runs soon after ${failures / 3} failed searches for its handlers`, async (t) => {
+    const { cluster, counts, deploy, waiting } = await rolledBack({ nodes: THREE })
+    await cluster.world.advance(70_000)
+    counts.failures = failures
+    await deploy('fixed', [THREE.find((node) => cluster.regionOf(node).claims.claimed.size === 0)])
+    await cluster.world.advance(withinMs)
+    t.deepEqual([waiting(), numbersIn(await cluster.ask('x', 'read'))], [[], [1, 2, 3]])
+  })
+
+slowTest('a setup that keeps failing on a new node is repeated for few keys, and ever less often', async (t) => {
+  const keys = Array.from({ length: 30 }, (_, i) => `k${i}`)
+  const { cluster, counts, deploy } = await rolledBack({ keys, nodes: THREE })
+  await cluster.world.advance(90_000)
+  counts.failures = Number.POSITIVE_INFINITY
+  await deploy('fixed', [THREE.find((node) => cluster.regionOf(node).claims.claimed.size === 0)])
+  // The first search asks for each of the 90 keys and names. Six samples follow in that minute, and then one a minute.
+  for (const limit of [250, 36]) {
+    counts.setUps = 0
+    await cluster.world.advance(65_000)
+    t.true(counts.setUps <= limit, `${counts.setUps} setups`)
   }
 })
 

@@ -46,16 +46,20 @@ async function canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, ne
   const untilMs = clock.now() + CAN_RUN_MS
   const isOver = (): boolean =>
     shard.isOver || clock.now() >= untilMs || router.regions.every(({ id }) => id !== other.id)
-  const ask = (): Promise<boolean> => other.ask('$canRun', packProgramQuery({ key, need }), ASK)
+  const ask = async (): Promise<boolean | null> => {
+    const answer = await other.ask('$canRun', packProgramQuery({ key, need }), ASK)
+    if (answer === null && 'handler' in need) shard.waiting.setupFailed(key)
+    return answer
+  }
   const what = `ask ${other.address} which handlers and state version it supports`
   return !isOver() && (await type.retry(what, ask, { delayMs: 100, isOver })) === true
 }
 
-/** Whether the program of this node has what an entity needs. */
-export function canRun(type: HostedType, key: string, need: Need): boolean {
+/** Whether the program of this node has what an entity needs. Null if the setup has failed. */
+export function canRun(type: HostedType, key: string, need: Need): boolean | null {
   if ('type' in need) return type.types.joined.has(need.type)
   const declared = declaredBy(type, key)
-  if (declared === null) return false
+  if (declared === null) return null
   return 'handler' in need
     ? handlerOf(declared.handlers, need.handler) !== undefined
     : declared.stateVersion >= need.stateVersion

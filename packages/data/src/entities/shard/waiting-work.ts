@@ -1,4 +1,5 @@
 import type { Cancellable, Ref } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 import type { WaitingView } from '../../shards/views.ts'
 import type { Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
@@ -28,6 +29,8 @@ export const REPORTED_MS = 10_000
 export const DISCARDED = 'no node has a handler for it, and an operator has given it up'
 /** How often the other nodes are asked again, although none has joined. One may have reloaded its code, or missed the query. */
 const RECHECK_MS = 60_000
+/** The first delay after a failed setup on another node. It doubles up to `RECHECK_MS`. */
+const MIN_RECHECK_MS = 1_000
 
 /**
  * The work of one shard that waits for a handler, whether or not its entities are in memory. Nothing of it is stored: each claim finds
@@ -45,6 +48,10 @@ export class WaitingWork {
   #timer: Cancellable | null = null
   /** Counts the searches. Only the latest one continues. */
   #searches = 0
+  /** A key whose setup has failed on another node, which may have the handler. The next sample includes it. */
+  #undecidedKey: string | null = null
+  /** The searches in a row that a failed setup has caused. */
+  #repeats = 0
 
   constructor(shard: ClaimedShard) {
     this.#shard = shard
@@ -73,7 +80,7 @@ export class WaitingWork {
     const ofKey = this.#work.get(key) ?? new Map()
     this.#work.set(key, ofKey)
     if (!ofKey.has(id)) ofKey.set(id, { ...work, foundMs: this.#shard.type.clock.now() })
-    if (this.#timer === null) this.#searchAfter(RECHECK_MS)
+    if (this.#timer === null || (key === this.#undecidedKey && this.#repeats === 0)) this.#searchLater()
   }
 
   delete(key: string, id: string): void {
@@ -107,7 +114,19 @@ export class WaitingWork {
   nodesJoined(regions: readonly Ref<Region>[]): void {
     if (this.isEmpty || regions.length === 0) return
     for (const { id } of regions) this.#unasked.add(id)
+    this.#repeats = 0
     this.#searchAfter(0)
+  }
+
+  /** Called when another node cannot tell whether it has a handler. */
+  setupFailed(key: string): void {
+    this.#undecidedKey = key
+  }
+
+  #searchLater(): void {
+    const isUndecided = this.#undecidedKey !== null
+    this.#searchAfter(isUndecided ? backoffMs(MIN_RECHECK_MS, RECHECK_MS, this.#repeats) : RECHECK_MS)
+    this.#repeats = isUndecided ? this.#repeats + 1 : 0
   }
 
   #searchAfter(delayMs: number): void {
@@ -123,7 +142,9 @@ export class WaitingWork {
     const joined = regions.filter(({ id }) => this.#unasked.has(id))
     // An idle shard would not notice that another node has claimed it, and has done the work.
     shard.confirm()
-    for (const [key, handler] of this.#needs(joined.length > 0 ? 'all' : 'sample')) {
+    const needs = this.#needs(joined.length > 0 ? 'all' : 'sample')
+    this.#undecidedKey = null
+    for (const [key, handler] of needs) {
       const isOffered = (await firstAble(joined.length > 0 ? joined : regions, shard, key, { handler })) !== null
       const isLent = isOffered && (await lend(shard, key, { handler }))
       if (shard.isOver || search !== this.#searches) return
@@ -132,7 +153,8 @@ export class WaitingWork {
     }
     this.#unasked.clear()
     this.#timer = null
-    if (!this.isEmpty) this.#searchAfter(RECHECK_MS)
+    if (this.isEmpty) this.#repeats = 0
+    else this.#searchLater()
   }
 
   /** One key for each name comes first. The others follow, because the handlers may depend on the key. */
@@ -142,7 +164,7 @@ export class WaitingWork {
     for (const [key, ofKey] of this.#work)
       for (const name of new Set(Array.from(ofKey.values(), (work) => work.name)))
         if (!samples.has(name)) samples.set(name, [key, name])
-        else if (scope === 'all') others.push([key, name])
+        else if (scope === 'all' || key === this.#undecidedKey) others.push([key, name])
     return [...samples.values(), ...others]
   }
 }
