@@ -3,7 +3,7 @@ import { store } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { workflow, workflows } from '../index.ts'
+import { FinalError, workflow, workflows } from '../index.ts'
 import { begun, Child, DAY, Flow, never, Stage } from '../testing/stage.ts'
 
 const SEARCH_MS = 20_000
@@ -145,6 +145,19 @@ test('a search replays a few of many healthy runs, and all that are stranded', a
   t.is(replays, 20 + 2 * 30)
 })
 
+test('a search warns of a run that it cannot check, and continues the others', async (t) => {
+  const stage = await begun((ctx) => ctx.waitFor('go', { added: true }))
+  await stage.during(stage.runs.start('second'))
+  await stage.deploy(async () => 'skipped')
+  const { entities } = stage.runs
+  const get = entities.get.bind(entities)
+  entities.get = (key) => (key === 'r' ? { ask: () => Promise.reject(new Error('no answer')) } : get(key))
+  await stage.world.advance(SEARCH_MS + 60_000)
+
+  t.is(stage.log.filter((line) => /cannot check .* the wait of run "r" of flow; call retry on it/.test(line)).length, 1)
+  t.like(await stage.status('second'), { status: 'completed' })
+})
+
 test('both releases of a new version can be rolled back with startVersion (W6)', async (t) => {
   const { work, counts } = effects()
   const first = async (ctx) => [await ctx.step('charge', work('charge')), await ctx.waitFor('go')]
@@ -234,6 +247,36 @@ slowTest(
     t.is(await countRunning(), waiting)
   },
 )
+
+for (const ending of ['cancelled', 'failed'])
+  test(`a step with an undo that two releases add is undone after each rollback, in a ${ending} run (W6)`, async (t) => {
+    const { work, counts } = effects()
+    const code = (isNew) => async (ctx) => {
+      await ctx.step('charge', work('charge'), { undo: work('refund') })
+      if (isNew && ctx.version >= 2) await ctx.step('reserve', work('reserve'), { undo: work('release') })
+      await ctx.waitFor('go')
+      throw new FinalError('declined')
+    }
+    const stage = await Stage.start(code(false))
+    const end = async () => {
+      await stage.during(ending === 'cancelled' ? stage.run.cancel() : stage.run.signal('go'))
+      await stage.error(t)
+      t.like(await stage.status(), { status: ending })
+    }
+
+    await stage.deploy(code(true), 2, 1)
+    await stage.begin()
+    await stage.deploy(code(false))
+    await end()
+    t.deepEqual(counts(), { charge: 1, refund: 1 })
+
+    stage.id = 'later'
+    await stage.deploy(code(true), 2)
+    await stage.begin()
+    await stage.deploy(code(true), 2, 1)
+    await end()
+    t.deepEqual(counts(), { charge: 2, reserve: 1, release: 1, refund: 2 })
+  })
 
 test('a run that must undo an added step after a rollback is blocked until a downgrade skips that undo', async (t) => {
   const { work, counts } = effects()
