@@ -1,5 +1,7 @@
-import type { DrillOptions, DrillReport } from '@troupe/testkit'
+import { type DrillOptions, type DrillReport, drill } from '@troupe/testkit'
+import { runStages } from '../../packages/testkit/src/drill/drill.ts'
 import { EVENTS, NEEDS } from '../../packages/testkit/src/drill/drill-options.ts'
+import { restartAs, type Stage, stagesOf } from '../../packages/testkit/src/drill/events.ts'
 import { CONNECTIONS } from './database.ts'
 import type { AnyEvent } from './program.ts'
 import { actors } from './programs/actors.ts'
@@ -21,7 +23,7 @@ import { catalog } from './releases/catalog.ts'
 import { type Changes, drawChanges, type Part } from './releases/changes.ts'
 import { group, growingGroup } from './releases/groups.ts'
 import { SERVICE_PARTS, service } from './releases/service.ts'
-import { SHOP_PARTS, shop } from './releases/shop.ts'
+import { REPAIRED_VERSION, SHOP_PARTS, shop } from './releases/shop.ts'
 import { types } from './releases/types.ts'
 
 /** One program in one event. */
@@ -82,13 +84,23 @@ export function changesOf({ parts }: Cell, seed: number | string): Changes {
   return drawChanges(parts, seed)
 }
 
-/** The misses of a drill that count against the product. A hasty release leaves work without a handler, which may wait if the status says so. */
-export function missesOf({ program }: Cell, { overBudget }: DrillReport): DrillReport['overBudget'] {
-  const problems = overBudget.operator?.split('; ') ?? []
-  const onlyWaits = problems.length > 0 && problems.every((problem) => problem.startsWith('handler-missing:'))
-  if (!program.endsWith('hasty') || !onlyWaits) return overBudget
-  const { stage, lost: _waiting, operator: _fault, ...others } = overBudget
-  return Object.keys(others).length === 0 ? {} : { ...(stage && { stage }), ...others }
+export function drillCell(cell: Cell, seed: number | string): Promise<DrillReport> {
+  const { program, event, create } = cell
+  const options = { ...create(event, changesOf(cell, seed)), seed }
+  return program.endsWith('hasty') ? runStages(event, hastyStages(event), options) : drill(event, options)
+}
+
+/** The work of a hasty release may wait. A last update brings all handlers, and its audit of all requests excuses nothing. */
+export function hastyStages(event: AnyEvent): readonly Stage[] {
+  const stages = stagesOf(event).map((stage) => ({ ...stage, missesOf: withoutWaitingWork }))
+  return [...stages, { script: restartAs(REPAIRED_VERSION) }]
+}
+
+/** Unfinished work counts as waiting only while the status names missing handlers, and no other fault. */
+function withoutWaitingWork(overBudget: DrillReport['overBudget']): DrillReport['overBudget'] {
+  const { lost: _unfinished, operator, ...others } = overBudget
+  const onlyWaits = operator?.split('; ').every((problem) => problem.startsWith('handler-missing:')) === true
+  return onlyWaits ? others : overBudget
 }
 
 /** These take long, and mostly repeat what another cell shows. */

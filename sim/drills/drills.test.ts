@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { drill } from '@troupe/testkit'
 import test from 'ava'
 import { reportFaults } from '../../packages/console/src/index.ts'
-import { CELLS, missesOf, nameOf } from './cells.ts'
+import { CELLS, hastyStages, nameOf } from './cells.ts'
 import { main } from './command.ts'
 import { joinCluster } from './program.ts'
 import { readRecord, regressionsOf, worstOf } from './record.ts'
@@ -97,12 +97,14 @@ test('three seeds give each part all its changes, and later ones combine them di
   t.is(new Set(drawn.map((changes) => JSON.stringify(changes))).size, 9)
 })
 
-test('the work of a hasty release may wait only if the status names it', (t) => {
-  const named = { stage: 'rollback', lost: 9, operator: 'handler-missing: 9 jobs wait' }
-  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: named }), {})
-  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { ...named, failed: 1 } }), { stage: 'rollback', failed: 1 })
-  t.deepEqual(missesOf({ program: 'hasty' }, { overBudget: { lost: 9 } }), { lost: 9 })
-  t.deepEqual(missesOf({ program: 'shop' }, { overBudget: named }), named)
+test('the work of a hasty release may wait only if the status names it, and not after its repair', (t) => {
+  const [{ missesOf }, ...later] = hastyStages('rollback')
+  const named = { lost: 9, operator: 'handler-missing: 9 jobs wait' }
+  t.deepEqual(missesOf(named), {})
+  t.deepEqual(missesOf({ ...named, failed: 1 }), { failed: 1 })
+  for (const other of [{ lost: 9 }, { lost: 9, operator: `${named.operator}; runs-blocked: 1 run` }])
+    t.deepEqual(missesOf(other), other)
+  t.is(later.at(-1).missesOf, undefined)
 })
 
 test.serial("a drill names the faults of the console's verdict, without its notices", async (t) => {

@@ -1,6 +1,6 @@
 /** A child process of `npm run drill`. It answers each task with its outcome. */
-import { type DrillReport, drill } from '@troupe/testkit'
-import { CELLS, changesOf, missesOf } from './cells.ts'
+import type { DrillReport } from '@troupe/testkit'
+import { CELLS, drillCell } from './cells.ts'
 
 export interface Task {
   /** An index of `CELLS`. */
@@ -12,10 +12,8 @@ export type Outcome = { readonly report: DrillReport } | { readonly error: strin
 
 process.on('disconnect', () => process.exit())
 process.on('message', async ({ cell: index, seed }: Task) => {
-  const cell = CELLS[index]!
-  const { event, create } = cell
-  const outcome: Outcome = await drill(event, { ...create(event, changesOf(cell, seed)), seed }).then(
-    (report) => ({ report: { ...report, overBudget: missesOf(cell, report) } }),
+  const outcome: Outcome = await drillCell(CELLS[index]!, seed).then(
+    (report) => ({ report }),
     (error: Error) => ({ error: error.stack ?? String(error) }),
   )
   process.send!(outcome)

@@ -7,6 +7,9 @@ import { type Change, type Changes, type Name, nameOn, type Part } from './chang
 
 export const SHOP_PARTS: readonly Part[] = ['message', 'field', 'index', 'job', 'step', 'rule']
 
+/** A third release. It is the second one with the handlers of both. */
+export const REPAIRED_VERSION = '3'
+
 const CUSTOMERS = 12
 /** Jobs and runs wait this long, so that each change of a node meets some. */
 const DELAY_MS = 30_000
@@ -67,12 +70,13 @@ export function shop(
   return {
     async start(node, meter) {
       const system = await join(node)
+      const lacksHandlers = isHasty && node.version !== REPAIRED_VERSION
       running.add(node)
       system.onStop('before-stop', 'drill', () => void running.delete(node))
       return {
         node,
-        books: entities(system, booksOn(node, changes, isHasty)),
-        customers: entities(system, customerOn(node, changes, isHasty)),
+        books: entities(system, booksOn(node, changes, lacksHandlers)),
+        customers: entities(system, customerOn(node, changes, lacksHandlers)),
         deliveries: workflows(system, deliveryOn(node, changes.step, meter, delivered)),
       }
     },

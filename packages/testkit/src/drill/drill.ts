@@ -2,7 +2,7 @@ import { toError } from '@troupe/core/internal'
 import { callAny, countLost, remainingFaults } from './audit.ts'
 import { DrillError } from './drill-error.ts'
 import { checkDrill, type DeploymentEvent, type DrillEvent, type DrillOptions, isDeployment } from './drill-options.ts'
-import { type DrillContext, type Script, stagesOf } from './events.ts'
+import { type DrillContext, type Script, type Stage, stagesOf } from './events.ts'
 import { Platform } from './platform.ts'
 import { countByReason, type DrillReport, longestWaitMs, overBudget, withStage } from './report.ts'
 import { PROGRESS_DEADLINE_MS, type Request, Traffic } from './traffic.ts'
@@ -45,6 +45,15 @@ export async function drill<App>(
   options: DrillOptions<App>,
 ): Promise<DrillReport> {
   checkDrill(event, options)
+  return runStages(event, stagesOf(event), options)
+}
+
+/** Ends after the first stage that needs an operator. */
+export async function runStages<App>(
+  event: DrillEvent | DeploymentEvent,
+  stages: readonly Stage[],
+  options: DrillOptions<App>,
+): Promise<DrillReport> {
   const platform = new Platform(options, isDeployment(event))
   const traffic = new Traffic(platform, options)
   await deploy(platform, options)
@@ -52,8 +61,9 @@ export async function drill<App>(
   const context: DrillContext<App> = { platform, traffic, options, busiest: baseline.busiest }
 
   let report: DrillReport | null = null
-  for (const { name, script } of stagesOf(event)) {
-    const next: DrillReport = await runStage(context, script, baseline, report !== null)
+  for (const { name, script, missesOf } of stages) {
+    const found: DrillReport = await runStage(context, script, baseline, report !== null)
+    const next = missesOf === undefined ? found : { ...found, overBudget: missesOf(found.overBudget) }
     const hasMissed = name !== undefined && Object.keys(next.overBudget).length > 0
     const named = hasMissed ? { ...next, overBudget: { stage: name, ...next.overBudget } } : next
     report = report === null ? named : withStage(report, named)

@@ -1,6 +1,7 @@
 import { InvalidOptionError, is, requireOptions } from '@troupe/core'
 import type { AnyEvent, DrillOptions } from './drill-options.ts'
 import type { Platform } from './platform.ts'
+import type { DrillReport } from './report.ts'
 import type { Traffic } from './traffic.ts'
 
 /** The duration of a crash, a pause, a slow database and a full disk. */
@@ -44,6 +45,8 @@ export type StageName = 'update' | 'rollback' | 'second-update'
 export interface Stage {
   readonly name?: StageName
   readonly script: Script
+  /** Returns the misses that count. By default all do. */
+  readonly missesOf?: (overBudget: DrillReport['overBudget']) => DrillReport['overBudget']
 }
 
 export function stagesOf(event: AnyEvent): readonly Stage[] {
@@ -184,7 +187,7 @@ function isRollback(event: AnyEvent): event is Rollback {
 }
 
 /** Restarts each node with its disk, as a StatefulSet of Kubernetes does. */
-function restartAs(version: string): Script {
+export function restartAs(version: string): Script {
   return (context) =>
     eachNode(context, async (name) => {
       await context.traffic.during(context.platform.stop(name))
