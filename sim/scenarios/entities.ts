@@ -1,3 +1,4 @@
+import type { Scenario } from '@troupe/testkit'
 import { storeScenario } from '../checks/true-status.ts'
 import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
@@ -14,28 +15,32 @@ import {
  * Entities: crashes, pauses, partitions, disk errors, flipped bits and drained nodes. Each key behaves like one object, and no alarm
  * is lost.
  */
-export const entities = storeScenario({
-  name: 'entities',
-  nodes: { min: 3, max: 5 },
-  clients: 4,
-  durationMs: 12_000,
-  convergeMs: 30_000,
-  thinkMs: 100,
-  faults: {
-    // No 'clock' faults: alarms use the wall clock, so one that is set back would delay the end of the run.
-    kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors', ...BAD_LINKS],
-    // With more frequent faults the cluster would hardly start.
-    meanGapMs: 1_500,
-  },
-  network: SITE,
-  start: (node) => startEntities(node, node.disk),
-  client: (client) => (client.random.below(300) === 0 ? drainOne(client) : useEntities(client)),
-  invariant(cluster) {
-    rotOneDisk(cluster, { name: 'cells', endMs: 12_000 })
-    compactSometimes(cluster, 12_000)
-    return null
-  },
-  converged: reachEntities,
-  settle: readEntities,
-  checkers: ENTITY_CHECKERS,
-})
+export const entities: Scenario = storeScenario(entitiesFor(12_000))
+
+export function entitiesFor(durationMs: number): Scenario {
+  return {
+    name: 'entities',
+    nodes: { min: 3, max: 5 },
+    clients: 4,
+    durationMs,
+    convergeMs: 30_000,
+    thinkMs: 100,
+    faults: {
+      // No 'clock' faults: alarms use the wall clock, so one that is set back would delay the end of the run.
+      kinds: ['crash', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors', ...BAD_LINKS],
+      // With more frequent faults the cluster would hardly start.
+      meanGapMs: 1_500,
+    },
+    network: SITE,
+    start: (node) => startEntities(node, node.disk),
+    client: (client) => (client.random.below(300) === 0 ? drainOne(client) : useEntities(client)),
+    invariant(cluster) {
+      rotOneDisk(cluster, { name: 'cells', endMs: durationMs })
+      compactSometimes(cluster, durationMs)
+      return null
+    },
+    converged: reachEntities,
+    settle: readEntities,
+    checkers: ENTITY_CHECKERS,
+  }
+}
