@@ -124,8 +124,8 @@ function addWorkCommands(cli: Invocation): void {
     .option('--group <name>', 'the group of the job, or a filter')
     .option('--reason <text>', 'for cancel')
     .option('--skip <n>', 'for list with --status: how many jobs to leave out')
-  querying(cli, 'waiting [type]', 'list the messages, jobs and alarms of entities that wait for a handler')
-    .option('--message <name>', 'filter: the name of the message, job or alarm')
+  querying(cli, 'waiting [type]', 'list the messages, jobs, alarms and runs that wait for other code')
+    .option('--message <name>', 'filter: the name of the message, job, alarm or call')
     .option('--dead-letter', 'move the listed work to the dead letters')
     .option('--yes', 'skip the confirmation')
     .action(async (type: string | undefined, options: WaitingOptions) => {

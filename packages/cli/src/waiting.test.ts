@@ -5,9 +5,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { appearInConsole, faultsOf, serveConsole } from '@troupe/console'
 import { createSystem, protocol } from '@troupe/core'
 import { entities, entity, job, memoryEngine, query, store } from '@troupe/data'
+import { postgres } from '@troupe/data/postgres'
+import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import pg from 'pg'
 import { World } from 'troupe/testkit'
+import { workflow, workflows } from 'troupe/workflows'
 import { run } from './index.ts'
 
 const PATIENT = { timeoutMs: 120_000 }
@@ -91,11 +95,11 @@ for (const hasEngine of [false, true])
       }
     })
 
-test('the command lists waiting work, and moves it only when told to [real time]', async (t) => {
+/** A node with a console. `troupe` returns the exit status and the output of a command. */
+async function operated(t) {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const { url } = await serveConsole(system, { allowActions: true })
-  const readOnly = await serveConsole(system)
   const troupe = async (args, answer = '', at = url) => {
     const printed = []
     const print = (text) => void printed.push(text)
@@ -104,12 +108,15 @@ test('the command lists waiting work, and moves it only when told to [real time]
   }
   const letters = []
   system.events.subscribe((event) => void (event.type === 'dead-letter' && letters.push(event.message)))
+  return { system, troupe, letters }
+}
+
+test('the command lists waiting work, and moves it only when told to [real time]', async (t) => {
+  const { system, troupe, letters } = await operated(t)
+  const readOnly = await serveConsole(system)
   const { ledgers, tills } = shop(system, 'old')
   const key = 'main\u001b[2J\n'
-  t.regex(
-    await troupe('waiting'),
-    /^0 No message, job or alarm waits.*\n.*"troupe workflows NAME list --status blocked"/,
-  )
+  t.regex(await troupe('waiting'), /^0 No message, job, alarm or run waits/)
   await ledgers.get(key).ask('plan', undefined, PATIENT)
   for (const name of ['points', 'book']) await tills.get('one').ask('send', [key, name, name], PATIENT)
   while (!/points/.test(await troupe('waiting'))) await sleep(500)
@@ -126,9 +133,68 @@ test('the command lists waiting work, and moves it only when told to [real time]
   t.regex(await troupe('waiting --yes'), /^2 --yes needs --dead-letter/)
   t.regex(await troupe('waiting --dead-letter', 'no'), /^1 TYPE .*Nothing was changed/s)
   t.regex(await troupe('waiting --dead-letter --yes', '', readOnly.url), /^1 This console is read-only/)
+  t.regex(
+    await troupe('waiting --message pionts --dead-letter --yes'),
+    /^1 Nothing was moved. No waiting work has the name "pionts". These wait: .*"points"/,
+  )
   t.is(await troupe('waiting till --dead-letter --yes'), '0 Moved 0 items to the dead letters.')
   t.deepEqual(letters, [])
 
   t.is(await troupe('waiting ledger --message points --dead-letter --yes --json'), '0 {"moved":1,"missed":[]}')
   t.deepEqual([letters, await ledgers.get(key).ask('lines', undefined, PATIENT)], [['points'], ['book']])
 })
+
+const onPostgres = noPostgres === null ? test : test.skip
+
+onPostgres(
+  'on PostgreSQL, moved work stays moved after a restart, and a retry brings a run back [real time]',
+  async (t) => {
+    const server = await PostgresServer.start()
+    const pool = new pg.Pool({ connectionString: server.url })
+    t.teardown(() => pool.end().then(() => server.stop()))
+    const effects = []
+    let node = null
+    const deploy = async (release) => {
+      await node?.system.stop()
+      node = await operated(t)
+      store(node.system, { engine: postgres(pool) })
+      const code = async (ctx) => {
+        await ctx.step('charge', () => void effects.push('charge'), { undo: () => void effects.push('refund') })
+        if (release === 'fixed') return ctx.waitFor('approved')
+        await ctx.step('a step whose name is long enough for a long advice', () => void effects.push('other'))
+      }
+      return {
+        ...node,
+        ...shop(node.system, release),
+        orders: workflows(node.system, workflow(protocol('order'), code)),
+      }
+    }
+    const first = await deploy('fixed')
+    await first.orders.start('one', undefined, PATIENT)
+    for await (const info of first.orders.get('one').follow()) if (info.pending.includes('approved')) break
+
+    const { troupe, letters, tills, ledgers, orders } = await deploy('old')
+    for (const name of ['points', 'book']) await tills.get('one').ask('send', ['main', name, name], PATIENT)
+    await orders.get('one').retry(PATIENT)
+    while (!/points/.test(await troupe('waiting'))) await sleep(500)
+    t.regex(await troupe('waiting'), /\norder +run +approved +1 +0 +\d+ s +one\n/)
+    t.regex((await troupe('status')).replace(/\s+/g, ' '), /^1 .*1 blocked run.*or retry a failed step/)
+    t.regex(
+      await troupe('waiting --dead-letter --yes'),
+      /^0 Moved 2 items.*\n"troupe workflows order retry --status dead"/,
+    )
+    t.deepEqual(
+      [letters, await ledgers.get('main').ask('lines', undefined, PATIENT)],
+      [['points', 'approved'], ['book']],
+    )
+    t.regex(await troupe('waiting'), /^0 No message/)
+    t.notRegex(await troupe('status'), /blocked run|no handler/)
+
+    const last = await deploy('fixed')
+    await last.orders.get('one').signal('approved', 'yes', PATIENT)
+    t.regex(await last.troupe('workflows order list --status dead'), /\none +dead /)
+    t.regex(await last.troupe('workflows order retry --status dead --yes'), /^0 retry: 1 changed/)
+    t.deepEqual([await last.orders.get('one').result(PATIENT), effects], ['yes', ['charge']])
+    t.deepEqual(await last.ledgers.get('main').ask('lines', undefined, PATIENT), ['book'])
+  },
+)

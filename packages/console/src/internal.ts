@@ -1,6 +1,7 @@
 // For the other packages of Troupe: these may change with any version.
 
 export type { WaitingView } from '@troupe/data/internal'
+export type { WaitingRuns } from '@troupe/workflows/internal'
 export { counted } from './health/fault.ts'
 export { replicaGroupsOf } from './health/replica-groups.ts'
 export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode, waitingOf } from './health/survey.ts'

@@ -1,5 +1,5 @@
 // What a node reports to consoles about its workflows and queues. All views are plain data. Nodes of older commits leave out the optional fields.
-import type { SuspectView } from '@troupe/data/internal'
+import type { SuspectView, WaitingView } from '@troupe/data/internal'
 
 /** The events of one workflow on a node, since its start. A failover may count an event twice. */
 export interface WorkflowsView {
@@ -26,6 +26,7 @@ export interface RunRow {
   readonly version?: number
   readonly progress?: unknown
   readonly isFailing?: boolean
+  readonly isDead?: boolean
   readonly waitsFor?: string
   readonly wait?: { readonly sinceMs: number; readonly untilMs?: number; readonly limit?: string }
   readonly hasReplacement?: boolean
@@ -34,7 +35,7 @@ export interface RunRow {
   readonly attributes?: Readonly<Record<string, string>>
 }
 
-/** The stored runs of a workflow. `waiting` and `failing` count runs that also have a status. */
+/** The stored runs of a workflow. `waiting` and `failing` count runs that also have a status. `blocked` omits the `dead` ones. */
 export interface RunSummary {
   /** Each count stops at `maxCount`. */
   readonly counts: Readonly<Record<string, number>>
@@ -50,6 +51,11 @@ export type RunTrouble = Readonly<
     { readonly count: number; readonly example: { readonly id: string; readonly error: string } | null }
   >
 >
+
+/** The runs of a workflow that wait for other code. `message` is the call or the version that they lack, and `key` the oldest run. */
+export interface WaitingRuns {
+  readonly waiting: readonly Pick<WaitingView, 'message' | 'count' | 'ageMs' | 'key'>[]
+}
 
 /** The times of an open run, in ms since 1970. */
 export interface RunTimes {

@@ -1,6 +1,6 @@
 // `troupe waiting`.
-import type { ClusterView } from '@troupe/console'
-import { counted, type WaitingView, waitingOf } from '@troupe/console/internal'
+import type { ClusterView, Progress } from '@troupe/console'
+import { counted, type WaitingRuns, type WaitingView, waitingOf } from '@troupe/console/internal'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
@@ -15,11 +15,18 @@ export interface WaitingOptions extends NodeOptions {
 
 type Filter = { readonly type: string | undefined; readonly message: string | undefined }
 
+type Work = Omit<WaitingView, 'kind'> & { readonly kind: WaitingView['kind'] | 'run' }
+
 interface Moved {
   readonly moved: number
   /** The nodes that have not answered. */
   readonly missed: readonly string[]
 }
+
+/** A listing reads every blocked run. */
+const READ_MS = 600_000
+const NOTHING = 'No message, job, alarm or run waits for other code. Work is listed once it has waited for 10 s.'
+const DEPLOY_HINT = 'Deploy a program with this code, or give the work up with --dead-letter.'
 
 export async function waiting(type: string | undefined, options: WaitingOptions, terminal: Terminal): Promise<number> {
   const { message, deadLetter, json } = options
@@ -30,35 +37,74 @@ export async function waiting(type: string | undefined, options: WaitingOptions,
   const client = new ConsoleClient(options, terminal)
   const view = await client.cluster()
   const filter = { type, message }
-  const work = waitingOf(view).filter((one) => matches(one, filter))
-  const types = new Set([...partsOf(view).map(({ name }) => name), ...waitingOf(view).map((one) => one.type)])
+  const warn = (text: string): void => terminal.err(json ? JSON.stringify({ warning: plain(text) }) : plain(text))
+  const workflows = workflowsOf(view.nodes)
+  const types = new Set([
+    ...partsOf(view).map(({ name }) => name),
+    ...waitingOf(view).map((one) => one.type),
+    ...workflows,
+  ])
   if (type !== undefined && !types.has(type))
     throw new CommandError(`The cluster has no entity type "${type}". It has: ${[...types].join(', ') || 'none'}`)
   const unlisted = unlistedNodes(view)
-  if (unlisted.length > 0) {
-    const warning = plain(
-      `The work on ${unlisted.join(', ')} is unknown: no answer, or a version of Troupe up to 0.4.0.`,
-    )
-    terminal.err(json ? JSON.stringify({ warning }) : warning)
-  }
+  if (unlisted.length > 0)
+    warn(`The work on ${unlisted.join(', ')} is unknown: no answer, or a version of Troupe up to 0.4.0.`)
+  const all: Work[] = waitingOf(view).filter((one) => (type ?? one.type) === one.type)
+  for (const name of workflows) if ((type ?? name) === name) all.push(...(await runsOf(client, view, name, warn)))
+  const work = all.filter((one) => matches(one, filter))
+  const unknownName = message !== undefined && work.length === 0 ? noWorkNamed(message, all) : null
   if (!deadLetter) {
-    terminal.out(json ? JSON.stringify(work) : [listOf(work), ...hintsOf(view, work)].join('\n'))
+    terminal.out(json ? JSON.stringify(work) : (unknownName ?? listOf(work, DEPLOY_HINT)))
     return DONE
   }
+  if (unknownName !== null) throw new CommandError(`Nothing was moved. ${unknownName}`)
   if (work.length > 0 && !options.yes) {
     terminal.err(listOf(work))
-    if (!(await confirms('Move this work to the dead letters? It will never run.', terminal)))
+    const question =
+      'Move this work to the dead letters? Messages, jobs and alarms will never run. Runs can be retried.'
+    if (!(await confirms(question, terminal)))
       throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
   }
-  const { moved, missed } = await move(client, view, filter, terminal)
+  const runs = work.filter(({ kind }) => kind === 'run')
+  const { moved: others, missed } = await move(client, view, filter, terminal)
+  const { changed, failed, error } = await moveRuns(client, runs, terminal)
+  const moved = others + changed
   terminal.out(json ? JSON.stringify({ moved, missed }) : `Moved ${counted(moved, 'item')} to the dead letters.`)
-  if (missed.length === 0) return DONE
-  if (!json) terminal.err(plain(`No answer from ${missed.join(', ')}. Run the command again.`))
-  return FAILED
+  if (!json)
+    for (const name of new Set(runs.map((one) => one.type)))
+      terminal.out(plain(`"troupe workflows ${name} retry --status dead" brings its runs back.`))
+  if (failed > 0) warn(`Could not move ${counted(failed, 'run')}: ${error}. Run the command again.`)
+  if (missed.length > 0 && !json) warn(`No answer from ${missed.join(', ')}. Run the command again.`)
+  return missed.length + failed === 0 ? DONE : FAILED
 }
 
-function matches(work: WaitingView, { type = work.type, message = work.message }: Filter): boolean {
+function matches(work: Work, { type = work.type, message = work.message }: Filter): boolean {
   return work.type === type && work.message === message
+}
+
+function noWorkNamed(message: string, all: readonly Work[]): string {
+  const names = [...new Set(all.map((one) => `"${one.message}"`))].join(', ')
+  return plain(`No waiting work has the name "${message}". ${names === '' ? NOTHING : `These wait: ${names}.`}`)
+}
+
+function workflowsOf(nodes: ClusterView['nodes']): readonly string[] {
+  const parts = nodes.flatMap((node) => node.parts)
+  return [...new Set(parts.flatMap(({ kind, name }) => (kind === 'workflows' ? name : [])))]
+}
+
+async function runsOf(
+  client: ConsoleClient,
+  { nodes, self }: ClusterView,
+  name: string,
+  warn: (text: string) => void,
+): Promise<readonly Work[]> {
+  const isOpen = workflowsOf(nodes.filter(({ uid }) => uid === self)).includes(name)
+  const query = new URLSearchParams({ kind: 'workflows', name, show: 'waiting' })
+  // A node of 0.4.0 answers with an array of runs.
+  const { waiting: runs } = (isOpen ? await client.get(`/part?${query}`, READ_MS) : {}) as Partial<WaitingRuns>
+  if (runs === undefined)
+    warn(`The runs of ${name} are unknown: this node lacks that workflow, or has Troupe up to 0.4.0.`)
+  return (runs ?? []).map((one) => ({ type: name, kind: 'run', behind: 0, ...one }))
 }
 
 function partsOf({ nodes }: ClusterView): readonly { name: string; waiting: readonly WaitingView[] }[] {
@@ -89,24 +135,31 @@ async function move(client: ConsoleClient, view: ClusterView, filter: Filter, te
   }
 }
 
+async function moveRuns(
+  client: ConsoleClient,
+  runs: readonly Work[],
+  terminal: Terminal,
+): Promise<Omit<Progress, 'done'>> {
+  const results: Progress[] = []
+  const countOf = ({ changed }: Progress): number => changed
+  const texts = { again: 'Run it again.', countOf, lineOf: (latest: Progress) => `${countOf(latest)} moved` }
+  for (const { type: name, message } of runs)
+    results.push(await performAction(client, { kind: 'workflows', name, action: 'discard', message }, texts, terminal))
+  return {
+    changed: results.reduce((sum, { changed }) => sum + changed, 0),
+    failed: results.reduce((sum, { failed }) => sum + failed, 0),
+    error: results.find(({ error }) => error !== null)?.error ?? null,
+  }
+}
+
 function lineOf({ moved }: Moved): string {
   return `${moved} moved`
 }
 
-function listOf(work: readonly WaitingView[]): string {
-  if (work.length === 0)
-    return 'No message, job or alarm waits for a handler. Work is listed once it has waited for 10 s.'
+function listOf(work: readonly Work[], ...hints: readonly string[]): string {
+  if (work.length === 0) return NOTHING
   const rows = work.map(({ type, kind, message, count, behind, ageMs, key }) =>
     [type, kind, message, `${count}`, `${behind}`, `${Math.round(ageMs / 1_000)} s`, key].map(plain),
   )
-  return table([['TYPE', 'KIND', 'MESSAGE', 'COUNT', 'BEHIND', 'AGE', 'OLDEST KEY'], ...rows])
-}
-
-function hintsOf({ nodes }: ClusterView, work: readonly WaitingView[]): readonly string[] {
-  const workflows = nodes.flatMap(({ parts }) => parts).flatMap(({ kind, name }) => (kind === 'workflows' ? name : []))
-  const name = new Set(workflows).size === 1 ? plain(workflows[0]!) : 'NAME'
-  return [
-    ...(work.length === 0 ? [] : ['Deploy a program with these handlers, or give the work up with --dead-letter.']),
-    `For runs that wait for other code, see "troupe workflows ${name} list --status blocked".`,
-  ]
+  return [table([['TYPE', 'KIND', 'MESSAGE', 'COUNT', 'BEHIND', 'AGE', 'OLDEST KEY'], ...rows]), ...hints].join('\n')
 }

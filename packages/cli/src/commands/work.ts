@@ -292,9 +292,9 @@ function countTable(counts: Readonly<Record<string, Counts>>): string {
 }
 
 function runTable(runs: readonly RunRow[]): string {
-  const rows = runs.map(({ id, status, startedMs, version, steps, pending, error, isFailing, waitsFor }) => [
+  const rows = runs.map(({ id, status, startedMs, version, steps, pending, error, isFailing, isDead, waitsFor }) => [
     plain(id),
-    isFailing ? `${status}, failing` : status,
+    isDead ? 'dead' : isFailing ? `${status}, failing` : status,
     new Date(startedMs).toISOString(),
     String(version ?? '-'),
     String(steps),
@@ -337,7 +337,7 @@ function runText(run: RunView): string {
     ),
   ])
   return [
-    `${plain(id)}: ${status}${waitsFor === undefined ? '' : `, waits for a ${waitsFor}`}`,
+    `${plain(id)}: ${run.isDead ? 'dead' : status}${waitsFor === undefined ? '' : `, waits for a ${waitsFor}`}`,
     ...(parent === undefined ? [] : [plain(`parent: ${parent.id} of ${parent.workflow}`)]),
     ...(attributes === undefined ? [] : [`attributes: ${plain(JSON.stringify(attributes))}`]),
     ...(result === undefined ? [] : [`result: ${plain(JSON.stringify(result))}`]),

@@ -139,7 +139,9 @@ function runFaults(subject: string, trouble: RunTrouble): readonly Fault[] {
   return (['blocked', 'failing'] as const).flatMap((status) => {
     const { count, example } = trouble[status]
     if (count === 0) return []
-    const why = example === null ? '' : `, such as "${example.id}": ${example.error.slice(0, MAX_ERROR_LENGTH)}`
+    // The error of a blocked run ends with its way out. Workflows limit its length.
+    const error = status === 'blocked' ? example?.error : example?.error.slice(0, MAX_ERROR_LENGTH)
+    const why = example === null ? '' : `, such as "${example.id}": ${error}`
     const cause = `workflow ${subject} has ${counted(count, `${status} run`)}${why}`
     const remedy = `see "troupe workflows ${subject} list --status ${status}"`
     return { severity: 'warning', kind: `runs-${status}` as const, subject, cause, remedy }

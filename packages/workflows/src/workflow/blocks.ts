@@ -3,10 +3,21 @@
 import type { Failure } from './attempt.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import type { Entry } from './history.ts'
+import type { RunState } from './messages.ts'
 import { describe, type Fault, type Replay } from './replay.ts'
 
 /** The code of the cause of a step that keeps crashing its process. */
 const CRASHED = 'CRASHED'
+/** The first words of two errors. Saved blocks of all releases have them, and no other sign of their kind. */
+const LACKS_CALL = 'the history has'
+const LACKS_VERSION = 'it needs version'
+
+/** The call or the version for which a blocked run waits. Null for other runs, and for those that are undoing or dead. */
+export function missingCodeOf({ block, error, rewinding, version }: RunState): string | null {
+  if (block == null || block.isDead === true || error !== null || rewinding !== undefined) return null
+  if (block.error.message.startsWith(LACKS_VERSION)) return `version ${version}`
+  return block.error.message.startsWith(LACKS_CALL) ? block.error.step : null
+}
 
 /** For an error that has ended the function. */
 export function functionError(error: RunError, fault: Fault): RunError {
@@ -33,7 +44,7 @@ export function hasCrashed({ error }: Entry): boolean {
 
 export function versionError(needed: number, own: number): RunError {
   const wayOut = 'deploy that version, or retry the run with "downgrade"'
-  return runError('blocked', `it needs version ${needed} of the code, but its node has version ${own}; ${wayOut}`)
+  return runError('blocked', `${LACKS_VERSION} ${needed} of the code, but its node has version ${own}; ${wayOut}`)
 }
 
 /** For an added call that must be undone after a rollback has removed it. */
@@ -51,7 +62,7 @@ export function lostHistoryError(): RunError {
 /** For an entry that the code no longer reaches. */
 export function disagreement(entry: Entry, { outcome, fresh, thrown: original }: Replay): RunError {
   const thrown = outcome !== null && 'error' in outcome ? outcome.error : null
-  const saved = `the history has "${entry.name}" as ${describe(entry)}`
+  const saved = `${LACKS_CALL} "${entry.name}" as ${describe(entry)}`
   if (thrown !== null && original !== undefined && !(original instanceof WorkflowError)) {
     const message = `${saved}, but the code throws before it (${original.name}: ${thrown.message}); deploy a fix or roll back`
     return { ...runError('blocked', message, entry.name), cause: thrown.cause }

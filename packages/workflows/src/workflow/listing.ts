@@ -7,8 +7,8 @@ import { infoOf, PHASES, phaseOf, type RunInfo, type RunPhase, type RunState, ty
 
 /** Selects the runs that meet all conditions. `prefix`, `start` and `end` apply to their ids. */
 export interface RunFilter extends Omit<EntityListOptions, 'where'> {
-  /** `waiting` selects the runs with `waitsFor`, and `failing` those with `isFailing`. */
-  readonly status?: RunStatus | 'waiting' | 'failing' | undefined
+  /** `waiting` selects the runs with `waitsFor`, `failing` those with `isFailing`, and `dead` those with `isDead`, which `blocked` omits. */
+  readonly status?: RunStatus | 'waiting' | 'failing' | 'dead' | undefined
   /** The run has started at or after `sinceMs`, and before `untilMs`. Both are in ms since 1970. */
   readonly sinceMs?: number | undefined
   readonly untilMs?: number | undefined
@@ -17,7 +17,7 @@ export interface RunFilter extends Omit<EntityListOptions, 'where'> {
   readonly version?: number | undefined
   /** Values of the `attributes` of the workflow. */
   readonly attributes?: Readonly<Record<string, string | number | boolean>> | undefined
-  /** Lists the latest start first, instead of by id. `attributes`, `before`, `waiting` and `failing` imply it. */
+  /** Lists the latest start first, instead of by id. `attributes`, `before`, `waiting`, `failing` and `dead` imply it. */
   readonly newestFirst?: boolean | undefined
   /** The last run of the previous page of such a listing. */
   readonly before?: Position | undefined
@@ -74,16 +74,20 @@ export async function* listRuns(host: RunHost, filter: RunFilter): Runs {
 }
 
 /** Counts the runs of a status or a condition by the keys of an index. */
-export function countRuns(
+export async function countRuns(
   { runs }: RunHost,
   phase: RunPhase,
   options: Omit<EntityListOptions, 'where'>,
 ): Promise<number> {
-  return runs.count({ ...options, where: isCondition(phase) ? { started: [phase] } : { status: phase } })
+  const byPhase = (one: RunPhase): Promise<number> => runs.count({ ...options, where: { started: [one] } })
+  if (isCondition(phase)) return byPhase(phase)
+  const count = await runs.count({ ...options, where: { status: phase } })
+  // Only the index of phases tells dead runs apart, but it may still lack the runs of 0.1.0.
+  return phase === 'blocked' && count > 0 && (await byPhase('dead')) > 0 ? byPhase(phase) : count
 }
 
 function isCondition(phase: RunPhase | undefined): boolean {
-  return phase === 'waiting' || phase === 'failing'
+  return phase === 'waiting' || phase === 'failing' || phase === 'dead'
 }
 
 function checkAttributes({ settings }: RunHost, attributes: object): void {
@@ -109,6 +113,8 @@ function matches(run: RunInfo, filter: RunFilter): boolean {
   if (version !== undefined && run.version !== version) return false
   if (error !== undefined && run.error?.message.includes(error) !== true) return false
   if (Object.entries(attributes).some(([name, value]) => run.attributes?.[name] !== String(value))) return false
+  if (status === 'dead') return run.isDead === true
+  if (status === 'blocked' && run.isDead === true) return false
   if (status === 'waiting') return run.waitsFor !== undefined
   return status === 'failing' ? run.isFailing === true : status === undefined || run.status === status
 }

@@ -10,9 +10,9 @@ export const KEEP_MS: number = 7 * 24 * 3_600_000
 export const SCHEDULE_PREFIX = '$troupe/schedule/'
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
 export type RunStatus = (typeof STATUSES)[number]
-/** The statuses, and two conditions of open runs that listings can select too. */
-export const PHASES: readonly RunPhase[] = [...STATUSES, 'waiting', 'failing']
-export type RunPhase = RunStatus | 'waiting' | 'failing'
+/** The statuses, and three conditions of open runs that listings can select too. */
+export const PHASES: readonly RunPhase[] = [...STATUSES, 'waiting', 'failing', 'dead']
+export type RunPhase = RunStatus | 'waiting' | 'failing' | 'dead'
 
 /** The progress of a run. */
 export interface RunInfo {
@@ -32,6 +32,8 @@ export interface RunInfo {
   readonly progress?: unknown
   /** Present while a step or an undo is retried after 3 or more failed attempts. */
   readonly isFailing?: true
+  /** Present if an operator has moved the blocked run to the dead letters. It continues only after `retry` or `cancel`. */
+  readonly isDead?: true
   /** Present while a delay or a limit on concurrent runs holds the run back. */
   readonly waitsFor?: 'delay' | 'slot'
   /** The details of `waitsFor`: the start of the wait, and the end of the delay or the option whose slots are taken. */
@@ -56,13 +58,15 @@ export interface Block {
   readonly by?: string
   /** Whether the function awaits something other than a call. A replay shows that only after that wait has ended. */
   readonly isStray?: boolean
+  /** See `RunInfo`. A node of 0.4.0 drops it, and treats the run like any blocked one. */
+  readonly isDead?: boolean
 }
 
 /** The fields from `passed` on are absent in runs of preview 3, and in runs that have not needed them. */
 export interface RunState
   extends Omit<
     { -readonly [K in keyof RunInfo]: RunInfo[K] },
-    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'parent' | 'hasReplacement' | 'wait'
+    'id' | 'status' | 'error' | 'progress' | 'isFailing' | 'isDead' | 'parent' | 'hasReplacement' | 'wait'
   > {
   /** Null until the run starts. */
   status: RunStatus | null
@@ -199,6 +203,8 @@ export interface RunMessages {
   $retryFrom: (name: string) => RunError | boolean
   /** Gives the run the version of its node. @returns the same as `$retryFrom` */
   $downgrade: () => RunError | boolean
+  /** Moves a run to the dead letters, if it lacks that call or version. */
+  $discard: (missing: string) => boolean
   /** A child asks before an operator retries it. @returns the reason for a rejection */
   $retryChild: (id: string) => string | null
   $terminate: (reason: string) => boolean
@@ -288,6 +294,7 @@ export function infoOf(id: string, state: RunState): RunInfo | null {
     version,
     ...(progress !== undefined && { progress: decode(progress) }),
     ...(phase === 'failing' && { isFailing: true }),
+    ...(phase === 'dead' && { isDead: true }),
     ...(phase === 'waiting' && { waitsFor: state.waitsFor!, wait: waitOf(state) }),
     ...(state.next !== undefined && { hasReplacement: true }),
     ...(parent !== null && { parent: { workflow: parent.ref.type, id: parent.ref.key } }),
@@ -303,7 +310,8 @@ function waitOf({ waitsFor, waitingSinceMs, startedMs, dueMs, group, slots }: Ru
 }
 
 /** Null for a key that is no run. */
-export function phaseOf({ status = null, waitsFor, failing }: Partial<RunState>): RunPhase | null {
+export function phaseOf({ status = null, waitsFor, failing, block }: Partial<RunState>): RunPhase | null {
+  if (block?.isDead === true) return 'dead'
   if (status === 'running' && waitsFor !== undefined) return 'waiting'
   return (status === 'running' || status === 'undoing') && failing !== undefined ? 'failing' : status
 }

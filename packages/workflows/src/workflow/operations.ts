@@ -2,6 +2,7 @@ import { InvalidOptionError } from '@troupe/core'
 import { copyState } from '@troupe/core/internal'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import type { RunSummary, RunTrouble, RunView } from '../views.ts'
+import { discardRuns, waitingRunsOf } from './dead-runs.ts'
 import type { HistoryEntry } from './history.ts'
 import type { RunHost } from './host.ts'
 import { countRuns, type RunFilter } from './listing.ts'
@@ -67,10 +68,12 @@ export function workflowsPart(host: RunHost, runs: Workflows<AnyWorkflow>): Oper
       if (query.id !== undefined) return viewOf(runs.get(query.id), timeoutMs)
       if (query.show === 'summary') return summaryOf(timeoutMs)
       if (query.show === 'trouble') return troubleOf(timeoutMs)
+      if (query.show === 'waiting') return waitingRunsOf(host, timeoutMs)
       const filter = { ...runFilterOf(query), timeoutMs }
       return query.show === 'counts' ? runs.counts(filter) : (await firstOf(runs.list(filter), query.limit)).map(shown)
     },
     async act(request, watching) {
+      if (request.action === 'discard') return discardRuns(host, request.message, watching)
       const { id, reason, from, downgrade, signal, signalId, perSecond } = request as Readonly<Record<string, never>>
       const perform = actionOf<(run: WorkflowRun<AnyWorkflow>) => Promise<unknown>>(
         {

@@ -66,6 +66,7 @@ export class Retries {
     let hasChanged = this.#run.program === null
     const refusal = hasChanged ? await this.#takeOwnVersion() : null
     if (refusal !== null) return refusal
+    if (this.#revive()) hasChanged = true
     await this.#run.turn()
     await this.#run.turn((history) => {
       if (this.#skipLostUndos(history)) hasChanged = true
@@ -163,6 +164,7 @@ export class Retries {
 
   async #retryOpen(): Promise<boolean> {
     const wasBlocked = this.#state.status === 'blocked'
+    this.#revive()
     if (!(await this.#run.turn())) return false
     let hasRepeated = wasBlocked
     await this.#run.turn((history) => {
@@ -170,6 +172,14 @@ export class Retries {
       if (wasBlocked) this.#unblock(history)
     })
     return hasRepeated
+  }
+
+  /** Takes the run out of the dead letters. @returns whether it was there */
+  #revive(): boolean {
+    const { block } = this.#state
+    if (block?.isDead !== true) return false
+    this.#state.block = { ...block, isDead: false }
+    return true
   }
 
   /** Starts the next attempt of each failed step and undo now. @returns whether there was one */

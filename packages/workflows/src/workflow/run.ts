@@ -5,6 +5,7 @@ import { Admission } from './admission.ts'
 import { ATTEMPTS } from './attempt.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
+import { discardRun } from './dead-runs.ts'
 import { Deadline } from './deadline.ts'
 import { failedCallOf, type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
@@ -92,6 +93,7 @@ export class Run {
       $retry: () => retries.retry(),
       $retryFrom: (name) => retries.retryFrom(name),
       $downgrade: () => retries.downgrade(),
+      $discard: finishing((missing) => discardRun(this, missing)),
       $retryChild: (id) => retries.retryChild(id),
       $advance: finishing(() => this.#recheck()),
       $attempt: job((number, context) => steps.attempt(number, context)),
@@ -260,6 +262,7 @@ export class Run {
     const isNewCode = state.block !== null && state.block.by !== this.host.codeId
     const history = await this.calls.load()
     change?.(history)
+    if (state.block?.isDead === true && this.undo === null) return this.#keepDead()
     if (isNewCode) this.retries.tryNewCode(history)
     this.retries.recoverIfDue(history)
     this.calls.beginTurn()
@@ -277,6 +280,13 @@ export class Run {
     this.deadline.endTurn(entries)
     if (error === null && isNewCode) this.host.recheckBlocked()
     if (error !== null || !this.isActive) this.#answerPolls()
+    return true
+  }
+
+  /** A dead run saves its signals and results, but its code gets them only after a retry. */
+  #keepDead(): true {
+    if (!this.calls.hasWork) this.admission.yieldSlot()
+    this.#answerPolls()
     return true
   }
 
