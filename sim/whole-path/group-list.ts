@@ -4,7 +4,7 @@ import { statusParts } from '@troupe/core/internal'
 import { type ReplicaGroup, type ReplicaGroupStatus, replicaGroup } from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
-import { GROUP_STRATEGIES, type Terms } from './terms.ts'
+import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
 
 /** The state that a request has seen. The first id tells a list from one that has started empty later. */
 interface Seen {
@@ -45,7 +45,11 @@ export class GroupList {
   async join({ name, system, disk, incarnation, mistake }: SimulatedNode): Promise<void> {
     const { groupStrategy, hasGroupDisks } = this.#terms
     const files = hasGroupDisks ? disk.list().catch(() => null) : []
-    const options = { strategy: GROUP_STRATEGIES[groupStrategy](), ...(hasGroupDisks && { disk }) }
+    const options = {
+      strategy: GROUP_STRATEGIES[groupStrategy](),
+      zone: this.#zoneOf(name),
+      ...(hasGroupDisks && { disk }),
+    }
     const applied = (id: number): unknown =>
       this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
     this.#groups.set(
@@ -57,6 +61,11 @@ export class GroupList {
     this.#hasLostTwo ||= [...this.#lacksData].some(([other, lacks]) => other !== name && lacks())
     const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
     this.#lacksData.set(name, () => part.whyNotReady!(part.read()) !== null)
+  }
+
+  #zoneOf(node: string): string | undefined {
+    const names: readonly string[] = NODES
+    return this.#terms.groupZones[names.indexOf(node)]
   }
 
   logged(node: string, line: string): void {
@@ -120,14 +129,20 @@ export class GroupList {
     if (lost !== undefined) this.#violate('group-loses-replicated-write', `${[...lost[1]]} had ${lost[0]}`)
   }
 
-  /** @returns null once each node sees three current replicas; otherwise what they see */
+  /** @returns null once each node sees three current replicas, in as many zones as possible; otherwise what they see */
   async #awaitHealing(cluster: SimulatedCluster): Promise<string | null> {
     for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
       const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
-      if (all.every(isWhole)) return null
+      if (all.every((status) => isWhole(status) && this.#isSpread(status))) return null
       if (cluster.nowMs >= untilMs)
         return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }
+  }
+
+  /** A node with corrupt files may take no replica. */
+  #isSpread({ replicas }: ReplicaGroupStatus): boolean {
+    const zonesOf = (nodes: readonly string[]): number => new Set(nodes.map((node) => this.#zoneOf(node))).size
+    return zonesOf(replicas.map(({ node }) => node)) >= zonesOf(NODES.filter((node) => !this.#failed.has(node)))
   }
 }
 

@@ -73,6 +73,8 @@ export interface Terms {
   readonly hasHotKeys: boolean
   readonly groupStrategy: keyof typeof GROUP_STRATEGIES
   readonly hasGroupDisks: boolean
+  /** The zone of each node, by its position; empty for none. */
+  readonly groupZones: string
 }
 
 export function drawTerms(random: Random): Terms {
@@ -98,6 +100,7 @@ export function drawTerms(random: Random): Terms {
     hasHotKeys: random.below(3) === 0,
     groupStrategy: pickName(random, GROUP_STRATEGIES),
     hasGroupDisks: random.below(2) === 0,
+    groupZones: pick(random, ['', 'xxyz', 'xyzz', 'xyxy']),
   }
 }
 

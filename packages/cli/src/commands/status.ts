@@ -123,8 +123,15 @@ function linesOf(view: ClusterView): readonly string[] {
 function replicaGroupLinesOf(view: ClusterView): readonly string[] {
   return [...replicaGroupsOf(view)].map(([name, { strategy, primary, replicas }]) => {
     const states = replicas.map(({ node, state }) => `${node} ${node === primary ? 'primary' : state}`)
-    return plain(`replica group ${name} (${strategy}): ${states.join(', ') || 'not started'}`)
+    return plain(`replica group ${name} (${strategy}): ${states.join(', ') || 'not started'}${zoneRiskOf(replicas)}`)
   })
+}
+
+/** Names a zone without which a group has no majority. */
+function zoneRiskOf(replicas: readonly { readonly zone?: string }[]): string {
+  const countIn = (zone: string): number => replicas.filter((one) => one.zone === zone).length
+  const critical = replicas.find(({ zone }) => zone !== undefined && 2 * countIn(zone) >= replicas.length)
+  return critical === undefined ? '' : `; losing zone ${critical.zone} would stop it`
 }
 
 function releaseLinesOf({ release }: ClusterView): readonly string[] {

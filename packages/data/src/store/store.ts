@@ -1,5 +1,6 @@
 import { type ActorSystem, type AskOptions, type Clock, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { checkSystem, internalsOf, storeActions } from '@troupe/core/internal'
+import { isZone, storeZone } from '@troupe/strategies/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
@@ -25,10 +26,6 @@ import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
 import { departedFrom, type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
-
-/** Any value of a Kubernetes label fits. */
-const ZONE = /^[\w.:/-]{1,63}$/
-const ZONE_RULE = '1 to 63 characters of A-Z, a-z, 0-9 and _ . : / -, such as eu-west-1a'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
 export interface StoreStatus extends KeyspaceStatus {
@@ -65,7 +62,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     disk: is.object,
     inMemory: is.boolean,
     copies: is.integer(1, 9),
-    zone: (value) => (typeof value === 'string' && ZONE.test(value) ? null : ZONE_RULE),
+    zone: isZone,
     rows: isRowsOption,
     memoryBytes: is.integer(64 * 1024),
     replaceAfterMs: is.number(0),
@@ -103,6 +100,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       engine.name,
     )
   data.defaults = { ...options }
+  system.extension(storeZone).name = options.zone ?? null
   system.extension(clusterRelease).kept = releaseNamed(keepRelease) ?? CURRENT
   if (rehearsal === true)
     system.log.warn(

@@ -63,9 +63,13 @@ function latestFirst(a: EntryId & { readonly id: string }, b: typeof a): number 
   return b.term - a.term || b.index - a.index || (a.id < b.id ? -1 : 1)
 }
 
-/** Whether the first replica was lost before the history took requests. */
+/** Whether the history has lost its first replica, or its quorum, before it took requests. */
 function isAbandoned(view: View, reports: readonly Report[]): boolean {
-  return view.phase === 'forming' && !reports.some(({ id, hasWrites }) => hasWrites || id === view.history)
+  if (view.phase !== 'forming' || reports.some(({ hasWrites }) => hasWrites)) return false
+  const isAbsent = (replica: string): boolean => !reports.some(({ id }) => id === replica)
+  return (
+    isAbsent(view.history) || (primaryOf(view, reports) === undefined && view.members.some(({ id }) => isAbsent(id)))
+  )
 }
 
 /**

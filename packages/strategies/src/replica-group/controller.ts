@@ -5,9 +5,10 @@ import type { Leadership } from '../consensus/raft/core/leadership.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import type { RunningMember } from '../consensus/raft/raft.ts'
 import type { Settings } from './options.ts'
-import { type Placed, type PlacementStep, placementStep } from './placement.ts'
+import { nextMove, type Placed, type PlacementStep, placementStep } from './placement.ts'
 import type { HostMessages } from './roster.ts'
-import { hasEnded, idOf, type Report, type View, type ViewMember } from './view.ts'
+import { type Candidate, candidateOf } from './spread.ts'
+import { hasEnded, idOf, type ReplicaId, type Report, type View, type ViewMember } from './view.ts'
 
 /** A new primary hears of each running replica within this time. */
 const SILENT_MS = 100
@@ -19,6 +20,10 @@ const STALLED_MS = 15_000
 const LAG_MS = 1_000
 /** Longer than a large state takes to be saved. */
 const SNAPSHOT_MS = 600_000
+/** A new group with a majority waits this long for its other replicas. A request with the default timeout outlasts it. */
+const FORMING_MS = 3_000
+/** A replica moves to a node with a lower load after up to three times this delay. */
+const MOVE_MS = 3_000
 
 /** Runs on the primary for one term. It publishes the view, and changes the members one step at a time. */
 export class Controller {
@@ -35,7 +40,12 @@ export class Controller {
   #commits: { readonly earlier: number; readonly later: number; readonly atMs: number }
   /** The applied index at the last tick, and the one up to which the backups were asked for their results. */
   #results = { applied: 0, compared: 0 }
-  #isChanging = false
+  /** The change that is under way. */
+  #step: PlacementStep | null = null
+  /** The loads under which a move is planned, and its time. */
+  #move: { readonly loads: string; readonly atMs: number } | null = null
+  /** Since when a group that is forming has had a majority. */
+  #majoritySinceMs: number | null = null
 
   constructor(ctx: Context<HostMessages>, settings: Settings, member: RunningMember, ref: MemberRef) {
     this.leadership = member.core.leadership!
@@ -49,18 +59,34 @@ export class Controller {
   /** @returns the next view, or the same one if nothing has changed */
   tick(view: View, reports: readonly Report[]): View {
     const { core, machine } = this.#member
-    const { terms, majority } = this.#settings
+    const { terms } = this.#settings
     this.#sample()
     this.#compareResults()
     const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
-    if (!this.#isChanging) this.#place(placed, view, reports)
+    const spares = this.#spares(view, reports)
+    const phase: View['phase'] = view.phase === 'forming' && !this.#hasFormed(placed, reports) ? 'forming' : 'serving'
+    if (this.#step === null) this.#place(placed, spares, reports)
 
-    const phase = core.configuration.voters.length >= majority ? 'serving' : view.phase
-    const members = placed.map((one) => ({ ...idOf(one), isVoter: one.isVoter, state: one.state }))
+    const members = placed.map((one) => ({ ...one.identity, isVoter: one.isVoter, state: one.state }))
     const next = { ...view, term: core.term, phase, terms, members, hasWrites: machine.isUsed }
     return JSON.stringify(next) === JSON.stringify(view)
       ? view
       : { ...next, version: view.version + 1, index: core.log.applied }
+  }
+
+  /** With a bare majority, one crash would stop the group. So it also waits for the replicas that connected nodes can hold. */
+  #hasFormed(placed: readonly Placed[], reports: readonly Report[]): boolean {
+    const { terms, majority } = this.#settings
+    const isConnected = ({ id }: Placed): boolean => reports.some((one) => one.id === id)
+    const voters = placed.filter((one) => one.isVoter && one.state === 'current' && isConnected(one))
+    if (voters.length < majority) return false
+    const nowMs = this.#ctx.clock.now()
+    this.#majoritySinceMs ??= nowMs
+    const possible = Math.min(terms.copies, reports.filter(({ isEligible }) => isEligible).length)
+    if (voters.length >= possible) return true
+    // A large state, as after a restore, takes its time.
+    const isCopying = this.#member.machine.isUsed && placed.some(({ state }) => state === 'catching-up')
+    return nowMs - this.#majoritySinceMs >= (isCopying ? STALLED_MS : FORMING_MS)
   }
 
   #sample(): void {
@@ -95,7 +121,7 @@ export class Controller {
     return this.#ctx.clock.now() - (this.#lags.get(id)?.sinceMs ?? Number.POSITIVE_INFINITY) >= STALLED_MS
   }
 
-  #placed(id: string, view: View, reports: readonly Report[]): Placed {
+  #placed(id: string, view: View, reports: readonly Report[]): Placed & { readonly identity: ReplicaId } {
     const { core } = this.#member
     const report = reports.find((one) => one.id === id)
     const known = view.members.find((one) => one.id === id)
@@ -105,29 +131,34 @@ export class Controller {
     const wasCurrent = votes && known?.state === 'current'
     const neededIndex = wasCurrent ? this.#commits.earlier : this.#commits.later
     const isBehind = this.leadership.progress.get(id)!.match < neededIndex
+    const isUnannounced = this.#step?.id === id && this.#step.to === 'voter'
 
-    let state: ViewMember['state'] = isBehind ? 'catching-up' : 'current'
+    let state: ViewMember['state'] = isBehind || isUnannounced ? 'catching-up' : 'current'
     if (silentMs >= SILENT_MS + 2 * core.lagMs(id)) state = 'unreachable'
     let loss: Placed['loss'] = silentMs >= ABSENT_MS || this.#isStalled(id) ? 'absent' : 'none'
     const isGone = state === 'unreachable' && known !== undefined && hasEnded(known, view, reports)
     if (isGone || report?.replica.phase === 'failed') loss = 'ended'
     const identity = idOf(report ?? known ?? { id, node: id, address: '', isDurable: true })
-    return { ...identity, isVoter: votes, state, loss, stop: report?.stop ?? 'none' }
+    const { isDurable } = identity
+    const stop = report?.stop ?? 'none'
+    return { ...candidateOf(report ?? identity), identity, isDurable, isVoter: votes, state, loss, stop }
   }
 
-  #place(placed: readonly Placed[], view: View, reports: readonly Report[]): void {
+  #spares(view: View, reports: readonly Report[]): readonly Candidate[] {
+    const isSpare = (one: Report): boolean =>
+      one.isEligible &&
+      one.replica.phase === 'spare' &&
+      one.view?.history === view.history &&
+      !this.leadership.progress.has(one.id)
+    return reports.filter(isSpare).map(candidateOf)
+  }
+
+  #place(placed: readonly Placed[], spares: readonly Candidate[], reports: readonly Report[]): void {
     const primary = placed.find(({ id }) => id === this.#member.core.id)!
     const hasApplied = ({ id }: Placed): boolean =>
       reports.some((one) => one.id === id && one.replica.phase === 'backup')
     const others = placed.filter((one) => one !== primary).sort((a, b) => Number(hasApplied(b)) - Number(hasApplied(a)))
-    const spare = reports.find(
-      (one) =>
-        one.isEligible &&
-        one.replica.phase === 'spare' &&
-        one.view?.history === view.history &&
-        !this.leadership.progress.has(one.id),
-    )
-    const step = placementStep(primary, others, spare?.id, this.#settings)
+    const step = placementStep(primary, others, spares, this.#settings) ?? this.#dueMove(placed, spares)
     if (step === null) return
     const hasDiverged = reports.some(
       ({ id, replica }) => id === step.id && replica.phase === 'failed' && replica.hasDiverged,
@@ -135,19 +166,34 @@ export class Controller {
     this.#ctx.task(() => this.#take(step, hasDiverged))
   }
 
+  /** Groups do not coordinate. A move changes the loads, which restarts the random delays of the others, so they take turns. */
+  #dueMove(placed: readonly Placed[], spares: readonly Candidate[]): PlacementStep | null {
+    const move = nextMove(placed, spares, this.#settings)
+    const loads = [...placed, ...spares].map(({ load }) => load).join()
+    const nowMs = this.#ctx.clock.now()
+    if (move === null) this.#move = null
+    else if (this.#move?.loads !== loads)
+      this.#move = { loads, atMs: nowMs + MOVE_MS + this.#ctx.random.below(2 * MOVE_MS) }
+    if (move === null || (move.gain === 'load' && nowMs < this.#move!.atMs)) return null
+    this.#move = null
+    return { id: move.id, to: 'learner' }
+  }
+
   /** @param hasDiverged whether the step removes a replica whose results differ */
   async #take(step: PlacementStep, hasDiverged: boolean): Promise<void> {
-    this.#isChanging = true
+    this.#step = step
     try {
       if (step.to === 'primary') return void (await this.#ref.ask('transfer', step.id))
       await this.#ref.ask('change', { steps: [step], transition: 'auto' })
+      // A backup counts the new vote only once it knows that the change is committed. This round tells it.
+      if (step.to === 'voter') await this.#ref.ask('$readIndex')
       // Its successor must start from a snapshot. A replay of the log could give it the same wrong results.
       if (hasDiverged) await this.#ref.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS })
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
       logRetry(this.#ctx, error, { what: 'cannot change the replicas' })
     } finally {
-      this.#isChanging = false
+      this.#step = null
     }
   }
 }

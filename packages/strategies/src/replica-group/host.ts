@@ -8,6 +8,7 @@ import { LocalReplica } from './local-replica.ts'
 import type { Settings } from './options.ts'
 import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
+import { countReplica, siteOf } from './spread.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
 import { chooseView, idOf, primaryOf, type Report } from './view.ts'
 
@@ -100,6 +101,7 @@ export class Host {
     replica.tick(!this.#hasOtherStrategy)
     this.#control()
     const reports = this.#reports
+    countReplica(this.#system, this.#settings, reports[0]!)
     this.#roster.publish(reports[0]!)
     this.#route(reports)
     if (primaryOf(replica.view, reports) !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
@@ -119,7 +121,8 @@ export class Host {
     const isEligible = holdsCopies && error === null && !this.#hasOtherStrategy && !internalsOf(this.#system).isStopping
     // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
     const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
-    return { id, node, address, isDurable: disk !== null, view, terms, replica, hasWrites, isEligible, stop }
+    const site = siteOf(this.#system, this.#settings)
+    return { id, node, address, isDurable: disk !== null, view, terms, replica, hasWrites, isEligible, stop, ...site }
   }
 
   /** Whether every node that may know of the group has reported. */

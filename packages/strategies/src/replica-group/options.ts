@@ -1,5 +1,6 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
 import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
+import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'
 import type { Terms } from './view.ts'
 
@@ -15,6 +16,8 @@ export interface ReplicaGroupOptions {
   readonly inMemory?: boolean
   /** With false, this node only sends requests. Default true. */
   readonly holdsCopies?: boolean
+  /** The zone or rack of this node. The replicas are placed in different zones. Default: that of the node's store, or none. */
+  readonly zone?: string | undefined
 }
 
 export interface Settings {
@@ -24,6 +27,7 @@ export interface Settings {
   readonly majority: number
   readonly disk: Disk | null
   readonly holdsCopies: boolean
+  readonly zone: string | null
   readonly program: Program
   /** The number of backups that must have a write. A group that has shrunk below a majority needs as many as a majority would. */
   acknowledgements(backups: number): number
@@ -53,8 +57,9 @@ export function settingsOf(
     disk: is.objectWith('a disk, such as nodeDisk(folder)', 'open', 'list'),
     inMemory: is.boolean,
     holdsCopies: is.boolean,
+    zone: isZone,
   })
-  const { strategy = new Majority(), disk = null, holdsCopies = true } = options
+  const { strategy = new Majority(), disk = null, holdsCopies = true, zone = null } = options
   if (options.inMemory === true && disk !== null)
     throw new InvalidOptionError('replicaGroup', 'inMemory', 'omitted when "disk" is set', true)
   const copies = isAlone ? 1 : (options.copies ?? 3)
@@ -68,5 +73,5 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
-  return { name, terms, majority, disk, holdsCopies, acknowledgements, program }
+  return { name, terms, majority, disk, holdsCopies, zone, acknowledgements, program }
 }

@@ -1,9 +1,10 @@
 import type { MemberChange } from '../consensus/raft/core/configuration.ts'
 import type { Settings } from './options.ts'
+import { bestFirst, type Candidate, type Gain, gainOf, worstOf } from './spread.ts'
 import type { Report, ViewMember } from './view.ts'
 
 /** A replica, as its primary sees it. */
-export interface Placed extends ViewMember {
+export interface Placed extends Candidate, Pick<ViewMember, 'isDurable' | 'isVoter' | 'state'> {
   /** `absent`: unreachable or stalled for so long that a spare replaces it. `ended`: it cannot return. */
   readonly loss: 'none' | 'absent' | 'ended'
   readonly stop: Report['stop']
@@ -16,12 +17,12 @@ export type PlacementStep = MemberChange | { readonly id: string; readonly to: '
  * may still be useful is removed only after its replacement has caught up.
  *
  * @param others the other replicas, the best successor of the primary first
- * @param spare the id of a new replica that a node offers
+ * @param spares the new replicas that nodes offer
  */
 export function placementStep(
   primary: Placed,
   others: readonly Placed[],
-  spare: string | undefined,
+  spares: readonly Candidate[],
   { terms, majority }: Settings,
 ): PlacementStep | null {
   const backups = others.filter(({ isVoter }) => isVoter)
@@ -42,12 +43,10 @@ export function placementStep(
   const caughtUp = arriving.find(isCurrent)
   if (kept.length < terms.copies && caughtUp !== undefined) return { id: caughtUp.id, to: 'voter' }
 
-  if (kept.length + arriving.length < terms.copies && spare !== undefined) return { id: spare, to: 'learner' }
+  const [spare] = bestFirst(spares, [...kept, ...arriving])
+  if (kept.length + arriving.length < terms.copies && spare !== undefined) return { id: spare.id, to: 'learner' }
 
-  if (kept.filter(isCurrent).length >= terms.copies) {
-    const surplus = others.find((one) => !kept.includes(one) || !isCurrent(one)) ?? kept[terms.copies]
-    return surplus === undefined ? null : { id: surplus.id, to: 'removed' }
-  }
+  if (kept.filter(isCurrent).length >= terms.copies) return trimmingStep(primary, others, kept, terms.copies)
 
   // A replica on a disk may return, so it stays a voter unless its replacement is under way.
   const mayLeave = ({ stop, isDurable, isVoter }: Placed): boolean => {
@@ -59,6 +58,39 @@ export function placementStep(
   // The voters that remain must have a quorum among themselves.
   const silent = backups.find((one) => one !== leaving && one.state === 'unreachable')
   return leaving.isVoter && silent !== undefined ? { id: silent.id, to: 'learner' } : { id: leaving.id, to: 'removed' }
+}
+
+/** The next step of a group with enough current voters. It finishes a move, and removes all other replicas. */
+function trimmingStep(
+  primary: Placed,
+  others: readonly Placed[],
+  kept: readonly Placed[],
+  copies: number,
+): PlacementStep | null {
+  const isBetter = (one: Placed): boolean => !one.isVoter && stays(one) && gainOf(one, kept) !== null
+  const moved = kept.length === copies ? others.find(isBetter) : undefined
+  const surplus = others.find((one) => one !== moved && (!kept.includes(one) || !isCurrent(one)))
+  if (surplus !== undefined) return { id: surplus.id, to: 'removed' }
+  if (moved !== undefined) return isCurrent(moved) ? { id: moved.id, to: 'voter' } : null
+  if (kept.length === copies) return null
+  const worst = worstOf(kept)
+  return worst === primary ? { id: kept[1]!.id, to: 'primary' } : { id: worst.id, to: 'removed' }
+}
+
+/** Chooses a spare that would spread a complete and healthy group better. Once that is a learner, `placementStep` finishes the move. */
+export function nextMove(
+  replicas: readonly Placed[],
+  spares: readonly Candidate[],
+  { terms }: Settings,
+): { readonly id: string; readonly gain: Gain } | null {
+  const isSettled = replicas.every((one) => one.isVoter && stays(one) && isCurrent(one))
+  if (!isSettled || replicas.length !== terms.copies) return null
+  const ranked = bestFirst(spares, replicas)
+  for (const gain of ['overlap', 'load'] as const) {
+    const spare = ranked.find((one) => gainOf(one, replicas) === gain)
+    if (spare !== undefined) return { id: spare.id, gain }
+  }
+  return null
 }
 
 function stays({ loss, stop }: Placed): boolean {

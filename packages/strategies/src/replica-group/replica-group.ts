@@ -7,6 +7,7 @@ import { actorProgram } from './programs/actor-machine.ts'
 import type { Program } from './programs/program.ts'
 import { isReplicated, type Replicated, type ReplicatedStatus } from './programs/replicated.ts'
 import { type AnyMachine, type GroupMachine, machineProgram } from './programs/state-machine.ts'
+import { restartWarningOf } from './status.ts'
 
 /**
  * Replicates an actor. Call it on every node. The group starts with a majority of its replicas, elects a primary, and replaces lost
@@ -70,6 +71,8 @@ export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
     system.log.warn(
       `replica group "${name}" is only in memory, and loses its state when all nodes stop; pass { disk: nodeDisk(folder) }, or { inMemory: true }`,
     )
+  const warning = restartWarningOf(settings)
+  if (warning !== null) system.log.warn(warning)
   return joinOnce(system, `replica group ${name}`, () => join(system, settings))
 }
 

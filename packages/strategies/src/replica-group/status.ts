@@ -10,7 +10,12 @@ export interface ReplicaGroupStatus {
   readonly copies: number
   /** The name of the primary's node; null while there is none. */
   readonly primary: string | null
-  readonly replicas: readonly { readonly node: string; readonly state: 'current' | 'catching-up' | 'unreachable' }[]
+  readonly replicas: readonly {
+    readonly node: string
+    readonly state: 'current' | 'catching-up' | 'unreachable'
+    /** Absent if the node has named none. */
+    readonly zone?: string
+  }[]
   /** Why writes wait or fail, with the way out; null while the group takes them. */
   readonly problem: string | null
   /** Why this node is not ready; null if it is. */
@@ -22,9 +27,10 @@ export function statusOf(reports: readonly Report[], settings: Settings): Omit<R
   const { view } = reports[0]!
   const { strategy, copies } = view?.terms ?? settings.terms
   const primary = primaryOf(view, reports)?.node ?? null
-  const replicas = (view?.members ?? []).map(({ id, node, state, isVoter }) => {
-    if (primary === null && !reports.some((one) => one.id === id)) return { node, state: 'unreachable' as const }
-    return { node, state: state === 'current' && !isVoter ? 'catching-up' : state }
+  const replicas = (view?.members ?? []).map(({ id, node, state, isVoter, zone }) => {
+    const site = zone === undefined ? { node } : { node, zone }
+    if (primary === null && !reports.some((one) => one.id === id)) return { ...site, state: 'unreachable' as const }
+    return { ...site, state: state === 'current' && !isVoter ? 'catching-up' : state }
   })
   return {
     strategy,
@@ -97,7 +103,11 @@ function delayOf(
   }
   const backups = voters.filter(({ state }) => state !== 'unreachable').length - 1
   // A node without replicas need not know the strategy.
-  if (!holdsCopies || backups >= acknowledgements(backups)) return null
+  if (!holdsCopies) return null
+  // The primary acknowledges by its own `copies`, which a rolling update may not have changed yet.
+  const needed =
+    view.terms.copies === terms.copies ? acknowledgements(backups) : Math.min(view.terms.acks, view.terms.copies >> 1)
+  if (backups >= needed) return null
   return `${title} has too few backups to acknowledge writes; start more nodes, and wait until they are ready`
 }
 
@@ -111,6 +121,16 @@ export function unreadinessOf(reports: readonly Report[], settings: Settings): s
   const isCurrent = current.some((one) => one.id === id) && (replica.phase === 'backup' || replica.phase === 'primary')
   const isNeedless = replica.phase === 'spare' && current.length >= copies
   return isCurrent || isNeedless ? null : `replica group "${settings.name}" is copying its state`
+}
+
+/** Describes a strategy that cannot acknowledge writes while one replica restarts. @returns null for any other */
+export function restartWarningOf({ name, terms, holdsCopies, acknowledgements }: Settings): string | null {
+  const left = terms.copies - 2
+  if (!holdsCopies || left < 0 || acknowledgements(left) <= left) return null
+  return (
+    `replica group "${name}" needs all its ${terms.copies} replicas for each write, so writes fail during a rolling restart ` +
+    'unless a spare node runs; raise copies, or wait for fewer backups'
+  )
 }
 
 function namesOf(nodes: readonly { readonly node: string }[]): string {

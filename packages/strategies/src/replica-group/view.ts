@@ -22,6 +22,8 @@ export interface ReplicaId {
   readonly node: string
   readonly address: string
   readonly isDurable: boolean
+  /** Absent if its node has named none, or runs 0.4.0. */
+  readonly zone?: string
 }
 
 export interface ViewMember extends ReplicaId {
@@ -76,14 +78,16 @@ export interface Report extends ReplicaId {
   readonly isEligible: boolean
   /** `waiting`: it stops, or is to hold no replica. `overdue`: its stop can wait no longer for a replacement. */
   readonly stop: 'none' | 'waiting' | 'overdue'
+  /** The number of its replicas of other groups. Absent in 0.4.0. */
+  readonly load?: number
 }
 
 export function protocolOf(name: string, history: string): Protocol<AnyGroup> {
   return raftGroup(`${name}/${history}`)
 }
 
-export function idOf({ id, node, address, isDurable }: ReplicaId): ReplicaId {
-  return { id, node, address, isDurable }
+export function idOf({ id, node, address, isDurable, zone }: ReplicaId): ReplicaId {
+  return { id, node, address, isDurable, ...(zone !== undefined && { zone }) }
 }
 
 /** `copies` may differ, so that a rolling update can change it. */

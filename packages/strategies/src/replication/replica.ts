@@ -45,8 +45,8 @@ const DEFAULTS = { timeoutMs: 2_000, retryMs: 200, logLimit: 1_000 } as const
  * according to its strategy. Everything is in memory: a replica that stops loses its copy.
  *
  * The application decides who is primary, by a lease or an operator that gives out epochs. A primary steps down when
- * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome. For automatic failover, use
- * `replicaGroup`.
+ * it finds a newer epoch. Its unacknowledged writes then fail with an unknown outcome. It is superseded by
+ * `replicaGroup`, which fails over by itself.
  *
  * @param stateMachine makes a new, empty one; the same operations in the same order must lead to the same state. Its
  *   optional method `query` answers the message `query`, and must not change the state

@@ -45,16 +45,19 @@ export class PrimaryBackup implements ReplicationStrategy {
 }
 
 /**
- * The primary waits for all backups. An unreachable backup blocks writes until it returns or is removed.
+ * The primary waits for all current backups. A `replicaGroup` continues without a backup that is silent or lags, while it has a
+ * majority. With `replica`, such a backup blocks writes until it returns or is removed.
  *
  * For `replicaGroup` and `replica`. For a keyspace, use `synchronous()` from `@troupe/data`.
  */
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
   readonly guarantee: Guarantee = {
-    acknowledged: 'Every replica of the view has it in memory.',
+    acknowledged:
+      'Every current replica has it. In a replica group that is at least a majority, without backups that are silent or lag.',
     reads: READS,
-    losesWhen: 'All replicas are lost.',
+    losesWhen:
+      'All replicas that were current at the time of the write are lost. A survivor that was cut off may lack it.',
   }
 
   acknowledgements(backups: number): number {

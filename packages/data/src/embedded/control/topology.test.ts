@@ -1,4 +1,5 @@
 import { createSystem, InvalidOptionError } from '@troupe/core'
+import { machineOf } from '@troupe/strategies/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
@@ -6,7 +7,6 @@ import { store } from '../../index.ts'
 import { firstMap, groupsOf } from '../../shards/shard-map.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 import { placed } from './placement.ts'
-import { machineOf } from './topology.ts'
 
 const SHARDS = 12
 

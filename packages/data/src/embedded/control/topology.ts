@@ -1,10 +1,7 @@
 /** Tells which nodes fail together, so that the replicas of a group can be kept apart. */
+import { overlapOf } from '@troupe/strategies/internal'
 import { type Location, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { HostView } from './hosts.ts'
-
-/** A shared zone is worse than any number of shared machines, because a group has at most nine replicas. */
-const ZONE_WEIGHT = 10
-const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
 
 /** The zones and machines of the nodes of a map. */
 export class Topology {
@@ -21,22 +18,13 @@ export class Topology {
 
   /** Measures how many other replicas would fail together with one on `node`. 0 is best. An unknown location shares nothing. */
   overlap(node: string, others: readonly { readonly node: string }[]): number {
-    const { zone = null, machine = null } = this.#locations.get(node) ?? {}
-    let overlap = 0
-    for (const other of others) {
-      const location = this.#locations.get(other.node)
-      if (zone !== null && zone === location?.zone) overlap += ZONE_WEIGHT
-      if (machine !== null && machine === location?.machine) overlap++
-    }
-    return overlap
+    const location = this.#locations.get(node)
+    if (location === undefined) return 0
+    return overlapOf(
+      location,
+      others.flatMap((other) => this.#locations.get(other.node) ?? []),
+    )
   }
-}
-
-/** The host name in the address of a node. @returns null if the address has none, as with NATS */
-export function machineOf(address: string): string | null {
-  const hostname = URL.canParse(address) ? new URL(address).hostname : ''
-  if (hostname === '') return null
-  return LOOPBACK.test(hostname) ? 'localhost' : hostname
 }
 
 /**

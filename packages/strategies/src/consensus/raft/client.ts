@@ -16,6 +16,7 @@ import { overdueMs, patiently, tellAhead, withLag, withReads } from '@troupe/cor
 import { SessionExpiredError } from './errors.ts'
 import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
+import { SuspectQuery } from './suspect-query.ts'
 import { type Part, type PartResult, Uploader } from './uploads.ts'
 
 /** The messages of a client of a group. */
@@ -77,6 +78,8 @@ interface Request {
   attempt: Attempt | null
   /** Overdue attempts that may still be answered. Their members have the request, and do not get it again. */
   overdue: readonly Attempt[]
+  /** Set for a query of the user, once it was sent. */
+  suspicion?: SuspectQuery
 }
 
 /** After this time without a sign of life, another member is asked. A slow link adds to it. */
@@ -188,6 +191,8 @@ export class Client {
   /** Since when no member has answered, in ms; null after an answer, Infinity after the log message. */
   #silentSinceMs: number | null = null
   #loggedMs = Number.NEGATIVE_INFINITY
+  /** When a suspect query was last logged, in ms. */
+  #suspectedMs = Number.NEGATIVE_INFINITY
 
   /** The requests that were never sent, in their order; null unless this client is ordered. */
   readonly #unsent: Set<number> | null
@@ -373,6 +378,7 @@ export class Client {
       request.reply.expire?.()
       return void this.#end(number, request, true)
     }
+    if (request.suspicion?.isSuspect === true && !this.#mayRepeat(request.suspicion)) return void this.#later(number)
     const member = this.#memberFor(request)
     if (member === undefined) {
       this.#noAnswer(
@@ -434,6 +440,17 @@ export class Client {
       if (request.attempt === null && !this.#ctx.signal.aborted) this.#ctx.self.tell('$again', next)
       if (isWrite(request.kind)) return
     }
+  }
+
+  #mayRepeat(query: SuspectQuery): boolean {
+    const nowMs = this.#ctx.clock.now()
+    if (nowMs - this.#suspectedMs >= LOG_EVERY_MS) {
+      this.#suspectedMs = nowMs
+      this.#ctx.log.warn(
+        `${this.#group} has lost two primaries during one query, and pauses before it repeats that; if the query blocks its node, split it`,
+      )
+    }
+    return this.#leader !== null && query.hasPaused(nowMs)
   }
 
   /** Waits for an overdue attempt again. @returns false if the member has none */
@@ -504,6 +521,9 @@ export class Client {
     const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
     request.attempt = attempt
     this.#checkSoon()
+    // Replica groups use ordered clients, and only they run queries of users.
+    if (this.#unsent !== null && request.kind === 'read') request.suspicion ??= new SuspectQuery(attempt.sinceMs)
+    const failed = request.suspicion?.sent(this.#term ?? 0)
     answer.then(
       (result) => {
         this.#silentSinceMs = null
@@ -515,6 +535,7 @@ export class Client {
       },
       (error) => {
         if (!this.#requests.has(number) || this.#ctx.signal.aborted) return
+        failed?.(error, this.#ctx.clock.now())
         if (isFinal(error)) {
           this.#end(number, request, true)
           if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
