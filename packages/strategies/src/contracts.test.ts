@@ -3,7 +3,7 @@ import test from 'ava'
 import { RoundRobin } from './balancing/index.ts'
 import { evictionPolicies, MemoryStore } from './caching/index.ts'
 import { Asynchronous, PrimaryBackup, Synchronous } from './replication/index.ts'
-import { RangeSharding, RendezvousSharding } from './sharding/index.ts'
+import { ListSharding, RangeSharding, RendezvousSharding } from './sharding/index.ts'
 import {
   balancingContract,
   cacheStoreContract,
@@ -33,6 +33,7 @@ const ranges = () => RangeSharding.split(['a', 'm'], ['low', 'middle', 'high'])
 
 evictionContract(test, 'lru over keys', lru)
 shardingContract(test, 'ranges', ranges)
+shardingContract(test, 'lists with a default', () => new ListSharding({ low: ['a', 'b'], high: ['z'] }, 'other'))
 shardingContract(test, 'rendezvous hashing', () => new RendezvousSharding(['a', 'b', 'c']))
 replicationContract(test, 'asynchronous replication', () => new Asynchronous(), { replicas: 3, survives: 0 })
 replicationContract(test, 'primary-backup replication', () => new PrimaryBackup(), { replicas: 3, survives: 1 })

@@ -502,6 +502,7 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
   quorumRegister: strategies.quorumRegister,
   registerReplica: strategies.registerReplica,
   replicaGroup: (odd) => strategies.replicaGroup(system, 'group', () => ({}) as never, odd),
+  sharded: (odd) => strategies.sharded(core.protocol('none'), odd),
   replica: (odd) => strategies.replica(new strategies.Synchronous(), () => ({}) as never, odd),
 }
 
@@ -539,7 +540,7 @@ const others = `
   Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
   Fence lease Asynchronous Majority Synchronous compareStamps query replicated
-  ColumnSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
+  ColumnSharding ListSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 
 test('every export that takes options rejects unknown ones', async (t) => {

@@ -12,7 +12,8 @@ import {
 } from '@troupe/core'
 import { checkKey } from '../check-key.ts'
 import { answerLater } from '../relay.ts'
-import { deadline, refsOf } from './sharded-store.ts'
+import { refsOf } from './sharded.ts'
+import { deadline } from './sharded-store.ts'
 
 /** A table of rows by key, whose columns are split into groups. */
 export interface ColumnTable {

@@ -8,7 +8,9 @@ export {
   columnTable,
   type Projection,
 } from './column-table.ts'
+export { ListSharding } from './list.ts'
 export { RangeSharding } from './range.ts'
 export { RendezvousSharding } from './rendezvous.ts'
+export { type ShardedOptions, sharded } from './sharded.ts'
 export { KeyValue, keyValueShard, type Row, type Scan, shardedStore } from './sharded-store.ts'
 export type { ShardingStrategy, ShardRange } from './strategy.ts'

@@ -1,16 +1,8 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  type Context,
-  InvalidOptionError,
-  type Protocol,
-  protocol,
-  type Ref,
-} from '@troupe/core'
+import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref } from '@troupe/core'
 import { relay } from '@troupe/core/internal'
 import { checkKey } from '../check-key.ts'
 import { answerLater, orRefuse } from '../relay.ts'
+import { ownerIn, refsOf } from './sharded.ts'
 import type { ShardingStrategy } from './strategy.ts'
 
 /**
@@ -32,12 +24,7 @@ export function shardedStore(
   shards: Readonly<Record<string, Ref<KeyValue<unknown>>>>,
 ): Actor<KeyValue<unknown>> {
   const refs = refsOf('shardedStore', strategy?.shards, shards)
-  const refOf = (key: string): Ref<KeyValue<unknown>> => {
-    const shard = strategy.owner(key)
-    const ref = refs.get(shard)
-    if (ref === undefined) throw new InvalidOptionError('shardedStore', 'owner', `one of ${strategy.shards}`, shard)
-    return ref
-  }
+  const refOf = (key: string): Ref<KeyValue<unknown>> => ownerIn('shardedStore', refs, strategy.owner(key))
   return actor(
     KeyValue,
     (ctx) => ({
@@ -48,28 +35,6 @@ export function shardedStore(
     }),
     { supervise: alwaysResume },
   )
-}
-
-/**
- * Returns the ref of each id.
- *
- * @param ids the ids of the strategy; undefined if it is not one
- * @throws {InvalidOptionError} unless ids and refs match one to one
- */
-export function refsOf<R>(
-  where: string,
-  ids: readonly string[] | undefined,
-  refs: Readonly<Record<string, R>>,
-): Map<string, R> {
-  if (ids === undefined) throw new InvalidOptionError(where, 'strategy', 'passed before the refs', ids)
-  const found = new Map(Object.entries(refs ?? {}))
-  const missing = ids.filter((id) => !found.has(id))
-  const stray = [...found.keys()].filter((id) => !ids.includes(id))
-  if (missing.length > 0 || stray.length > 0) {
-    const why = [...missing.map((id) => `"${id}" is missing`), ...stray.map((id) => `"${id}" is unknown`)].join(', ')
-    throw new InvalidOptionError(where, 'refs', `one ref for each of ${ids.join(', ')}: ${why}`, refs)
-  }
-  return found
 }
 
 /** Returns the remaining time of the present request, as an option for further asks. */

@@ -3,7 +3,7 @@ export interface ShardingStrategy {
   readonly name: string
   /** The ids of all shards. */
   readonly shards: readonly string[]
-  /** Returns the shard of a key. */
+  /** Returns the shard of a key. If it throws, the router rejects that message. */
   owner(key: string): string
   /**
    * Returns the shards that may have keys in [`start`, `end`), in the order of a scan, each with its part of the
