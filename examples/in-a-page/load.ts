@@ -30,9 +30,9 @@ export async function runLoad(
 ): Promise<Report> {
   const load = new Load(system, runtime, flags)
   const members = () => system.members.filter(({ uid, state }) => uid !== system.uid && state === 'up')
-  const group = replicaGroup(system, 'links', table, { holdsCopies: false })
+  const group = replicaGroup(system, table, { holdsCopies: false })
   const isComplete = async () =>
-    (await group.ask('status')).replicas.filter(({ state }) => state === 'current').length === 3
+    (await group.ask('$status')).replicas.filter(({ state }) => state === 'current').length === 3
   print('waiting for three servers')
   while (members().length < 3 || !(await isComplete()) || !(await load.isServed())) await sleep(runtime, POLL_MS)
   const first = members()
@@ -40,7 +40,7 @@ export async function runLoad(
 
   print(`sending ${1_000 / GAP_MS} requests a second`)
   await load.phase('three servers', async () => {})
-  const { primary } = await group.ask('status')
+  const { primary } = await group.ask('$status')
   const victim = { primary, oldest: first[0]!.name, youngest: first.at(-1)!.name }[flags.kill] ?? first[0]!.name
   print(`losing ${victim}`)
   await load.phase('one is lost', async () => {
@@ -71,7 +71,7 @@ class Load {
   }
 
   isServed(): Promise<boolean> {
-    return succeeds(this.#cluster.nodes.ask('query', ''))
+    return succeeds(this.#cluster.nodes.ask('urlOf', ''))
   }
 
   /** Sends requests during a change of the cluster, until it has been served again for `STEADY_MS`. */
@@ -104,7 +104,7 @@ class Load {
     await Promise.all(this.#requests)
     await links.ask('flush', undefined, { timeoutMs: 60_000 })
     let lost = 0
-    for (const key of this.#acknowledged) if ((await nodes.ask('query', key)) !== urlOf(key)) lost++
+    for (const key of this.#acknowledged) if ((await nodes.ask('urlOf', key)) !== urlOf(key)) lost++
     return { phases: this.#phases, acknowledged: this.#acknowledged.length, lost }
   }
 
