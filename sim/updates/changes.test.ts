@@ -2,7 +2,15 @@
 import { readFileSync } from 'node:fs'
 import { actor, protocol } from '@troupe/core'
 import { entities, entity, job, query, store } from '@troupe/data'
-import { balancer, cache, LeastConnections, MemoryStore, RoundRobin, replicaGroup } from '@troupe/strategies'
+import {
+  balancer,
+  cache,
+  LeastConnections,
+  MemoryStore,
+  RoundRobin,
+  replicaGroup,
+  replicated,
+} from '@troupe/strategies'
 import { World } from '@troupe/testkit'
 import { workflow, workflows } from '@troupe/workflows'
 import test from 'ava'
@@ -254,7 +262,7 @@ const ROWS = {
       }
   },
 
-  async 'a rule in `apply` of a replica group'(t) {
+  async 'a new message or operation of a replica group'(t) {
     const FEES = { charge: 5, chargeMore: 9 }
     const { deploy, call } = await start((system, isNew, { disk }) => {
       const machine = () => {
@@ -270,6 +278,23 @@ const ROWS = {
       await deploy(version)
     }
     t.is(await call((charge) => charge()), 5 + 9 + 5)
+  },
+
+  async 'a rule or the state of a replica group'(t) {
+    const { deploy, call } = await start((system, isNew, { disk }) => {
+      const fees = replicated(Thing, (ctx) => {
+        const state = ctx.state({ total: 0 }, isNew ? { version: 2, downgrade: (state) => state } : {})
+        return { charge: () => (state.total += isNew && ctx.version === 2 ? 9 : 5) }
+      })
+      return replicaGroup(system, fees, { disk })
+    })
+    const totals = []
+    for (const version of ['2', '1'])
+      for (const name of NAMES) {
+        await deploy(version, [name])
+        totals.push(await call((fees) => fees.ask('charge')))
+      }
+    t.deepEqual(totals, [5, 10, 19, 24, 29, 34])
   },
 }
 

@@ -28,7 +28,7 @@ export function drawChanges(parts: readonly Part[], seed: number | string): Chan
 }
 
 /** The name of a part in the release that a node runs. */
-export function nameOn({ version }: SimulatedNode, change: Change | undefined): Name {
+export function nameOn({ version }: Pick<SimulatedNode, 'version'>, change: Change | undefined): Name {
   if (change === undefined) return null
   const [before, after] = NAMES[change]
   return version === '1' ? before : after

@@ -10,7 +10,8 @@ type Charges = Map<number, number>
 type Group = Ref<ReplicaGroup<number, number, null, Charges>>
 
 /**
- * A replica group on disks, whose rule is a fee. A write is lost unless the group has stored the amount that it has answered.
+ * A replica group on disks, whose rule is a fee. A write is lost unless the group has stored the amount that it has answered. A
+ * release with another fee follows the manual: it has a higher version, and keeps the earlier fee until the group has that version.
  *
  * @param copiesOn returns the option `copies` of a node's release
  */
@@ -18,13 +19,15 @@ export function group(changes: Changes, copiesOn: (node: SimulatedNode) => numbe
   const answers: Charges = new Map()
   return {
     async start(node) {
-      const fee = FEES[nameOn(node, changes.rule) ?? 'none']
+      const [earlierFee, fee] = [{ version: '1' }, node].map((release) => FEES[nameOn(release, changes.rule) ?? 'none'])
+      const versions = fee === earlierFee ? { version: 1 } : { version: 2, downgrade: (charges: unknown) => charges }
       const machine = () => {
         let charges: Charges = new Map()
         return {
-          apply(id: number): number {
-            charges.set(id, 100 + fee)
-            return 100 + fee
+          apply(id: number, version: number): number {
+            const amount = 100 + (version === 1 ? earlierFee! : fee!)
+            charges.set(id, amount)
+            return amount
           },
           query: (_: null) => charges,
           snapshot: () => new Map(charges),
@@ -33,7 +36,8 @@ export function group(changes: Changes, copiesOn: (node: SimulatedNode) => numbe
           },
         }
       }
-      return replicaGroup(await joinCluster(node), 'charges', machine, { disk: node.disk, copies: copiesOn(node) })
+      const options = { disk: node.disk, copies: copiesOn(node), ...versions }
+      return replicaGroup(await joinCluster(node), 'charges', machine, options)
     },
     request: async (charges, id) => answers.set(id, await charges.ask('write', id)),
     async countLost(charges, answered) {

@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { Settings } from './options.ts'
 import { differingNode } from './status.ts'
+import { isOutdated } from './updates/version-control.ts'
 import { primaryOf, type Report, type View } from './view.ts'
 
 /** A stop waits this long for a replacement. The manual gives a stop 75 s. */
@@ -52,7 +53,7 @@ export class Departure {
     const own = reports[0]!
     const { id, isDurable, replica } = own
     if (!view.members.some((member) => member.id === id)) return false
-    if (differingNode(reports, this.#settings) !== undefined) return false
+    if (differingNode(reports, this.#settings) !== undefined || isOutdated(view, own.codeVersion)) return false
     const voters = view.members.filter(({ isVoter }) => isVoter).map((voter) => voter.id)
     const ofHistory = reports.filter((one) => one.view === null || one.view.history === view.history)
     const staying = ofHistory.filter(({ stop }) => stop === 'none')

@@ -1,6 +1,7 @@
 import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
+import { StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
@@ -10,6 +11,7 @@ import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
 import { countReplica, siteOf } from './spread.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
+import { isOutdated, outdatedOf, VersionControl } from './updates/version-control.ts'
 import { chooseView, idOf, primaryOf, type Report } from './view.ts'
 
 /** The state of a host that requests and probes depend on. */
@@ -40,10 +42,12 @@ export class Host {
   readonly #onRoute: (route: Route) => void
   readonly #replica: LocalReplica
   readonly #roster: Roster
+  readonly #versions: VersionControl
   #controller: Controller | null = null
   #pending: { readonly action: BootstrapStep['action']; readonly sinceMs: number } | null = null
   #problem: { readonly text: string | null; readonly logAtMs: number } = { text: null, logAtMs: 0 }
-  #hasOtherStrategy = false
+  /** Whether its strategy or its version keeps this node from running a replica. */
+  #isRefused = false
   /** A node that was ready stays so: the loss of another one must not take it out of a load balancer. */
   #wasReady = false
   /** When the group last had a primary, or was about to recover. */
@@ -58,6 +62,7 @@ export class Host {
     this.#settings = settings
     this.#onRoute = onRoute
     this.#replica = new LocalReplica(ctx, settings, () => internalsOf(system).runtime.ids.next())
+    this.#versions = new VersionControl(ctx, settings)
     this.#roster = new Roster(ctx, this.#report)
     ctx.register(hostProtocol(settings.name))
     ctx.subscribe(hostProtocol(settings.name), '$hosts', { reachable: true })
@@ -84,7 +89,9 @@ export class Host {
       $leave: () => {
         const reply = this.#ctx.reply<void>()
         this.#replica.catchUp()
-        this.#departure = new Departure(this.#system, this.#settings, () => reply.resolve())
+        this.#departure = new Departure(this.#system, this.#settings, () =>
+          this.#ctx.task(() => this.#replica.saveState().finally(() => reply.resolve())),
+        )
         this.#ctx.self.tell('$tick')
         return reply
       },
@@ -96,9 +103,10 @@ export class Host {
     replica.view = chooseView(this.#reports)
     const loaded = this.#reports.filter((one) => one.replica.phase !== 'loading')
     if (loaded.length >= this.#settings.majority) replica.isViewConfirmed = true
-    this.#hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
+    const hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
+    this.#isRefused = hasOtherStrategy || isOutdated(replica.view, this.#settings.program.version)
     this.#bootstrap()
-    replica.tick(!this.#hasOtherStrategy)
+    replica.tick(!this.#isRefused)
     this.#control()
     const reports = this.#reports
     countReplica(this.#system, this.#settings, reports[0]!)
@@ -116,13 +124,14 @@ export class Host {
 
   get #report(): Report {
     const { id, view, state: replica, hasWrites, error } = this.#replica
-    const { terms, disk, holdsCopies } = this.#settings
+    const { terms, disk, holdsCopies, program } = this.#settings
     const { name: node, address } = this.#system
-    const isEligible = holdsCopies && error === null && !this.#hasOtherStrategy && !internalsOf(this.#system).isStopping
+    const isEligible = holdsCopies && error === null && !this.#isRefused && !internalsOf(this.#system).isStopping
     // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
     const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
     const site = siteOf(this.#system, this.#settings)
-    return { id, node, address, isDurable: disk !== null, view, terms, replica, hasWrites, isEligible, stop, ...site }
+    const identity = { id, node, address, isDurable: disk !== null, ...site }
+    return { ...identity, view, terms, replica, hasWrites, isEligible, stop, codeVersion: program.version }
   }
 
   /** Whether every node that may know of the group has reported. */
@@ -134,7 +143,7 @@ export class Host {
 
   #bootstrap(): void {
     const step = bootstrapStep(this.#reports, this.#settings)
-    if (step === null || this.#hasOtherStrategy || !this.#hasAllReports) {
+    if (step === null || this.#isRefused || !this.#hasAllReports) {
       this.#pending = null
       return
     }
@@ -163,19 +172,26 @@ export class Host {
     const { leading, view } = this.#replica
     if (leading?.member.core.leadership !== this.#controller?.leadership)
       this.#controller = leading && new Controller(this.#ctx, this.#settings, leading.member, leading.ref)
-    if (this.#controller !== null) this.#replica.view = this.#controller.tick(view!, this.#reports)
+    if (leading === null) return
+    const versioned = this.#versions.tick(view!, this.#reports, leading)
+    // A node of 0.4.0 does not know that it is outdated.
+    const reports = this.#reports.map((one) =>
+      isOutdated(versioned, one.codeVersion) ? { ...one, isEligible: false } : one,
+    )
+    this.#replica.view = this.#controller!.tick(versioned, reports)
   }
 
   #route(reports: readonly Report[]): void {
     const { view, error } = this.#replica
     const status = statusOf(reports, this.#settings)
-    const conflict = conflictOf(reports, this.#settings)
+    const outdated = outdatedOf(view, this.#settings)
+    const conflict = conflictOf(reports, this.#settings) ?? (view?.state?.canDowngrade === true ? null : outdated)
     const failure = error && failureOf(this.#settings.name, error)
-    const unreadiness = this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings))
+    const unreadiness = outdated ?? (this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings)))
     this.#wasReady ||= unreadiness === null
     const whyNotReady = this.#awaitsUpdate(reports) ? failure : unreadiness
-    const history = takesRequests(reports, this.#settings) ? view!.history : null
-    const problem = status.problem === null ? null : (conflict ?? failure ?? status.problem)
+    const history = outdated === null && takesRequests(reports, this.#settings) ? view!.history : null
+    const problem = outdated ?? (status.problem === null ? null : (conflict ?? failure ?? status.problem))
     this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }
@@ -209,6 +225,8 @@ export class Host {
 }
 
 function failureOf(name: string, error: Error): string {
+  if (error instanceof StateVersionError)
+    return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise run that version`
   // The rest of the message is advice for other users of the storage.
   const [cause] = error.message.split(/; |\. /)
   const wayOut =

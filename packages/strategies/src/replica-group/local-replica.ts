@@ -29,6 +29,8 @@ interface Started {
 
 const RETRY_MS = 1_000
 const POLL_MS = 50
+/** A stop waits this long for its snapshot. */
+const SAVE_MS = 10_000
 const OLDER_FOLDER =
   'its folder is an older copy, and it is the only replica, so start it with the latest folder if you can'
 /** A replica has caught up when it applies all of the primary's entries within this time. @see Ongaro 2014, 4.2.1 */
@@ -165,6 +167,28 @@ export class LocalReplica {
     if (started?.phase !== 'current') return
     started.phase = 'catching-up'
     this.#ctx.task(() => this.#awaitCatchUp(started))
+  }
+
+  /** Stores a snapshot before a graceful stop, because the next start may have other code, which must not replay this log. */
+  async saveState(): Promise<void> {
+    const ctx = this.#ctx
+    const member = this.#member
+    if (member === null || this.#settings.disk === null) return
+    const { ref } = this.#started!
+    const { log, leadership } = member.core
+    const { lastIndex } = log
+    // The backups learn of the last commit meanwhile.
+    if (leadership !== null && leadership.progress.size > 1) await ctx.sleep(POLL_MS)
+    for (let waitedMs = 0; log.applied < lastIndex && waitedMs < ROUND_MS; waitedMs += POLL_MS) await ctx.sleep(POLL_MS)
+    const hasOperations = log.from(member.core.snapshot.index + 1, Infinity)?.some(({ data }) => data.length > 0)
+    if (!member.machine.isUsed || hasOperations !== true) return
+    const isSaved = await ref.ask('$compact', undefined, { timeoutMs: SAVE_MS }).catch(toError)
+    if (isSaved === true) return
+    ctx.log.warn(
+      `stopping without a snapshot of replica group "${this.#settings.name}", so this node replays its log; ` +
+        'start it with the same handlers, or with a higher version',
+      isSaved === false ? undefined : isSaved,
+    )
   }
 
   /** The member has failed, and is not restarted. */

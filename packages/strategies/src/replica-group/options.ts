@@ -2,6 +2,7 @@ import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
 import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'
+import { VERSION_CHECKS, type VersionOptions } from './programs/versions.ts'
 import type { Terms } from './view.ts'
 
 /** Options of `replicaGroup`. */
@@ -39,7 +40,7 @@ export const GROUP_NAME: RegExp = /^[\w-]{1,32}$/
 export function settingsOf(
   name: string,
   programOf: () => Program,
-  options: ReplicaGroupOptions,
+  options: ReplicaGroupOptions & VersionOptions<unknown>,
   isAlone: boolean,
 ): Settings {
   if (typeof name !== 'string' || !GROUP_NAME.test(name))
@@ -58,6 +59,7 @@ export function settingsOf(
     inMemory: is.boolean,
     holdsCopies: is.boolean,
     zone: isZone,
+    ...VERSION_CHECKS,
   })
   const { strategy = new Majority(), disk = null, holdsCopies = true, zone = null } = options
   if (options.inMemory === true && disk !== null)

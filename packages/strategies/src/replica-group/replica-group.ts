@@ -6,7 +6,8 @@ import { GROUP_NAME, type ReplicaGroupOptions, type Settings, settingsOf } from 
 import { actorProgram } from './programs/actor-machine.ts'
 import type { Program } from './programs/program.ts'
 import { isReplicated, type Replicated, type ReplicatedStatus } from './programs/replicated.ts'
-import { type AnyMachine, type GroupMachine, machineProgram } from './programs/state-machine.ts'
+import { type GroupMachine, machineProgram, type UserMachine, type VersionedMachine } from './programs/state-machine.ts'
+import { VERSION_CHECKS, type VersionOptions } from './programs/versions.ts'
 import { restartWarningOf } from './status.ts'
 
 /**
@@ -35,6 +36,13 @@ export function replicaGroup<P>(
   definition: Replicated<P>,
   options?: ReplicaGroupOptions,
 ): Ref<P & ReplicatedStatus>
+/** Replicates a state machine whose code may change under traffic. Its `migrate` and `downgrade` convert snapshots. */
+export function replicaGroup<O, R, Q = void, A = never>(
+  system: ActorSystem,
+  name: string,
+  machine: () => VersionedMachine<O, R, Q, A>,
+  options: ReplicaGroupOptions & VersionOptions<unknown> & { readonly version: number },
+): Ref<ReplicaGroup<O, R, Q, A>>
 /**
  * Replicates a state machine.
  *
@@ -58,9 +66,8 @@ export function replicaGroup<O, R, Q = void, A = never>(
 export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   checkSystem('replicaGroup', system)
   const named = isReplicated(rest[0]) ? [nameOf(rest[0]), ...rest] : rest
-  const [name, code, options = {}] = named as [string, Replicated<unknown> | (() => AnyMachine), ReplicaGroupOptions?]
-  const programOf = (): Program => (isReplicated(code) ? actorProgram(code, name, system.clock) : machineProgram(code))
-  const settings = settingsOf(name, programOf, options, system.address === '')
+  const [name, code, options = {}] = named as [string, Code, AnyOptions?]
+  const settings = settingsOf(name, () => programOf(system, name, code, options), options, system.address === '')
   if (internalsOf(system).isOutsider) {
     const expected =
       'a node that listens, so give its transport a port; for a client, register the ref of the group on a node, and expose it'
@@ -74,6 +81,21 @@ export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   const warning = restartWarningOf(settings)
   if (warning !== null) system.log.warn(warning)
   return joinOnce(system, `replica group ${name}`, () => join(system, settings))
+}
+
+type Code = Replicated<unknown> | (() => UserMachine)
+type AnyOptions = ReplicaGroupOptions & VersionOptions<unknown>
+
+function programOf(system: ActorSystem, name: string, code: Code, options: AnyOptions): Program {
+  if (!isReplicated(code)) return machineProgram(code, options)
+  const misplaced = Object.entries(options).find(([option, value]) => option in VERSION_CHECKS && value !== undefined)
+  if (misplaced === undefined) return actorProgram(code, name, system.clock)
+  throw new InvalidOptionError(
+    'replicaGroup',
+    misplaced[0],
+    'passed to ctx.state of the replicated actor',
+    misplaced[1],
+  )
 }
 
 function nameOf({ id }: Replicated<unknown>): string {

@@ -17,7 +17,8 @@ export interface GroupRecord {
   } | null
 }
 
-const FORMAT = 1
+/** Format 2 is that of a state with a version above 1, which 0.4.0 would take for its own. */
+const FORMAT = 2
 const KEY = 'group'
 
 /** Names the files of a group in a message. `replicas-NAME*` would also match a group with a longer name. */
@@ -54,7 +55,7 @@ export class ReplicaStorage {
   }
 
   async save(record: GroupRecord): Promise<void> {
-    await this.#record?.save(KEY, { ...record, format: FORMAT })
+    await this.#record?.save(KEY, { ...record, format: record.view.state === undefined ? 1 : FORMAT })
   }
 
   open(id: string): RaftStorage {

@@ -58,6 +58,8 @@ export interface View extends ViewId {
   readonly members: readonly ViewMember[]
   readonly hasWrites: boolean
   readonly ancestors: readonly Ancestor[]
+  /** The version of the user's state, and whether the primary can lower it. Absent while that is 1. */
+  readonly state?: { readonly version: number; readonly canDowngrade: boolean }
 }
 
 export type ReplicaState =
@@ -80,6 +82,8 @@ export interface Report extends ReplicaId {
   readonly stop: 'none' | 'waiting' | 'overdue'
   /** The number of its replicas of other groups. Absent in 0.4.0. */
   readonly load?: number
+  /** The version of the user's code. Absent in 0.4.0. */
+  readonly codeVersion?: number
 }
 
 export function protocolOf(name: string, history: string): Protocol<AnyGroup> {

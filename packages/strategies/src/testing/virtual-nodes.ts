@@ -40,7 +40,7 @@ export function virtualNodes(): VirtualNodes {
 
 let previous: Promise<Release> | null = null
 
-/** The exports of 0.4.0 for actors, caches and balancers. */
+/** The exports of 0.4.0 for actors, caches, balancers and replicas. */
 export function previousRelease(): Promise<Release> {
   previous ??= loadRelease('9c5509b1')
   return previous
@@ -49,7 +49,7 @@ export function previousRelease(): Promise<Release> {
 async function loadRelease(commit: string): Promise<Release> {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'))
   const file = join(folder, 'all.ts')
-  const entries = ['core', 'strategies/caching', 'strategies/balancing']
+  const entries = ['core', 'strategies/caching', 'strategies/balancing', 'strategies/replication']
   writeFileSync(file, entries.map((name) => `export * from '@troupe/${name}'`).join('\n'))
   return import(await releasedProgram(file, folder, commit)).finally(() => rmSync(folder, { recursive: true }))
 }

@@ -226,7 +226,7 @@ function movedEntry(codec: DataCodec, { term, index, data, change }: Entry, afte
     const session = command.session > after ? command.session + gap : command.session
     return { ...moved, data: codec.encode({ ...command, session }).slice() }
   }
-  if (command[0] !== 2 || command[1] <= after) return { ...moved, data }
+  if ('to' in command || command[0] !== 2 || command[1] <= after) return { ...moved, data }
   const [kind, session, ...rest] = command
   return { ...moved, data: codec.encode([kind, session + gap, ...rest]).slice() }
 }

@@ -5,6 +5,7 @@ import type { Entry } from './core/raft-log.ts'
 import type { Stored } from './core/ready.ts'
 import type { TermStart } from './core/term-starts.ts'
 import type { SessionMachine } from './sessions.ts'
+import type { VersionChange } from './state-version.ts'
 import type { RaftStatus } from './status.ts'
 import type { Part, PartResult } from './uploads.ts'
 import type { GroupView } from './views.ts'
@@ -47,6 +48,8 @@ export interface RaftGroup<O, R, Q, A> {
   $part: (request: SessionWrite<Part>) => PartResult
   /** Stores a snapshot of this member, and removes the entries before it from its storage. Returns false if that has failed. */
   $compact: () => boolean
+  /** Changes the version of the state, if it is still `from`. Members of 0.4.0 lack it. */
+  $version: (change: VersionChange) => void
   /** Tells a client whenever this member begins to lead, and at once if it leads now. */
   $follow: (client: Ref<LeaderListener>) => void
 

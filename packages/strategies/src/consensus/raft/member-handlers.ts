@@ -46,6 +46,7 @@ export function memberHandlers(
     $change: (change) => member?.changeAgain(change),
     transfer: (to) => whenLoaded((member) => member.transfer(to)),
     settle: (members) => whenLoaded((member) => member.settle(members)),
+    $version: (change) => whenLoaded((member) => member.changeVersion(change)),
     $compact: () => whenLoaded((member) => member.compact()),
     $follow: (client) => whenLoaded((member) => member.follow(client)),
     $left: (client) => member?.left(client),

@@ -36,6 +36,7 @@ import type { MemberHost } from './raft.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
 import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
+import type { VersionChange } from './state-version.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
 import type { Part } from './uploads.ts'
@@ -48,6 +49,7 @@ import {
   isPiece,
   isSessionRead,
   isSessionWrite,
+  isVersionChange,
   isView,
 } from './well-formed.ts'
 import { Writes } from './writes.ts'
@@ -168,7 +170,7 @@ export class Member {
     })
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
-    this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
+    this.#snapshots = new Snapshots(ctx, { ...parts, peers, sendsLatest: parts.host !== null }, this.#codec, wake)
     parts.storage.attach?.({ sleep: (ms) => ctx.sleep(ms), warn: (message) => ctx.log.warn(message) })
     const { archive } = parts.storage
     core.log.hasArchive = (archive?.bytes ?? 0) > 0
@@ -251,6 +253,11 @@ export class Member {
   #stashEarly(): Forwarded {
     this.#hasEarlyRequests = true
     return stashOrRefuse(this.#ctx, this.#core.id)
+  }
+
+  changeVersion(change: VersionChange): Deferred<unknown> | Forwarded {
+    if (!isVersionChange(change) || this.#host === null) return this.refuse('malformed')
+    return this.write({ from: change.from, to: change.to })
   }
 
   writePart(request: SessionWrite<Part>): Deferred<unknown> | Forwarded {
@@ -702,6 +709,7 @@ export class Member {
 
   /** Applies entries until the turn is over, so that a slow state machine delays no heartbeat. */
   #apply(committed: readonly Entry[], untilMs: number): void {
+    const { version } = this.#machine
     let count = 0
     for (const entry of committed) {
       if (count > 0 && this.#clock.now() >= untilMs) break
@@ -714,6 +722,8 @@ export class Member {
     this.#core.applied(entries)
     if (entries !== committed) this.#core.log.returnUnapplied()
     this.#snapshots.applied(entries)
+    // Only this version of the code can replay the change.
+    if (this.#machine.version !== version) this.#snapshots.takeNext()
   }
 
   #outcomeOf(entry: Entry): Outcome {

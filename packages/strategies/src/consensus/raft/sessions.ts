@@ -2,6 +2,7 @@ import { DataCodec, DiskFailedError, DiskFullError, InvalidOptionError } from '@
 import { SessionExpiredError } from './errors.ts'
 import type { MachineFiles } from './machine-files.ts'
 import type { RaftMachine } from './raft.ts'
+import { adoptVersion, changeVersion, type StateVersions, VERSIONS, type VersionChange } from './state-version.ts'
 import { type Part, type PartResult, type SavedUpload, Uploads } from './uploads.ts'
 
 /** Applies an operation. */
@@ -17,6 +18,7 @@ export type Command =
   | readonly [kind: typeof OPEN]
   | readonly [kind: typeof ONCE, session: number, sequence: number, answered: number, operation: unknown]
   | UploadCommand
+  | VersionChange
 
 /** These are no arrays, so that a member of preview 3 fails at such an entry. It would skip an array of an unknown kind. */
 export type UploadCommand =
@@ -46,9 +48,13 @@ export interface Saved {
   readonly isUsed: boolean
   /** Absent if there are none. */
   readonly uploads?: readonly SavedUpload[]
+  /** The version of the machine's state. Absent for 1. */
+  readonly stateVersion?: number
 }
 
-type AnyMachine = RaftMachine<unknown, unknown, unknown, unknown>
+export interface AnyMachine extends RaftMachine<unknown, unknown, unknown, unknown> {
+  readonly [VERSIONS]?: StateVersions
+}
 
 /** Maximum number of sessions. Then the one that was idle for longest is dropped. */
 const MOST = 4_096
@@ -109,6 +115,10 @@ export class SessionMachine {
     return this.#machine.files
   }
 
+  get version(): number {
+    return this.#machine[VERSIONS]?.current ?? 1
+  }
+
   /** Whether any operation was ever applied. */
   get isUsed(): boolean {
     return this.#isUsed
@@ -133,6 +143,7 @@ export class SessionMachine {
     this.#index = index
     this.#checksum = null
     if ('part' in command) return this.#upload(command)
+    if ('to' in command) return changeVersion(this.#machine[VERSIONS], command)
     if (command[0] === PLAIN) return this.#do(() => this.#operate(command[1]))
     if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command
@@ -219,7 +230,13 @@ export class SessionMachine {
   /** All but the state of the machine. */
   saved(): Saved {
     const sessions = [...this.#sessions].map(([id, { answered, outcomes }]) => [id, answered, [...outcomes]] as const)
-    const saved = { sessions, founders: this.#founders, isUsed: this.#isUsed }
+    const { version } = this
+    const saved = {
+      sessions,
+      founders: this.#founders,
+      isUsed: this.#isUsed,
+      ...(version > 1 && { stateVersion: version }),
+    }
     return this.#uploads.isEmpty ? saved : { ...saved, uploads: this.#uploads.saved }
   }
 
@@ -229,8 +246,8 @@ export class SessionMachine {
 
   restore(snapshot: unknown): void {
     const { state, ...saved } = snapshot as Saved & { readonly state: unknown }
-    this.#machine.restore(state)
     this.#restoreSaved(saved)
+    this.#machine.restore(state)
   }
 
   /** The machine has got the state at an entry from its files. */
@@ -239,7 +256,8 @@ export class SessionMachine {
     this.reopenedAt = index
   }
 
-  #restoreSaved({ sessions, founders, isUsed, uploads }: Saved): void {
+  #restoreSaved({ sessions, founders, isUsed, uploads, stateVersion = 1 }: Saved): void {
+    adoptVersion(this.#machine[VERSIONS], stateVersion)
     this.#uploads = new Uploads(uploads)
     this.#founders = founders
     this.#isUsed = isUsed

@@ -28,6 +28,8 @@ interface SnapshotParts {
   readonly peers: Peers
   readonly snapshotEvery: number
   readonly stateBytes: number
+  /** Whether a new member gets the present state, because its code might replay older entries differently. */
+  readonly sendsLatest: boolean
 }
 
 /** Stores snapshots of a member's state, so that its log stays short, and transfers them to members that are far behind. */
@@ -58,6 +60,8 @@ export class Snapshots {
   #incoming: Incoming | null = null
   /** The latest transfer to each member, while it runs. */
   readonly #outgoing = new Map<string, InstallRequest>()
+  /** The members for which a snapshot was taken; null unless `sendsLatest`. */
+  readonly #refreshed: Set<string> | null
 
   /** @param wake called when the core may have effects */
   constructor(ctx: Context<Inner>, parts: SnapshotParts, codec: DataCodec, wake: () => void) {
@@ -71,6 +75,7 @@ export class Snapshots {
     // Reopened files are ahead of the snapshot.
     this.#savedSize = parts.machine.reopenedAt > 0 ? parts.stateBytes : parts.machine.sizeBytes
     this.#codec = codec
+    this.#refreshed = parts.sendsLatest ? new Set() : null
     this.#wake = wake
     this.#pause = () => ctx.sleep(0)
     this.#schedule = new SnapshotSchedule(
@@ -142,11 +147,21 @@ export class Snapshots {
     if (!this.#isSaving) this.#ctx.task(() => this.#take(false, false))
   }
 
+  /** Like `takeSoon`, but a snapshot that is being saved does not count. */
+  takeNext(): void {
+    this.#ctx.task(() => this.#takeAfterCurrent())
+  }
+
+  /** @returns false if the state could not be saved */
+  async #takeAfterCurrent(): Promise<boolean> {
+    while (this.#isSaving) await this.#ctx.sleep(POLL_MS)
+    return !this.#core.log.isInstalling && this.#take(false, false)
+  }
+
   /** Saves the current state, and removes all entries before it. @returns false if the state could not be saved */
   async compactAll(): Promise<boolean> {
     const core = this.#core
-    while (this.#isSaving) await this.#ctx.sleep(POLL_MS)
-    if (core.log.isInstalling || !(await this.#take(false, false))) return false
+    if (!(await this.#takeAfterCurrent())) return false
     const { index } = core.snapshot
     // A member that lacks one of those entries would need the whole state.
     const isBehind = ({ state, match }: Progress): boolean => state === 'replicate' && match < index
@@ -317,6 +332,7 @@ export class Snapshots {
     const termStarts = this.#core.term === term ? this.#core.log.termStarts() : []
     this.#outgoing.set(to, request)
     this.#ctx.task(async () => {
+      if (this.#needsLatest(to)) await this.#takeAfterCurrent()
       const peer = this.#peers.get(to)
       // The storage keeps a snapshot until it is read.
       const stored = peer === undefined ? null : await this.#storage.readSnapshot()
@@ -341,6 +357,14 @@ export class Snapshots {
         this.#ended(request, false)
       }
     })
+  }
+
+  /** Each member causes one snapshot at most, because a large one blocks this leader, and its transfer may fail again and again. */
+  #needsLatest(member: string): boolean {
+    const { log, snapshot } = this.#core
+    if (this.#refreshed?.has(member) !== false || !this.#machine.isUsed) return false
+    this.#refreshed.add(member)
+    return log.from(snapshot.index + 1, Infinity)?.some(({ data }) => data.length > 0) === true
   }
 
   /** A new snapshot replaces it. The core tries again after each heartbeat, so it is logged once. */

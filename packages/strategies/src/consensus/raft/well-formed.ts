@@ -1,6 +1,7 @@
 import type { ConfigurationChange } from './core/configuration.ts'
 import type { RaftMessage } from './core/message.ts'
 import type { EntryRange, Introduction, SessionRead, SessionWrite, SnapshotPiece } from './group.ts'
+import type { VersionChange } from './state-version.ts'
 import type { Part } from './uploads.ts'
 import type { GroupView } from './views.ts'
 
@@ -100,6 +101,8 @@ export const isSessionWrite: (value: SessionWrite<unknown>) => boolean = shaped(
 })
 
 export const isSessionRead: (value: SessionRead<unknown>) => boolean = shaped({ session: isCount, after: isCount })
+
+export const isVersionChange: (value: VersionChange) => boolean = shaped({ from: isCount, to: isCount })
 
 export const isPartWrite: (value: SessionWrite<Part>) => boolean = shaped({
   session: isCount,

@@ -1,8 +1,10 @@
-import { type Clock, hash32, InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { type Clock, checkOptions, hash32, InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
 import { type Handler, handlerOf, lostClassIn, roleOf } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
+import { VERSIONS } from '../../consensus/raft/state-version.ts'
 import { copyOf, type Program } from './program.ts'
 import type { Replicated, ReplicatedContext } from './replicated.ts'
+import { VERSION_CHECKS, type VersionOptions, Versions } from './versions.ts'
 
 type Message = readonly [name: string, payload: unknown]
 /** A write in the log. */
@@ -29,6 +31,8 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
   for (const [name, handler] of probe.handlers) kinds.set(name, roleOf(handler) === 'query' ? 'read' : 'write')
   return {
     facade: { id: definition.id, kinds, wrap: (name, payload): Message => [name, payload] },
+    version: probe.options.version ?? 1,
+    canDowngrade: probe.options.downgrade !== undefined,
     machine,
     prepare(operation): Stamped {
       const [name, payload] = operation as Message
@@ -41,6 +45,8 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
 /** Runs the handlers of a replicated actor as a state machine. */
 class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
   handlers: ReadonlyMap<string, Handler> = new Map()
+  options: VersionOptions<unknown> = {}
+  readonly #versions: Versions | null = null
   readonly #definition: Replicated<unknown>
   readonly #title: string
   readonly #group: string
@@ -63,6 +69,18 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
     this.#group = group
     this.#clock = clock
     this.#setUp({}, [])
+    this.#versions = new Versions({
+      options: () => this.options,
+      relabel: () => this.restore(this.snapshot()),
+      read: () => this.#state,
+      write: (state) => this.restore({ ...this.snapshot(), state: this.#fieldsOf(state, 'the converted state') }),
+    })
+    // The first setup has read `ctx.version` before it was known.
+    if (this.#versions.code > 1) this.#setUp({}, [])
+  }
+
+  get [VERSIONS](): Versions {
+    return this.#versions!
   }
 
   apply([name, payload, wallMs]: Stamped): unknown {
@@ -96,10 +114,21 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
   }
 
   restore(snapshot: unknown): void {
-    const { state, deleted, wallMs, seed } = snapshot as Saved
-    this.#setUp(state, deleted)
-    this.#wallMs = wallMs
-    this.#seed = seed
+    const { state, deleted, wallMs, seed } = Object(snapshot) as Saved
+    if (typeof seed !== 'number' || !Array.isArray(deleted))
+      throw new InvalidOptionError(
+        'replicaGroup',
+        'name',
+        'new, because a state machine has stored this group',
+        this.#group,
+      )
+    try {
+      this.#setUp(state, deleted)
+    } finally {
+      this.#wallMs = wallMs
+      this.#seed = seed
+      this.#random = null
+    }
   }
 
   /** @throws {InvalidOptionError} */
@@ -115,12 +144,15 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
   }
 
   #run(name: string, payload: unknown): unknown {
-    this.#random = null
-    const result = this.handlerOf(name).call(this.#self, payload)
-    if (!(result instanceof Promise)) return copyOf(result)
-    // The error below reports the mistake. An unhandled rejection would end the process of each replica.
-    result.catch(() => {})
-    throw new InvalidOptionError(this.#title, name, SYNCHRONOUS, result)
+    try {
+      const result = this.handlerOf(name).call(this.#self, payload)
+      if (!(result instanceof Promise)) return copyOf(result)
+      // The error below reports the mistake. An unhandled rejection would end the process of each replica.
+      result.catch(() => {})
+      throw new InvalidOptionError(this.#title, name, SYNCHRONOUS, result)
+    } finally {
+      this.#random = null
+    }
   }
 
   /** Runs the setup again for each loaded state, because handlers may hold parts of the state that they were made for. */
@@ -128,13 +160,14 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
     // The defaults of new fields must be the same on all replicas, whenever each one loads.
     this.#wallMs = 0
     this.#seed = 0
-    this.#random = null
     this.#state = saved
     let mayDeclare = true
-    const state = <S extends object>(initial: S): S => {
+    const state = <S extends object>(initial: S, options: VersionOptions<S> = {}): S => {
       if (!mayDeclare) throw new InvalidOptionError(this.#title, 'ctx.state', 'called once, in the setup', initial)
       mayDeclare = false
-      const defaults = this.#defaultsOf(initial)
+      checkOptions(`ctx.state of ${this.#title}`, options, VERSION_CHECKS)
+      this.options = options as VersionOptions<unknown>
+      const defaults = copyOf(this.#fieldsOf(initial, 'initial')) as Fields
       this.#initialFields = Object.keys(defaults)
       for (const field of deleted) delete defaults[field]
       this.#state = { ...defaults, ...saved }
@@ -142,14 +175,15 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
     }
     this.#self = this.#definition.replicate(this.#contextWith(state))
     mayDeclare = false
+    this.#random = null
     this.handlers = handlersOf(this.#self, this.#title)
   }
 
-  #defaultsOf(initial: object): Fields {
-    const isPlain = typeof initial === 'object' && initial !== null && !(Symbol.iterator in initial)
-    if (isPlain && lostClassIn(initial) === null) return copyOf(initial) as Fields
+  #fieldsOf(state: unknown, option: string): Fields {
+    const isPlain = typeof state === 'object' && state !== null && !(Symbol.iterator in state)
+    if (isPlain && lostClassIn(state) === null) return state as Fields
     const expected = 'an object of plain data, without instances of your classes, such as { items: [] }'
-    throw new InvalidOptionError(`ctx.state of ${this.#title}`, 'initial', expected, initial)
+    throw new InvalidOptionError(`ctx.state of ${this.#title}`, option, expected, state)
   }
 
   #contextWith(state: ReplicatedContext['state']): ReplicatedContext {
@@ -159,8 +193,12 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
       this.#random ??= new SeededRandom(this.#isQuerying ? hash32(`${this.#clock.now()}`, this.#seed) : this.#seed)
       return this.#random
     }
+    const version = (): number => this.#versions?.current ?? 1
     return {
       state,
+      get version() {
+        return version()
+      },
       clock: { now: time, wall: time },
       random: {
         next: () => random().next(),

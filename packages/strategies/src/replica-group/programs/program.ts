@@ -1,11 +1,15 @@
 import { DataCodec } from '@troupe/core'
-import type { RaftMachine } from '../../consensus/raft/raft.ts'
+import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 
 /** The user's code in a group: a state machine or a replicated actor. */
 export interface Program {
   readonly facade: Facade
+  /** The version of the code. */
+  readonly version: number
+  /** Whether it can convert its state for older code. */
+  readonly canDowngrade: boolean
   /** Makes a new, empty state. */
-  machine(): RaftMachine<unknown, unknown, unknown, unknown>
+  machine(): AnyMachine
   /** Completes an operation on the primary, or rejects it by throwing. */
   prepare(operation: unknown): unknown
 }

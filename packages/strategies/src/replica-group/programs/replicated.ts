@@ -1,5 +1,6 @@
 import { type Clock, InvalidOptionError, type Protocol, type Random } from '@troupe/core'
 import type { ReplicaGroupStatus } from '../status.ts'
+import type { VersionOptions } from './versions.ts'
 
 /** The definition of a replicated actor. Pass it to `replicaGroup`. */
 export interface Replicated<P> extends Protocol<P> {
@@ -13,7 +14,9 @@ export interface ReplicatedContext {
    *
    * @param initial the state of a new group. It also supplies the fields that a saved state lacks
    */
-  state<S extends object>(initial: S): S
+  state<S extends object>(initial: S, options?: VersionOptions<S>): S
+  /** The group's version, which is the same for a write on all replicas. It is lower than that of this code until all nodes are updated. */
+  readonly version: number
   /**
    * Both methods return the primary's time when it accepted the write, in ms since 1970. That time never goes back. A query gets the
    * time of its replica, if that is later.

@@ -1,12 +1,22 @@
 import { InvalidOptionError, is } from '@troupe/core'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
+import type { AnyMachine } from '../../consensus/raft/sessions.ts'
+import { VERSIONS } from '../../consensus/raft/state-version.ts'
 import { codec, copyOf, type Facade, type Program } from './program.ts'
+import { type VersionOptions, Versions } from './versions.ts'
 
 /** The state machine of a group. Without `query`, the group takes only writes. */
 export type GroupMachine<O, R, Q, A> = Pick<RaftMachine<O, R, Q, A>, 'apply' | 'snapshot' | 'restore'> &
   Partial<Pick<RaftMachine<O, R, Q, A>, 'query' | 'rows' | 'restoreRows' | 'sizeBytes' | 'checksum'>>
 
-export type AnyMachine = GroupMachine<unknown, unknown, unknown, unknown>
+/** A state machine of a group that has the option `version`. Its methods also get the group's version. */
+export interface VersionedMachine<O, R, Q, A> extends Omit<GroupMachine<O, R, Q, A>, 'apply' | 'query' | 'restore'> {
+  apply(operation: O, version: number): R
+  query?(query: Q, version: number): A
+  restore(snapshot: unknown, version: number): void
+}
+
+export type UserMachine = VersionedMachine<unknown, unknown, unknown, unknown>
 
 const MACHINE_FACADE: Facade = {
   id: 'replica-group',
@@ -19,12 +29,18 @@ const MACHINE_FACADE: Facade = {
 }
 
 /** @throws {InvalidOptionError | NotSerializableError} */
-export function machineProgram(make: () => AnyMachine): Program {
-  checkMachine(make)
-  return { facade: MACHINE_FACADE, machine: () => toRaftMachine(make()), prepare: (operation) => operation }
+export function machineProgram(make: () => UserMachine, options: VersionOptions<unknown>): Program {
+  checkMachine(make, options)
+  return {
+    facade: MACHINE_FACADE,
+    version: options.version ?? 1,
+    canDowngrade: options.downgrade !== undefined,
+    machine: () => toRaftMachine(make(), options),
+    prepare: (operation) => operation,
+  }
 }
 
-function checkMachine(make: () => AnyMachine): void {
+function checkMachine(make: () => UserMachine, { migrate, downgrade }: VersionOptions<unknown>): void {
   const machine = typeof make === 'function' ? make() : null
   const shape = 'a function that returns a new { apply, query, snapshot, restore }'
   const methods = ['apply', 'snapshot', 'restore'] as const
@@ -35,19 +51,31 @@ function checkMachine(make: () => AnyMachine): void {
     throw new InvalidOptionError('replicaGroup', asyncMethod, 'synchronous, without I/O', machine[asyncMethod])
   // No replica could start with a snapshot that is not plain data.
   if (machine.rows === undefined) codec.encode(machine.snapshot())
+  else if (migrate !== undefined || downgrade !== undefined) {
+    const option = migrate === undefined ? 'downgrade' : 'migrate'
+    const expected = 'omitted for a machine with rows, so convert each row when you use it'
+    throw new InvalidOptionError('replicaGroup', option, expected, migrate ?? downgrade)
+  }
 }
 
 /** Adds the methods that Raft requires, and a user may omit. */
-function toRaftMachine(machine: AnyMachine): RaftMachine<unknown, unknown, unknown, unknown> {
+function toRaftMachine(machine: UserMachine, options: VersionOptions<unknown>): AnyMachine {
   const { rows, restoreRows, sizeBytes } = machine
+  /** Without the option, a method's second parameter may have a default of another meaning. */
+  const call = (method: (value: unknown, version: number) => unknown, value: unknown): unknown =>
+    Reflect.apply(method, machine, options.version === undefined ? [value] : [value, versions.current])
+  const restore = (snapshot: unknown): void => void call(machine.restore, snapshot)
+  const snapshot = (): unknown => machine.snapshot()
+  const versions: Versions = new Versions({ options: () => options, read: snapshot, write: restore })
   return {
-    apply: (operation) => copyOf(machine.apply(operation)),
+    [VERSIONS]: versions,
+    apply: (operation) => copyOf(call(machine.apply, operation)),
     query: (query) => {
-      if (machine.query !== undefined) return copyOf(machine.query(query))
+      if (machine.query !== undefined) return copyOf(call(machine.query, query))
       throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
     },
-    snapshot: () => machine.snapshot(),
-    restore: (snapshot) => machine.restore(snapshot),
+    snapshot,
+    restore,
     // An operation that throws has the checksum 0. So even a constant finds the replica on which `apply` alone throws.
     checksum: (result) => machine.checksum?.(result) ?? 1,
     ...(rows && { rows: rows.bind(machine) }),

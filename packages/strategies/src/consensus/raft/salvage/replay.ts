@@ -98,5 +98,5 @@ export async function replayHistory<O, R, Q, A>(
 /** @returns 0 for a command without a session */
 function sessionOf(command: Command): number {
   if ('part' in command) return command.session
-  return command[0] === ONCE ? command[1] : 0
+  return !('to' in command) && command[0] === ONCE ? command[1] : 0
 }

@@ -1,0 +1,107 @@
+/*
+ * The version of a group's state, which lets the user's code change.
+ *
+ * The version is part of the replicated state, and changes by an entry in the log. So each write is applied under the same version on
+ * all replicas, also when newer code replays it. The primary publishes the version in the view, and a node with older code stands aside.
+ *
+ * @see Ra, "State machine versioning"
+ */
+import { AskError, type Context, ReplyError } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
+import type { MemberRef } from '../../consensus/raft/group.ts'
+import type { RunningMember } from '../../consensus/raft/raft.ts'
+import type { VersionChange } from '../../consensus/raft/state-version.ts'
+import type { Settings } from '../options.ts'
+import type { HostMessages } from '../roster.ts'
+import type { Report, View } from '../view.ts'
+
+/** Longer than a large state takes to be converted. */
+const CHANGE_MS = 60_000
+
+/** Runs on the primary. It moves the version of the state to that of the nodes' code. */
+export class VersionControl {
+  readonly #ctx: Context<HostMessages>
+  readonly #settings: Settings
+  #isChanging = false
+  /** The versions to which the user's code has failed to convert the state. Only other code can do better. */
+  readonly #failed = new Set<number>()
+
+  constructor(ctx: Context<HostMessages>, settings: Settings) {
+    this.#ctx = ctx
+    this.#settings = settings
+  }
+
+  /** @returns the view with the version of the state; the same one if that has not changed */
+  tick(view: View, reports: readonly Report[], { member, ref }: { member: RunningMember; ref: MemberRef }): View {
+    const from = member.machine.version
+    const to = this.#targetOf(from, view, reports)
+    if (to !== from && !this.#isChanging && !this.#failed.has(to)) {
+      this.#isChanging = true
+      this.#ctx.task(() => this.#change(ref, { from, to }))
+    }
+    const { state, ...rest } = view
+    const canDowngrade = this.#canDowngrade(from) && this.#failed.size === 0
+    if (from === 1) return state === undefined ? view : { ...rest, version: view.version + 1 }
+    if (state?.version === from && state.canDowngrade === canDowngrade) return view
+    return { ...view, version: view.version + 1, state: { version: from, canDowngrade } }
+  }
+
+  #canDowngrade(from: number): boolean {
+    const { version, canDowngrade } = this.#settings.program
+    return canDowngrade && version === from
+  }
+
+  /** Spares count too, because each may get a replica at any time. */
+  #targetOf(from: number, view: View, reports: readonly Report[]): number {
+    const own = this.#settings.program.version
+    const isMember = ({ id }: Report): boolean => view.members.some((member) => member.id === id)
+    const holders = reports.filter((one) => one.stop === 'none' || isMember(one))
+    // A node of 0.4.0 reports no version, and can apply no change of it.
+    const versions = holders.map(({ codeVersion }) => codeVersion ?? 0)
+    if (versions.some((version) => version > own)) return from
+    const lowest = Math.min(own, ...versions)
+    if (lowest >= 1 && lowest < from) return this.#canDowngrade(from) ? lowest : from
+    const areAllHere = holders.filter(isMember).length === view.members.length
+    return areAllHere && lowest === own ? own : from
+  }
+
+  async #change(primary: MemberRef, change: VersionChange): Promise<void> {
+    const { from, to } = change
+    const title = `replica group "${this.#settings.name}"`
+    try {
+      await primary.ask('$version', change, { timeoutMs: CHANGE_MS })
+      this.#ctx.log.info(`${title} has changed from version ${from} to ${to}`)
+      if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
+    } catch (error) {
+      if (!isOfConversion(error)) return void logRetry(this.#ctx, error, { what: 'cannot change the version' })
+      this.#failed.add(to)
+      const which = to > from ? 'migrate' : 'downgrade'
+      this.#ctx.log.error(
+        `${title} stays at version ${from}, because ${which} has failed: ${error.cause.message}; fix it, and update all nodes`,
+      )
+    } finally {
+      this.#isChanging = false
+    }
+  }
+}
+
+function isOfConversion(error: unknown): error is AskError & { readonly cause: ReplyError } {
+  return (
+    error instanceof AskError && error.reason === 'refused' && !error.retryable && error.cause instanceof ReplyError
+  )
+}
+
+/** Whether the code of a node is older than the state of its group. It then neither runs a replica nor gets one. */
+export function isOutdated(view: View | null, codeVersion = 1): boolean {
+  return codeVersion < (view?.state?.version ?? 1)
+}
+
+/** Says why this node takes no requests; null unless it is outdated. A node without replicas runs no handlers, and may have any version. */
+export function outdatedOf(view: View | null, { name, program, holdsCopies }: Settings): string | null {
+  if (!holdsCopies || !isOutdated(view, program.version)) return null
+  const { version, canDowngrade } = view!.state!
+  const wayOut = canDowngrade
+    ? `it waits for a majority with version ${version} to downgrade the state`
+    : `start it with version ${version} or later`
+  return `replica group "${name}" has version ${version}, but this node's code has version ${program.version}; ${wayOut}`
+}
