@@ -90,7 +90,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|pg|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres|\/internal)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|pg|node:.*)$/.test(
         specifier,
       ),
     wayOut:

@@ -1,47 +1,27 @@
 // [slow] [release] [real time]
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { startProcesses } from '@troupe/server'
-import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { commandRunner } from '@troupe/test-tools/commands'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
-import { RELEASE, releasedProgram } from '@troupe/test-tools/released-program'
+import { RELEASE } from '@troupe/test-tools/released-program'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import type { Commands } from './node.ts'
+import { buildProgram, PATIENT_MS, until } from './processes.ts'
 
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
 /** The release before the previous one: 0.2.0. */
 const OUTDATED_RELEASE = '438be059'
-const PATIENT_MS = 180_000
 const run = commandRunner<Commands>()
 
 let built = null
 test.after.always(async () => (await built)?.remove())
 
-/** The launcher loads the version that `PROGRAM` names. */
 async function build() {
-  const { path, remove } = await bundlePrograms([NODE])
-  const folder = dirname(path(NODE))
-  const launcher = join(folder, 'launcher.mjs')
-  writeFileSync(launcher, 'await import(process.env.PROGRAM)')
-  const released = async (commit) => {
-    mkdirSync(join(folder, commit))
-    return { PROGRAM: await releasedProgram(NODE, join(folder, commit), commit) }
-  }
-  const [OLD, OUTDATED] = [await released(RELEASE), await released(OUTDATED_RELEASE)]
-  return { launcher, remove, NEW: { PROGRAM: path(NODE) }, OLD, OUTDATED }
-}
-
-/** Repeats `read` until its result is as wanted. */
-async function until(read, isWanted) {
-  for (const endMs = performance.now() + PATIENT_MS; ; await sleep(200)) {
-    const result = await read().catch((error) => error)
-    if (!(result instanceof Error) && isWanted(result)) return result
-    if (performance.now() > endMs) throw new Error(`never ${isWanted}: ${result.message ?? JSON.stringify(result)}`)
-  }
+  const program = await buildProgram(NODE)
+  return { ...program, OLD: await program.released(RELEASE), OUTDATED: await program.released(OUTDATED_RELEASE) }
 }
 
 /** Writes the numbers from 0 on through all nodes in turn, each until it is acknowledged. */

@@ -1,7 +1,14 @@
 /** A list of ids in a `replicaGroup` on all nodes, and the check that it is linearizable. */
-import type { Ref } from '@troupe/core'
+import { type Ref, TroupeError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
-import { type ReplicaGroup, type ReplicaGroupStatus, replicaGroup } from '@troupe/strategies/replication'
+import { memoryRaftStorage, replayRaft, restoreRaft } from '@troupe/strategies/consensus'
+import {
+  type ReplicaGroup,
+  type ReplicaGroupStatus,
+  type ReplicaGroups,
+  replicaGroup,
+  replicaGroups,
+} from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
 import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
@@ -17,10 +24,13 @@ type Group = Ref<ReplicaGroup<number, Seen, 'end' | 'all', Seen & { readonly ids
 
 const HEAL_MS = 40_000
 
+export const OPERATIONS = ['drain', 'undrain', 'remove', 'backup', 'backup'] as const
+
 export class GroupList {
   readonly #terms: Terms
   readonly #violate: Violate
   readonly #groups = new Map<string, Group>()
+  readonly #operators = new WeakMap<SimulatedNode, ReplicaGroups>()
   /** `minLength` follows from the requests that had ended before this one began. */
   readonly #answers: (Seen & { readonly minLength: number })[] = []
   #length = 0
@@ -42,7 +52,8 @@ export class GroupList {
     this.#violate = violate
   }
 
-  async join({ name, system, disk, incarnation, mistake }: SimulatedNode): Promise<void> {
+  async join(node: SimulatedNode): Promise<void> {
+    const { name, system, disk, incarnation, mistake } = node
     const { groupStrategy, hasGroupDisks } = this.#terms
     const files = hasGroupDisks ? disk.list().catch(() => null) : []
     const options = {
@@ -56,6 +67,7 @@ export class GroupList {
       name,
       replicaGroup(system, 'list', () => list(applied), options),
     )
+    this.#operators.set(node, replicaGroups(system))
     const isLoss = mistake !== null || this.#lacksData.get(name)?.() === true || (await files)?.length === 0
     if (incarnation === 1 || !isLoss) return
     this.#hasLostTwo ||= [...this.#lacksData].some(([other, lacks]) => other !== name && lacks())
@@ -83,6 +95,27 @@ export class GroupList {
     this.#answers.push({ ...seen, minLength })
     this.#length = Math.max(this.#length, seen.length)
     if (!this.#wasWhole && isWhole(await group.ask('status'))) this.#wasWhole = true
+  }
+
+  /** An operation may fail under faults, but only with an error of Troupe. @param node the one to drain or remove */
+  async operate(operator: SimulatedNode, operation: (typeof OPERATIONS)[number], node: string): Promise<void> {
+    const groups = this.#operators.get(operator)
+    try {
+      if (operation !== 'backup') await groups?.[operation](node, { timeoutMs: 3_000 })
+      else if (groups !== undefined) await this.#backUp(groups)
+    } catch (error) {
+      if (!(error instanceof TroupeError)) this.#violate('group-operation-fails', `${operation}: ${error}`)
+    }
+  }
+
+  /** A backup is judged like a query. */
+  async #backUp(groups: ReplicaGroups): Promise<void> {
+    const minLength = this.#length
+    const storage = memoryRaftStorage()
+    const machine = list(() => {})
+    await restoreRaft(storage, groups.backup('list', { timeoutMs: 3_000 }), 'restored')
+    await replayRaft(storage, () => machine)
+    this.#answers.push({ ...machine.query('end'), minLength })
   }
 
   /** Judges the group after all faults. */
@@ -133,7 +166,10 @@ export class GroupList {
   async #awaitHealing(cluster: SimulatedCluster): Promise<string | null> {
     for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
       const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
-      if (all.every((status) => isWhole(status) && this.#isSpread(status))) return null
+      const [operator] = cluster.nodes.values()
+      const drained = new Set(all.flatMap((status) => status.drained ?? []))
+      for (const node of drained) await this.operate(operator!, 'undrain', node)
+      if (drained.size === 0 && all.every((status) => isWhole(status) && this.#isSpread(status))) return null
       if (cluster.nowMs >= untilMs)
         return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }

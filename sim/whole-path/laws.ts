@@ -37,6 +37,7 @@ const VIOLATIONS = [
   'group-answers-other-write',
   'group-loses-replicated-write',
   'group-never-heals',
+  'group-operation-fails',
   // The balancer
   'failing-node-not-ejected',
   'refusal-ejects-node',

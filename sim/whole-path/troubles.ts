@@ -2,6 +2,7 @@
 import type { Random } from '@troupe/core'
 import type { SimulatedCluster } from '@troupe/testkit'
 import { KEYS } from './database.ts'
+import { OPERATIONS } from './group-list.ts'
 import { FAILURES } from './service.ts'
 import type { Site } from './site.ts'
 import { DURATION_MS, NODES, pick, pickName, REPLICA_NODES } from './terms.ts'
@@ -18,7 +19,7 @@ type Trouble = (scene: Scene, name: string) => Promise<void>
 const COMMON = { stall, stalledLink, isolation, emptyBackups, badSource, stopWithRefusingSource, failingService }
 const OF_REDIS = { badRedis, eviction, redisRestart }
 
-/** Draws up to six troubles, which may overlap. */
+/** Draws up to six troubles, and up to three operations of the replica group. They may overlap. */
 export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   const { world } = cluster
   const draws = world.random.stream('troubles')
@@ -26,7 +27,8 @@ export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   const troubles = Array.from({ length: draws.below(7) }, () => pickName(draws, table))
   if (site.terms.ownersChange) troubles.push('changeOfOwners', 'changeOfOwners')
   if (site.terms.layout === 'distributed' && draws.below(2) === 0) troubles.push('refusedRows')
-  Object.assign(table, { changeOfOwners, refusedRows })
+  troubles.push(...Array.from({ length: draws.below(4) }, () => 'groupOperation'))
+  Object.assign(table, { changeOfOwners, refusedRows, groupOperation })
   const [reporter] = cluster.nodes.values()
   site.troubles = 0
   for (const [i, trouble] of cluster.shrinkable([...troubles.entries()])) {
@@ -93,6 +95,12 @@ async function emptyBackups(scene: Scene): Promise<void> {
     await world.sleep(scene.random.below(500))
   }
   await stall(scene, primary)
+}
+
+async function groupOperation({ cluster, site, random }: Scene, name: string): Promise<void> {
+  const operator = cluster.nodes.get(pick(random, NODES))
+  // It never ends if its node crashes.
+  if (operator !== undefined) void site.list.operate(operator, pick(random, OPERATIONS), name)
 }
 
 async function badSource(scene: Scene): Promise<void> {

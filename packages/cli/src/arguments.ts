@@ -5,6 +5,7 @@ import {
   ask,
   clearLoss,
   compact,
+  deleteGroup,
   deleteType,
   drain,
   moveReplicas,
@@ -145,7 +146,10 @@ function addMaintenanceCommands(cli: Invocation): void {
     },
   )
   querying(cli, 'remove <node>', 'remove a running or lost node permanently, and wait until its replicas have moved')
-    .option('--force', 'remove it even if fewer nodes than replicas remain')
+    .option(
+      '--force',
+      'remove it even if fewer nodes than replicas remain, or a replica group without a quorum loses writes',
+    )
     .option('--timeout <seconds>', 'how long to wait for the replicas to move, default 600')
     .action(async (node: string, options: ActionOptions) => {
       cli.status = await remove(node, options, cli.terminal)
@@ -155,6 +159,12 @@ function addMaintenanceCommands(cli: Invocation): void {
     .option('--timeout <seconds>', 'how long to wait for the nodes, default 600')
     .action(async (name: string, options: ActionOptions) => {
       cli.status = await deleteType(name, options, cli.terminal)
+    })
+  querying(cli, 'delete-group <name>', 'permanently delete the state of a replica group, which starts again empty')
+    .option('--yes', 'confirm the deletion')
+    .option('--timeout <seconds>', 'how long to wait for the group, default 30')
+    .action(async (name: string, options: ActionOptions) => {
+      cli.status = await deleteGroup(name, options, cli.terminal)
     })
   querying(cli, 'clear-loss <node>', 'end the fault data-lost, and delete the files that a node has set aside')
     .option('--yes', 'confirm the deletion')
@@ -172,6 +182,7 @@ function addBackupCommands(cli: Invocation): void {
   querying(cli, 'backup [file]', 'back up all keyspaces and entities, to a file or standard output')
     .option('--timeout <seconds>', 'how long to wait for the shards, default 30')
     .option('--omit <names>', 'comma-separated keyspaces and entity types to leave out')
+    .option('--group <name>', 'back up this replica group instead')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       cli.status = await (await import('./commands/backup.ts')).backup(file, options, cli.terminal)
     })
@@ -179,6 +190,8 @@ function addBackupCommands(cli: Invocation): void {
     .option('--check', 'only verify it; no cluster is needed')
     .option('--entity <type/key>', 'restore only this entity, into a running cluster')
     .option('--before <time>', 'with --entity and without a file: use the last scheduled backup before this time')
+    .option('--group <name>', 'restore this replica group instead, from its own backup')
+    .option('--force', 'with --group: replace a state that has writes')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       cli.status = await (await import('./commands/backup.ts')).restore(file, options, cli.terminal)
     })

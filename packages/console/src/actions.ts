@@ -11,7 +11,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
+import { type GroupActions, internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
 import { removalRefusal } from './cluster-view.ts'
 import { entityAt } from './entities.ts'
 import { partsOf } from './parts.ts'
@@ -57,6 +57,8 @@ interface Action {
   readonly omit?: unknown
   /** The name of a stored type. */
   readonly type?: unknown
+  /** The name of a replica group. */
+  readonly group?: unknown
 }
 
 /** An actor of any protocol: its messages are known to the user of the console alone. */
@@ -79,6 +81,8 @@ const STORE_PATHS: readonly string[] = [
   '/clear-loss',
 ]
 
+const GROUP_PATHS: readonly string[] = ['/backup-group', '/restore-group', '/delete-group']
+
 /** Sends messages, stops nodes and operates the store for users of a console, where that is allowed. */
 export class Actions {
   readonly #system: ActorSystem
@@ -95,7 +99,7 @@ export class Actions {
 
   /** Whether a path stands for an action. */
   has(path: string): boolean {
-    return ['/ask', '/tell', '/stop', '/part', ...STORE_PATHS].includes(path)
+    return ['/ask', '/tell', '/stop', '/part', ...STORE_PATHS, ...GROUP_PATHS].includes(path)
   }
 
   /** @param request from somebody who may use the console @returns null if the answer was streamed to `response` */
@@ -106,6 +110,7 @@ export class Actions {
         ? this.#onStore(path, response, (store) => receiveBackup(request, (read) => store.restore(read)))
         : refused(415, `Send the backup with "content-type: ${BACKUP_TYPE}".`)
     if (path === '/restore-entity') return this.#restoreEntity(request, response)
+    if (path === '/restore-group') return this.#restoreGroup(request, response)
     // A page of another site cannot send this type without asking first.
     if (!/^application\/json\b/i.test(request.headers['content-type'] ?? ''))
       return refused(415, 'Send JSON, with "content-type: application/json".')
@@ -114,6 +119,7 @@ export class Actions {
     const action = parsed(body)
     if (typeof action === 'string') return refused(400, action)
     if (STORE_PATHS.includes(path)) return this.#operate(path, action, response)
+    if (GROUP_PATHS.includes(path)) return this.#operateGroup(path, action, response)
     if (path === '/part') return this.#actOnPart({ ...action }, response)
     const { node = this.#system.uid } = action
     const agent = this.#system.findAll(ActionAgent).find((ref) => nodeOf(ref) === node)
@@ -140,13 +146,34 @@ export class Actions {
   async #restoreEntity(request: IncomingMessage, response: ServerResponse): Promise<ActionAnswer | null> {
     if (request.headers['content-type'] !== BACKUP_TYPE)
       return refused(415, `Send the request with "content-type: ${BACKUP_TYPE}".`)
-    const { type, key, before } = Object.fromEntries(new URLSearchParams(request.url?.replace(/^[^?]*/, '')))
+    const { type, key, before } = queryOf(request)
     if (type === undefined || key === undefined)
       return refused(400, 'The query needs the "type" and the "key" of an entity.')
     return this.#onStore('/restore-entity', response, (store) =>
       before === undefined
         ? receiveBackup(request, (read) => store.restoreEntity({ type, key }, read))
         : store.restoreEntity({ type, key }, new Date(before)),
+    )
+  }
+
+  async #restoreGroup(request: IncomingMessage, response: ServerResponse): Promise<ActionAnswer | null> {
+    if (request.headers['content-type'] !== BACKUP_TYPE)
+      return refused(415, `Send the backup with "content-type: ${BACKUP_TYPE}".`)
+    const { group, force } = queryOf(request)
+    if (group === undefined) return refused(400, 'The query needs the name of a replica group as "group".')
+    return this.#onGroups('/restore-group', response, (groups) =>
+      receiveBackup(request, (read) => groups.restore(group, read, { force: force === 'true' })),
+    )
+  }
+
+  async #operateGroup(path: string, action: Action, response: ServerResponse): Promise<ActionAnswer | null> {
+    const { group, timeoutMs = 30_000 } = action
+    if (typeof group !== 'string') return refused(400, '"group" must be the name of a replica group.')
+    if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
+    return this.#onGroups(path, response, (groups) =>
+      path === '/backup-group'
+        ? sendBackup(groups.backup(group, { timeoutMs }), response)
+        : groups.delete(group, { timeoutMs }),
     )
   }
 
@@ -164,14 +191,35 @@ export class Actions {
     }
     const refusal = path === '/remove' ? await removalRefusal(this.#system, node) : null
     if (refusal !== null) return refused(409, refusal)
+    if (['/remove', '/drain', '/undrain'].includes(path)) {
+      const move = async (holder: StoreActions | GroupActions): Promise<unknown> => {
+        if (path === '/remove') await holder.remove(node, { force: force === true, timeoutMs })
+        else await (path === '/drain' ? holder.drain(node) : holder.undrain(node))
+        return { node }
+      }
+      // The store also moves the replicas of groups.
+      const { store, groups } = this.#system.extension(storeActions)
+      return store === null && groups !== null
+        ? this.#onGroups(path, response, move)
+        : this.#onStore(path, response, move)
+    }
     return this.#onStore(path, response, async (store) => {
-      if (path === '/backup') return sendBackup(store, { timeoutMs, omit }, response)
+      if (path === '/backup') return sendBackup(store.backup({ timeoutMs, omit }), response)
       if (path === '/compact') return store.compact({ timeoutMs })
-      if (path === '/remove') await store.remove(node, { force: force === true, timeoutMs })
-      else if (path === '/clear-loss') await store.clearLoss(node)
-      else await (path === '/drain' ? store.drain(node) : store.undrain(node))
+      await store.clearLoss(node)
       return { node }
     })
+  }
+
+  async #onGroups(
+    path: string,
+    response: ServerResponse,
+    work: (groups: GroupActions) => Promise<unknown>,
+  ): Promise<ActionAnswer | null> {
+    const { groups } = this.#system.extension(storeActions)
+    if (groups === null)
+      return refused(404, 'This node has no replica group. Use the console of a node that has joined it.')
+    return this.#answer(path, response, () => work(groups))
   }
 
   async #onStore(
@@ -182,9 +230,13 @@ export class Actions {
     const { store } = this.#system.extension(storeActions)
     if (store === null)
       return refused(404, 'This node has no keyspace and no entities. Use the console of a node that stores data.')
+    return this.#answer(path, response, () => work(store))
+  }
+
+  async #answer(path: string, response: ServerResponse, work: () => Promise<unknown>): Promise<ActionAnswer | null> {
     this.#system.log.info(`console: received the store request ${path}`)
     try {
-      const body = await work(store)
+      const body = await work()
       return response.headersSent ? null : { status: 200, body }
     } catch (error) {
       if (response.headersSent || !(error instanceof TroupeError)) throw error
@@ -218,6 +270,10 @@ export class Actions {
 const WAY_OUT = 'Start the console of the node with "allowActions: true", which startNode takes from ALLOW_ACTIONS=yes.'
 
 const WRONG_TIMEOUT = `"timeoutMs" must be a number from 1 to ${MAX_WAITING_MS}.`
+
+function queryOf({ url = '' }: IncomingMessage): Readonly<Record<string, string>> {
+  return Object.fromEntries(new URLSearchParams(url.replace(/^[^?]*/, '')))
+}
 
 function isTimeout(ms: unknown): ms is number {
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_WAITING_MS

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { within } from '@troupe/core/internal'
-import type { EntitiesView, KeyspaceView, OutboxView, RequestCounts } from '@troupe/data/internal'
+import type { EntitiesView, KeyspaceView, OutboxView, ReplicaGroupStatus, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
 import { findQueueOverview, findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'
 
@@ -76,6 +76,15 @@ const DEFINITIONS: readonly Definition[] = [
       Object.entries(failures).map(([outcome, value]) => ({ labels: { ...labels, outcome }, value })),
     ),
   ],
+  ofGroup('ready', '1 if this node is ready for the replica group, else 0', ({ whyNotReady }) =>
+    Number(whyNotReady === null),
+  ),
+  ofGroup('problem', '1 while the replica group takes no writes, else 0', ({ problem }) => Number(problem !== null)),
+  ofGroup('missing_copies', 'Missing replicas', (status) => Math.max(0, status.copies - countOf(status, 'current'))),
+  ofGroup('moving_copies', 'Replicas that are catching up', (status) => countOf(status, 'catching-up')),
+  ofGroup('at_risk', '1 if the replica group has no quorum after one more failure, else 0', (status) =>
+    Number(2 * (countOf(status, 'current') - 1) <= status.copies),
+  ),
   [
     'backup_age_seconds',
     'gauge',
@@ -160,6 +169,7 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
 
 function labelOf({ kind }: Part): string {
   if (kind === 'backups') return 'name'
+  if (kind === 'replicas') return 'group'
   return kind === 'workflows' || kind === 'runs'
     ? 'workflow'
     : kind === 'queue' || kind === 'jobs'
@@ -191,6 +201,19 @@ function ofKeyspace(name: string, help: string, read: (status: KeyspaceView) => 
     help,
     (part, labels) => (part.kind === 'keyspace' ? gauge(read(part.status), labels) : []),
   ]
+}
+
+function ofGroup(name: string, help: string, read: (status: ReplicaGroupStatus) => number): Definition {
+  return [
+    `group_${name}`,
+    'gauge',
+    help,
+    (part, labels) => (part.kind === 'replicas' ? gauge(read(part.status), labels) : []),
+  ]
+}
+
+function countOf({ replicas }: ReplicaGroupStatus, state: ReplicaGroupStatus['replicas'][number]['state']): number {
+  return replicas.filter((replica) => replica.state === state).length
 }
 
 function ofEntities(name: string, help: string, read: (status: EntitiesView) => number | undefined): Definition {

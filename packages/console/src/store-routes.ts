@@ -12,12 +12,7 @@ export const BACKUP_TYPE = 'application/octet-stream'
 const CHUNK_BYTES = 256 * 1024
 
 /** Streams a backup at the pace of the client. Rejects before the headers if none can be made. */
-export async function sendBackup(
-  store: StoreActions,
-  options: Parameters<StoreActions['backup']>[0],
-  response: ServerResponse,
-): Promise<void> {
-  const chunks = store.backup(options)
+export async function sendBackup(chunks: ReturnType<StoreActions['backup']>, response: ServerResponse): Promise<void> {
   try {
     const first = await chunks.next()
     response.writeHead(200, { 'content-type': BACKUP_TYPE })

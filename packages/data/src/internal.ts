@@ -1,6 +1,6 @@
-// For the console, the server and workflows: these may change with any version.
+// For the console, the command, the server and workflows: these may change with any version.
 
-export type { ReplicaGroupStatus } from '@troupe/strategies/replication'
+export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
 export {

@@ -539,7 +539,7 @@ const others = `
   HashBalancing JumpHash LeastConnections LeastLoaded RoundRobin TwoChoices balanced keyOfPayload
   Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease Asynchronous Majority Synchronous compareStamps query replicated
+  Fence lease Asynchronous Majority Synchronous compareStamps query replicated replicaGroups checkGroupBackup
   ColumnSharding ListSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, KeyspaceView } from '@troupe/console'
-import { counted, keyspacesOf } from '@troupe/console/internal'
+import { counted, keyspacesOf, replicaGroupsOf } from '@troupe/console/internal'
 import type { CompactionReport, DeletionReport } from '@troupe/data'
 import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
@@ -145,7 +145,7 @@ export async function drain(name: string | undefined, options: ActionOptions, te
   return FAILED
 }
 
-/** `troupe drain --replicas [NODE]` and `troupe undrain [NODE]`: for all keyspaces and entity types. */
+/** `troupe drain --replicas [NODE]` and `troupe undrain [NODE]`: for all keyspaces, entity types and replica groups. */
 export async function moveReplicas(
   path: '/drain' | '/undrain',
   name: string | undefined,
@@ -166,6 +166,7 @@ export async function moveReplicas(
         `Warning: keyspace ${plain(keyspace)} has ${needed} ${needed === 1 ? 'replica' : 'replicas'} of each row, but ` +
           `${left} other ${left === 1 ? 'node' : 'nodes'} can hold replicas. Add a node, or run "troupe undrain".`,
       )
+  if (isDraining) for (const warning of groupWarningsOf(await client.cluster(), node)) terminal.err(warning)
   const isAlone = rooms.length > 0 && rooms.every(({ left }) => left === 0)
   const what = isDraining ? `is moving its ${held} to other nodes` : `accepts ${held} again`
   const text = isAlone
@@ -173,6 +174,16 @@ export async function moveReplicas(
     : `${what}. "troupe status" shows the progress.`
   terminal.out(options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${text}`)
   return DONE
+}
+
+/** Names the groups that keep a replica on a drained node. */
+function groupWarningsOf(view: ClusterView, node: string): readonly string[] {
+  return [...replicaGroupsOf(view)].flatMap(([group, { replicas, copies, drained = [], usableNodes = 0 }]) => {
+    if (replicas.every((replica) => replica.node !== node)) return []
+    const start = `Warning: replica group ${plain(group)} keeps its replica on ${plain(node)}`
+    if (!drained.includes(node)) return `${start}. The log of the console's node says why.`
+    return usableNodes < copies ? `${start} until you add a node.` : []
+  })
 }
 
 /** Counts the other nodes that can hold replicas, and the replicas of a shard. @param node a name or an id */
@@ -214,6 +225,24 @@ export async function deleteType(
   return missed.length === 0 ? DONE : FAILED
 }
 
+/** `troupe delete-group NAME`. */
+export async function deleteGroup(
+  group: string,
+  options: ActionOptions & { readonly yes?: boolean },
+  terminal: Terminal,
+): Promise<number> {
+  if (options.yes !== true)
+    throw new CommandError(
+      `This permanently deletes the state of replica group ${plain(group)}. Pass --yes to confirm.`,
+    )
+  const timeoutMs = timeoutMsOf(options.timeout ?? '30')
+  const client = new ConsoleClient(options, terminal, timeoutMs)
+  const { missed } = (await client.post('/delete-group', { group, timeoutMs })) as Pick<DeletionReport, 'missed'>
+  terminal.out(options.json ? JSON.stringify({ group, missed }) : `Replica group ${plain(group)} is empty.`)
+  for (const node of missed) terminal.err(`${plain(node)} is offline, and keeps its replica until it returns.`)
+  return missed.length === 0 ? DONE : FAILED
+}
+
 /** `troupe clear-loss NODE`. */
 export async function clearLoss(
   node: string,
@@ -232,18 +261,22 @@ export async function clearLoss(
 /** `troupe remove NODE`: ends when the node has no replica. */
 export async function remove(node: string, options: ActionOptions, terminal: Terminal): Promise<number> {
   const request = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
+  const client = new ConsoleClient(options, terminal, request.timeoutMs)
   try {
-    await new ConsoleClient(options, terminal, request.timeoutMs).post('/remove', request)
+    await client.post('/remove', request)
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     // The node names the option of `store.remove`.
     throw new CommandError(error.message.replace('set "force"', 'pass --force'), error.status)
   }
-  terminal.out(
-    options.json
-      ? JSON.stringify({ node, isRemoved: true })
-      : `${plain(node)} has no replicas. Stop it if it is still running.`,
-  )
+  const groups = [...replicaGroupsOf(await client.cluster())]
+  const keeping = groups.filter(([, { replicas }]) => replicas.some((replica) => replica.node === node))
+  for (const [group, { problem }] of keeping) {
+    const why = problem ?? "it could not move that replica, and the log of the console's node says why"
+    terminal.err(`Warning: replica group ${plain(group)} still lists ${plain(node)}: ${plain(why)}.`)
+  }
+  const outcome = keeping.length === 0 ? 'has no replicas. Stop it if it is still running.' : 'has no other replicas.'
+  terminal.out(options.json ? JSON.stringify({ node, isRemoved: true }) : `${plain(node)} ${outcome}`)
   return DONE
 }
 

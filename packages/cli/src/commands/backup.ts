@@ -13,6 +13,7 @@ import {
   type RestoredEntity,
   readFolders,
 } from '@troupe/data'
+import { checkGroupBackup, type GroupBackupSummary } from '@troupe/data/internal'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, escaped, plain, type Terminal, table } from '../terminal.ts'
@@ -33,6 +34,9 @@ export interface BackupCommandOptions extends NodeOptions {
   readonly yes?: boolean
   /** A file. */
   readonly to?: string
+  /** The name of a replica group. */
+  readonly group?: string
+  readonly force?: boolean
 }
 
 type Chunks = AsyncIterable<Uint8Array>
@@ -51,14 +55,20 @@ export function backup(
   terminal: Terminal,
 ): Promise<number> {
   return explained(async () => {
-    const summary = await save(file, download(options, terminal), terminal)
-    report('Backed up', summary, options, printerBeside(file, terminal))
+    const print = printerBeside(file, terminal)
+    const chunks = download(options, terminal)
+    if (options.group === undefined)
+      return report('Backed up', await save(file, chunks, checkBackup, terminal), options, print)
+    if (options.omit !== undefined) throw new CommandError('--omit does not apply to a replica group.', CALLED_WRONGLY)
+    reportGroup('Backed up', await save(file, chunks, checkGroupBackup, terminal), options, print)
   })
 }
 
 /** `troupe restore [FILE]`. */
 export function restore(given: string | undefined, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
   return explained(async () => {
+    if (options.group !== undefined) return restoreGroup(options.group, given ?? STANDARD, options, terminal)
+    if (options.force) throw new CommandError('--force applies only to --group.', CALLED_WRONGLY)
     if (options.entity !== undefined || options.before !== undefined) return restoreEntity(given, options, terminal)
     const file = given ?? STANDARD
     if (options.check) {
@@ -69,6 +79,28 @@ export function restore(given: string | undefined, options: BackupCommandOptions
     const summary = await client.upload('/restore', await read(file, terminal))
     report('Restored', summary as BackupSummary, options, terminal.out)
   })
+}
+
+async function restoreGroup(
+  group: string,
+  file: string,
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<void> {
+  if (options.entity !== undefined || options.before !== undefined)
+    throw new CommandError('--entity and --before do not apply to a replica group.', CALLED_WRONGLY)
+  const chunks = await read(file, terminal)
+  if (options.check)
+    return reportGroup('The backup is intact. It has', await checkGroupBackup(chunks), options, terminal.out)
+  const query = new URLSearchParams({ group, force: String(options.force === true) })
+  try {
+    const summary = await new ConsoleClient(options, terminal).upload(`/restore-group?${query}`, chunks)
+    reportGroup('Restored', summary as GroupBackupSummary, options, terminal.out)
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    // The node names the option of `restore`.
+    throw new CommandError(error.message.replace('set "force"', 'pass --force'), error.status)
+  }
 }
 
 async function restoreEntity(
@@ -110,7 +142,8 @@ export function recover(
     print(json ? JSON.stringify({ keyspaces, warnings }) : lossesOf(recovery))
     const hasBlocks = folders.some((folder) => existsSync(resolve(terminal.folder, folder, 'blocks')))
     if (!json && hasBlocks && keyspaces.some(({ name }) => name === 'files')) print(KEEP_BLOCKS)
-    if (to !== undefined) return report('Saved', await save(to, recovery.backup(), terminal), options, print)
+    if (to !== undefined)
+      return report('Saved', await save(to, recovery.backup(), checkBackup, terminal), options, print)
     if (options.url === undefined && terminal.env.TROUPE_CONSOLE === undefined)
       throw new CommandError(
         'Nothing was restored. Start a new cluster with empty folders and pass its console address as --url, or save a backup with --to FILE.',
@@ -173,7 +206,9 @@ async function chunksOf(
 async function* download(options: BackupCommandOptions, terminal: Terminal): Chunks {
   const timeoutMs = timeoutMsOf(options.timeout ?? '30')
   const omit = options.omit?.split(',').map((name) => name.trim())
-  const chunks = await new ConsoleClient(options, terminal, timeoutMs).download('/backup', { timeoutMs, omit })
+  const { group } = options
+  const path = group === undefined ? '/backup' : '/backup-group'
+  const chunks = await new ConsoleClient(options, terminal, timeoutMs).download(path, { timeoutMs, omit, group })
   try {
     yield* chunks
   } catch (error) {
@@ -235,11 +270,16 @@ function lossesOf({ keyspaces, warnings }: Recovery): string {
 }
 
 /** Writes a backup, and checks it on the way. A file gets its name only when it is complete and durable. */
-async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<BackupSummary> {
+async function save<Summary>(
+  file: string,
+  chunks: Chunks,
+  check: (chunks: Chunks) => Promise<Summary>,
+  terminal: Terminal,
+): Promise<Summary> {
   if (file === STANDARD) {
     if (terminal.isTerminal)
       throw new CommandError('Specify a file for the backup, or redirect the output.', CALLED_WRONGLY)
-    return checkBackup(copied(chunks, writerTo(terminal.output ?? process.stdout)))
+    return check(copied(chunks, writerTo(terminal.output ?? process.stdout)))
   }
   const given = resolve(terminal.folder, file)
   const found = await statOf(given)
@@ -251,7 +291,7 @@ async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<B
   const partial = isDirect ? path : `${path}.${process.pid}.partial`
   const handle = await open(partial, 'w', 0o600)
   try {
-    const summary = await checkBackup(copied(chunks, (chunk) => handle.writeFile(chunk)))
+    const summary = await check(copied(chunks, (chunk) => handle.writeFile(chunk)))
     if (isDirect) return summary
     // The handles of Yarn's Plug'n'Play cannot sync.
     await promisify(fsync)(handle.fd)
@@ -293,6 +333,17 @@ function report(
   const counts = keyspaces.map(({ name, rows }) => `${plain(name)} (${rows} ${rows === 1 ? 'row' : 'rows'})`)
   const time = atMs === null ? '' : `, as of ${new Date(atMs).toISOString()}`
   print(json ? JSON.stringify(summary) : `${what} ${counts.join(', ')}${time}.`)
+}
+
+function reportGroup(
+  what: string,
+  summary: GroupBackupSummary,
+  { json }: BackupCommandOptions,
+  print: (text: string) => void,
+): void {
+  const { group, bytes, atMs } = summary
+  const line = `${what} replica group ${plain(group)} (${bytes} bytes), as of ${new Date(atMs).toISOString()}.`
+  print(json ? JSON.stringify(summary) : line)
 }
 
 /** @returns null if nothing has that path */

@@ -121,9 +121,10 @@ function linesOf(view: ClusterView): readonly string[] {
 }
 
 function replicaGroupLinesOf(view: ClusterView): readonly string[] {
-  return [...replicaGroupsOf(view)].map(([name, { strategy, primary, replicas }]) => {
+  return [...replicaGroupsOf(view)].map(([name, { strategy, primary, replicas, drained }]) => {
     const states = replicas.map(({ node, state }) => `${node} ${node === primary ? 'primary' : state}`)
-    return plain(`replica group ${name} (${strategy}): ${states.join(', ') || 'not started'}${zoneRiskOf(replicas)}`)
+    const notes = `${drained === undefined ? '' : `; drained: ${drained.join(', ')}`}${zoneRiskOf(replicas)}`
+    return plain(`replica group ${name} (${strategy}): ${states.join(', ') || 'not started'}${notes}`)
   })
 }
 

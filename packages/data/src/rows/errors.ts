@@ -1,6 +1,8 @@
 import { AskError, ReplyError, TroupeError } from '@troupe/core'
 import type { Terms } from './partition.ts'
 
+export { BackupError } from '@troupe/core/internal'
+
 /** The revision of a key differs from the required one. Nothing was changed. */
 export class RevisionConflictError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.RevisionConflictError')
@@ -207,19 +209,6 @@ export class WriteRejectedError extends TroupeError {
 /** Checks an invariant. @throws {Error} if it is violated, which is a bug in Troupe */
 export function assert(holds: boolean, invariant: string): asserts holds {
   if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
-}
-
-/** A backup cannot be created, read or restored. */
-export class BackupError extends TroupeError {
-  static override readonly brand: symbol = Symbol.for('troupe.BackupError')
-  override readonly name = 'BackupError'
-  readonly code = 'BACKUP_FAILED'
-  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch' | 'bucket' | 'cold'
-
-  constructor(reason: BackupError['reason'], what: string, cause?: unknown) {
-    super(what, { cause })
-    this.reason = reason
-  }
 }
 
 /** A query to the database of an engine has failed. Troupe retries it, and the node is not ready meanwhile. */

@@ -25,6 +25,7 @@ import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
+import { withGroups } from './groups.ts'
 import { departedFrom, type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
@@ -128,6 +129,8 @@ export function offerStore(system: ActorSystem): void {
 
 /** How long `compact` waits for a node that has just started. */
 const READY_MS = 30_000
+/** How long a drain waits for a replica group: the default timeout of an ask. */
+const DRAIN_MS = 5_000
 
 /** All keyspaces and entity types of a node. */
 export class Store {
@@ -181,7 +184,7 @@ export class Store {
   }
 
   /**
-   * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
+   * Moves all replicas of a node to other nodes, also those of replica groups. Resolves when the decision is committed; `status` shows the progress.
    *
    * @param node the node's name, or its `id` in `status`
    * @returns rejects with {@link InvalidOptionError} for an unknown node, and with {@link KeyspaceUnavailableError}
@@ -197,13 +200,24 @@ export class Store {
 
   /**
    * Removes a running or lost node from the cluster permanently. It moves the node's replicas to other nodes, and resolves when the
-   * node has none. Stop the node then. Nothing changes if too few nodes would be left, or if a shard has no quorum.
+   * node has none. Stop the node then. Nothing changes if too few nodes would be left, or if a shard has no quorum. It also
+   * removes the node from this node's replica groups, and logs a warning if one of those refuses.
    *
    * @param node the node's name, or its `id` in `status`
    * @returns rejects with {@link InvalidOptionError} or {@link KeyspaceUnavailableError}
    */
   async remove(node: string, options: RemoveOptions = {}): Promise<void> {
     checkOptions('remove', options, { force: is.boolean, timeoutMs: is.number(1), signal: is.object })
+    await withGroups(this.#system, {
+      node,
+      nameInStore: () => this.#nameOf(node),
+      inStore: () => this.#remove(node, options),
+      inGroups: (groups, name) => groups.remove(name, options),
+      areGroupsFirst: options.force === true,
+    })
+  }
+
+  async #remove(node: string, options: RemoveOptions): Promise<void> {
     const { keyspaces, engine } = this.#system.extension(localData)
     const statuses = await this.#statuses({})
     if (engine !== null)
@@ -336,7 +350,26 @@ export class Store {
     return scheduleBackups(this.#system, options)
   }
 
-  async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {
+  #setDraining(call: 'drain' | 'undrain', node: string, options: AskOptions): Promise<void> {
+    return withGroups(this.#system, {
+      node,
+      nameInStore: () => this.#nameOf(node),
+      inStore: () => this.#drainKeyspaces(call, node, options),
+      inGroups: (groups, name) => groups[call](name, { timeoutMs: options.timeoutMs ?? DRAIN_MS }),
+    })
+  }
+
+  /** @param node a name or an id @returns null if no keyspace knows it */
+  async #nameOf(node: string): Promise<string | null> {
+    const statuses = await this.#statuses({})
+    const listed = [...statuses.values()].flatMap(({ nodes }) =>
+      nodes.map(({ id, lastName }) => ({ id, name: lastName ?? id })),
+    )
+    const departed = departedFrom(this.#system.extension(localData).keyspaces, statuses)
+    return [...listed, ...departed].find(({ id, name }) => id === node || name === node)?.name ?? null
+  }
+
+  async #drainKeyspaces(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {
     const { keyspaces, engine } = this.#system.extension(localData)
     const node = find(call, name, nodesIn(await this.#statuses(options)))
     const isDraining = call === 'drain'

@@ -11,6 +11,7 @@ import type { Settings } from './options.ts'
 import {
   type Ancestor,
   areCompatible,
+  FINAL_TERM,
   hasEnded,
   isSameView,
   primaryOf,
@@ -65,7 +66,7 @@ function latestFirst(a: EntryId & { readonly id: string }, b: typeof a): number 
 
 /** Whether the history has lost its first replica, or its quorum, before it took requests. */
 function isAbandoned(view: View, reports: readonly Report[]): boolean {
-  if (view.phase !== 'forming' || reports.some(({ hasWrites }) => hasWrites)) return false
+  if (view.phase !== 'forming' || view.hasWrites || reports.some(({ hasWrites }) => hasWrites)) return false
   const isAbsent = (replica: string): boolean => !reports.some(({ id }) => id === replica)
   return (
     isAbsent(view.history) || (primaryOf(view, reports) === undefined && view.members.some(({ id }) => isAbsent(id)))
@@ -109,8 +110,31 @@ export function firstView(first: ReplicaId, { terms }: Settings, previous: View 
     terms,
     members: [{ ...first, isVoter: true, state: 'current' }],
     hasWrites: isContinued && previous?.hasWrites === true,
-    ancestors: isContinued ? ancestors : ancestors.map((ancestor) => ({ ...ancestor, isContinued: false })),
+    ancestors: isContinued
+      ? ancestors
+      : ancestors.map((one) => (one.term === FINAL_TERM ? one : { ...one, isContinued: false })),
+    ...(previous?.drained && { drained: previous.drained }),
   }
+}
+
+/**
+ * The first view of a history with a restored or an empty state. With `force` it ends every known history, and each node that learns
+ * of it deletes its replica. Otherwise it gives way to a history that has taken a write in the last moment.
+ */
+export function replacingView(
+  first: ReplicaId,
+  settings: Settings,
+  reports: readonly Report[],
+  { hasWrites, force }: { readonly hasWrites: boolean; readonly force: boolean },
+): View {
+  const next = { ...firstView(first, settings, reports[0]!.view, false), hasWrites }
+  const views = reports.flatMap(({ view }) => view ?? [])
+  const current = reports[0]!.view!.history
+  const ended = new Set(
+    force ? views.flatMap((view) => [view, ...view.ancestors]).map(({ history }) => history) : [current],
+  )
+  const finals = [...ended].map((history) => ({ history, term: FINAL_TERM, version: 0, isContinued: force }))
+  return { ...next, ancestors: [...next.ancestors.filter(({ history }) => !ended.has(history)), ...finals] }
 }
 
 function ancestorOf({ history, term, version }: View): Ancestor {

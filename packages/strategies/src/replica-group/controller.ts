@@ -8,7 +8,7 @@ import type { Settings } from './options.ts'
 import { nextMove, type Placed, type PlacementStep, placementStep } from './placement.ts'
 import type { HostMessages } from './roster.ts'
 import { type Candidate, candidateOf } from './spread.ts'
-import { hasEnded, idOf, type ReplicaId, type Report, type View, type ViewMember } from './view.ts'
+import { drainOf, hasEnded, idOf, isUsable, type ReplicaId, type Report, type View, type ViewMember } from './view.ts'
 
 /** A new primary hears of each running replica within this time. */
 const SILENT_MS = 100
@@ -64,25 +64,36 @@ export class Controller {
     this.#compareResults()
     const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
     const spares = this.#spares(view, reports)
-    const phase: View['phase'] = view.phase === 'forming' && !this.#hasFormed(placed, reports) ? 'forming' : 'serving'
+    const phase: View['phase'] =
+      view.phase === 'forming' && !this.#hasFormed(placed, view, reports) ? 'forming' : 'serving'
     if (this.#step === null) this.#place(placed, spares, reports)
 
     const members = placed.map((one) => ({ ...one.identity, isVoter: one.isVoter, state: one.state }))
-    const next = { ...view, term: core.term, phase, terms, members, hasWrites: machine.isUsed }
+    const isKnown = (node: string): boolean => [...reports, ...members].some((one) => one.node === node)
+    const drained = view.drained?.filter(({ node, mode }) => mode === 'drained' || isKnown(node))
+    const next = {
+      ...view,
+      term: core.term,
+      phase,
+      terms,
+      members,
+      hasWrites: machine.isUsed,
+      ...(drained && { drained }),
+    }
     return JSON.stringify(next) === JSON.stringify(view)
       ? view
       : { ...next, version: view.version + 1, index: core.log.applied }
   }
 
   /** With a bare majority, one crash would stop the group. So it also waits for the replicas that connected nodes can hold. */
-  #hasFormed(placed: readonly Placed[], reports: readonly Report[]): boolean {
+  #hasFormed(placed: readonly Placed[], view: View, reports: readonly Report[]): boolean {
     const { terms, majority } = this.#settings
     const isConnected = ({ id }: Placed): boolean => reports.some((one) => one.id === id)
     const voters = placed.filter((one) => one.isVoter && one.state === 'current' && isConnected(one))
     if (voters.length < majority) return false
     const nowMs = this.#ctx.clock.now()
     this.#majoritySinceMs ??= nowMs
-    const possible = Math.min(terms.copies, reports.filter(({ isEligible }) => isEligible).length)
+    const possible = Math.min(terms.copies, reports.filter((one) => isUsable(one, view)).length)
     if (voters.length >= possible) return true
     // A large state, as after a restore, takes its time.
     const isCopying = this.#member.machine.isUsed && placed.some(({ state }) => state === 'catching-up')
@@ -141,12 +152,13 @@ export class Controller {
     const identity = idOf(report ?? known ?? { id, node: id, address: '', isDurable: true })
     const { isDurable } = identity
     const stop = report?.stop ?? 'none'
-    return { ...candidateOf(report ?? identity), identity, isDurable, isVoter: votes, state, loss, stop }
+    const drain = drainOf(view, identity.node)
+    return { ...candidateOf(report ?? identity), identity, isDurable, isVoter: votes, state, loss, stop, drain }
   }
 
   #spares(view: View, reports: readonly Report[]): readonly Candidate[] {
     const isSpare = (one: Report): boolean =>
-      one.isEligible &&
+      isUsable(one, view) &&
       one.replica.phase === 'spare' &&
       one.view?.history === view.history &&
       !this.leadership.progress.has(one.id)

@@ -3,7 +3,7 @@ import { internalsOf } from '@troupe/core/internal'
 import type { Settings } from './options.ts'
 import { differingNode } from './status.ts'
 import { isOutdated } from './updates/version-control.ts'
-import { primaryOf, type Report, type View } from './view.ts'
+import { isUsable, primaryOf, type Report, type View } from './view.ts'
 
 /** A stop waits this long for a replacement. The manual gives a stop 75 s. */
 const REPLACEMENT_MS = 55_000
@@ -68,7 +68,7 @@ export class Departure {
     // The quorum is too large until the primary has removed the voter that was replaced.
     if (voters.length > view.terms.copies) return true
     const isBehind = (one: Report): boolean => one.replica.phase === 'catching-up' || !voters.includes(one.id)
-    return replica.phase === 'primary' || staying.some((one) => one.isEligible && isBehind(one))
+    return replica.phase === 'primary' || staying.some((one) => isUsable(one, view) && isBehind(one))
   }
 }
 

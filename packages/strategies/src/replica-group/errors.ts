@@ -6,3 +6,10 @@ export class GroupConflictError extends TroupeError {
   override readonly name = 'GroupConflictError'
   readonly code = 'GROUP_CONFLICT'
 }
+
+/** An operation of `replicaGroups` cannot finish, because the group has no quorum, is too slow, or has nodes of an older release. */
+export class GroupUnavailableError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.GroupUnavailableError')
+  override readonly name = 'GroupUnavailableError'
+  readonly code = 'GROUP_UNAVAILABLE'
+}

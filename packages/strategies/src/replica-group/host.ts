@@ -6,6 +6,7 @@ import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './b
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
+import { Agent } from './operations/agent.ts'
 import type { Settings } from './options.ts'
 import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
@@ -43,6 +44,7 @@ export class Host {
   readonly #replica: LocalReplica
   readonly #roster: Roster
   readonly #versions: VersionControl
+  readonly #agent: Agent
   #controller: Controller | null = null
   #pending: { readonly action: BootstrapStep['action']; readonly sinceMs: number } | null = null
   #problem: { readonly text: string | null; readonly logAtMs: number } = { text: null, logAtMs: 0 }
@@ -63,6 +65,14 @@ export class Host {
     this.#onRoute = onRoute
     this.#replica = new LocalReplica(ctx, settings, () => internalsOf(system).runtime.ids.next())
     this.#versions = new VersionControl(ctx, settings)
+    const parts = {
+      system,
+      settings,
+      replica: this.#replica,
+      reports: () => this.#reports,
+      hosts: () => this.#roster.hosts,
+    }
+    this.#agent = new Agent(ctx, parts)
     this.#roster = new Roster(ctx, this.#report)
     ctx.register(hostProtocol(settings.name))
     ctx.subscribe(hostProtocol(settings.name), '$hosts', { reachable: true })
@@ -71,6 +81,7 @@ export class Host {
 
   get handlers(): Handlers<HostMessages> {
     return {
+      ...this.#agent.handlers,
       $exchange: ({ from, ...sent }) => {
         // A node that is about to end may have the latest view, and be missing from the roster at the next tick.
         if (sent.report.stop !== 'none') this.#replica.view = chooseView([...this.#reports, sent.report])
@@ -130,7 +141,7 @@ export class Host {
     // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
     const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
     const site = siteOf(this.#system, this.#settings)
-    const identity = { id, node, address, isDurable: disk !== null, ...site }
+    const identity = { id, node, address, isDurable: disk !== null, ...site, ...this.#agent.report }
     return { ...identity, view, terms, replica, hasWrites, isEligible, stop, codeVersion: program.version }
   }
 

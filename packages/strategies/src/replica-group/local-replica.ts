@@ -7,9 +7,9 @@ import type { MemberRef } from '../consensus/raft/group.ts'
 import { type MemberHost, type RunningMember, raftMember } from '../consensus/raft/raft.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'
 import type { Settings } from './options.ts'
-import { type GroupRecord, ReplicaStorage } from './replica-storage.ts'
+import { type GroupRecord, ReplicaStorage, STAGED } from './replica-storage.ts'
 import type { HostMessages } from './roster.ts'
-import { isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
+import { erases, isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
 
 /** The data of a replica. */
 interface Held {
@@ -101,6 +101,12 @@ export class LocalReplica {
     return leads ? { member, ref: this.#started!.ref } : null
   }
 
+  /** The member while it runs, in any role. */
+  get running(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
+    const member = this.#member
+    return member && { member, ref: this.#started!.ref }
+  }
+
   get #member(): RunningMember | null {
     const member = this.#started?.phase === 'stopping' ? null : this.#started?.member
     return member?.signal.aborted === false ? member : null
@@ -134,7 +140,6 @@ export class LocalReplica {
   /** Starts a history with a new replica. @param isContinued whether that gets the state of the frozen one */
   startHistory(isContinued: boolean, viewOf: (id: string) => View): void {
     this.#onDisk(async () => {
-      const former = this.id
       const id = this.#newId()
       const view = viewOf(id)
       const held = {
@@ -151,14 +156,51 @@ export class LocalReplica {
       } finally {
         if (isContinued) await this.#held!.storage.close()
       }
-      await this.#save(view, id, held)
-      this.#stop()
-      this.id = id
-      this.view = view
-      this.#held = held
-      while (this.#started !== null) await this.#ctx.sleep(POLL_MS)
-      await this.#files.remove(former)
+      await this.#switchTo(view, id, held)
     })
+  }
+
+  /**
+   * Starts a history with a state that `fill` stores first, while the current replica keeps running.
+   *
+   * @param viewOf called once that replica has stopped. If it throws, the replica starts again
+   */
+  async replaceHistory(
+    fill: (storage: RaftStorage, id: string) => Promise<void>,
+    viewOf: (id: string) => View,
+  ): Promise<void> {
+    const id = STAGED + this.#newId()
+    const storage = this.#files.open(id)
+    let view: View | null = null
+    let isOwner = false
+    try {
+      await fill(storage, id)
+      while (this.#isBusy) await this.#ctx.sleep(POLL_MS)
+      this.#isBusy = isOwner = true
+      await this.#stopped()
+      view = viewOf(id)
+      await this.#switchTo(view, id, { history: id, storage, hasWrites: view.hasWrites, failure: null })
+    } finally {
+      if (isOwner) this.#isBusy = false
+      // A save that has failed may still have taken effect, and then needs the files.
+      if (view === null) await this.#files.remove(id)
+      if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
+    }
+  }
+
+  async #switchTo(view: View, id: string, held: Held): Promise<void> {
+    const former = this.id
+    await this.#save(view, id, held, former)
+    this.id = id
+    this.view = view
+    this.#held = held
+    await this.#stopped()
+    await this.#files.remove(former)
+  }
+
+  async #stopped(): Promise<void> {
+    this.#stop()
+    while (this.#started !== null) await this.#ctx.sleep(POLL_MS)
   }
 
   /** The replica counts as catching up until it has all that the primary has now. */
@@ -242,9 +284,10 @@ export class LocalReplica {
     this.view = record?.view ?? this.view
   }
 
-  async #save(view: View, id: string, held: Held | null): Promise<void> {
+  async #save(view: View, id: string, held: Held | null, former?: string): Promise<void> {
     const record = { view, replica: held && { id, history: held.history, hasDiverged: hasDiverged(held) } }
-    await this.#files.save(record)
+    if (erases(view, this.#saved?.view)) await this.#files.removeAllBut([this.id, id])
+    await this.#files.save(former === undefined ? record : { ...record, former })
     this.#saved = record
   }
 

@@ -1,19 +1,20 @@
 import type { MemberChange } from '../consensus/raft/core/configuration.ts'
 import type { Settings } from './options.ts'
 import { bestFirst, type Candidate, type Gain, gainOf, worstOf } from './spread.ts'
-import type { Report, ViewMember } from './view.ts'
+import type { Drain, Report, ViewMember } from './view.ts'
 
 /** A replica, as its primary sees it. */
 export interface Placed extends Candidate, Pick<ViewMember, 'isDurable' | 'isVoter' | 'state'> {
   /** `absent`: unreachable or stalled for so long that a spare replaces it. `ended`: it cannot return. */
   readonly loss: 'none' | 'absent' | 'ended'
   readonly stop: Report['stop']
+  readonly drain: Drain['mode'] | null
 }
 
 export type PlacementStep = MemberChange | { readonly id: string; readonly to: 'primary' }
 
 /**
- * Returns the next step towards `copies` current voters on nodes that are not stopping; null if there is nothing to do. A replica that
+ * Returns the next step towards `copies` current voters on nodes that are neither stopping nor drained; null if there is nothing to do. A replica that
  * may still be useful is removed only after its replacement has caught up.
  *
  * @param others the other replicas, the best successor of the primary first
@@ -30,10 +31,12 @@ export function placementStep(
   const kept = [primary, ...backups].filter(stays)
   const arriving = learners.filter(stays)
 
-  const heir = kept.find(isCurrent)
-  if (primary.stop !== 'none' && heir !== undefined) return { id: heir.id, to: 'primary' }
+  // A drained replica can still succeed a primary that stops.
+  const heirs = primary.stop === 'none' ? kept : [...kept, ...backups.filter(isRunning)]
+  const heir = heirs.find(isCurrent)
+  if (!stays(primary) && heir !== undefined) return { id: heir.id, to: 'primary' }
 
-  const ended = others.find(({ loss }) => loss === 'ended')
+  const ended = others.find(({ loss, drain, isVoter }) => loss === 'ended' || (drain !== null && !isVoter))
   if (ended !== undefined) return { id: ended.id, to: 'removed' }
 
   // A voter beyond `copies` has been replaced. It would raise the quorum, and be missing from it.
@@ -47,6 +50,9 @@ export function placementStep(
   if (kept.length + arriving.length < terms.copies && spare !== undefined) return { id: spare.id, to: 'learner' }
 
   if (kept.filter(isCurrent).length >= terms.copies) return trimmingStep(primary, others, kept, terms.copies)
+
+  const forced = backups.find(({ drain }) => drain === 'forced')
+  if (forced !== undefined && arriving.length === 0) return { id: forced.id, to: 'removed' }
 
   // A replica on a disk may return, so it stays a voter unless its replacement is under way.
   const mayLeave = ({ stop, isDurable, isVoter }: Placed): boolean => {
@@ -93,7 +99,11 @@ export function nextMove(
   return null
 }
 
-function stays({ loss, stop }: Placed): boolean {
+function stays(one: Placed): boolean {
+  return isRunning(one) && one.drain === null
+}
+
+function isRunning({ loss, stop }: Placed): boolean {
   return loss === 'none' && stop === 'none'
 }
 

@@ -2,6 +2,7 @@ import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError,
 import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
 import { frontOf, type ReplicaGroup } from './front.ts'
 import { Host, hostProtocol, type Route } from './host.ts'
+import { offerGroup } from './operations/replica-groups.ts'
 import { GROUP_NAME, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
 import { actorProgram } from './programs/actor-machine.ts'
 import type { Program } from './programs/program.ts'
@@ -128,6 +129,7 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
     { name: `to-replicas-${name}`, supervise: alwaysResume },
   )
 
+  offerGroup(system, settings, host)
   const internals = internalsOf(system)
   // A member that is marked as down then rejoins with its replica, instead of stopping.
   if (holdsCopies) internals.declareStore(true)

@@ -15,11 +15,15 @@ export interface GroupRecord {
     /** It must never vote again. Only another replica can show that, and may be absent at the next start. */
     readonly hasDiverged: boolean
   } | null
+  /** The id of a replica that this one has succeeded, while its files may still exist. */
+  readonly former?: string
 }
 
 /** Format 2 is that of a state with a version above 1, which 0.4.0 would take for its own. */
 const FORMAT = 2
 const KEY = 'group'
+/** Begins the id of a replica that a restore creates. Its files are written before the record names it. */
+export const STAGED = 'staged-'
 
 /** Names the files of a group in a message. `replicas-NAME*` would also match a group with a longer name. */
 export function filesOf(group: string): string {
@@ -45,8 +49,12 @@ export class ReplicaStorage {
       if (orphan !== undefined) throw new Error(`the file ${this.#name} is missing or empty, although ${orphan} exists`)
       return null
     }
-    const { format, view, replica } = record
+    const { format, view, replica, former } = record
     if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
+    // A crash has interrupted a change of the history, or a restore.
+    if (former !== undefined) await this.remove(former)
+    for (const file of (await this.#list(this.#name)).filter((name) => name.startsWith(`${this.#name}.${STAGED}`)))
+      if (!file.startsWith(`${this.#name}.${replica?.id}.`)) await this.#disk!.remove(file)
     // A replica without its log must not return under its id, because it would vote as if it had acknowledged nothing.
     // The only replica of a group has no vote to cast, and its snapshot is the best that is left.
     const files = replica === null ? [] : await this.#list(`${this.#name}.${replica.id}`)
@@ -64,6 +72,13 @@ export class ReplicaStorage {
 
   async remove(id: string): Promise<void> {
     for (const file of await this.#list(`${this.#name}.${id}`)) await this.#disk!.remove(file)
+  }
+
+  /** Removes the files that replicas without a log have left. */
+  async removeAllBut(ids: readonly string[]): Promise<void> {
+    const kept = [STAGED, ...ids.map((id) => `${id}.`)].map((start) => `${this.#name}.${start}`)
+    for (const file of await this.#list(this.#name))
+      if (file.includes('.snapshot.') && !kept.some((start) => file.startsWith(start))) await this.#disk!.remove(file)
   }
 
   async close(): Promise<void> {

@@ -1,9 +1,10 @@
 import type { Context, Ref } from '@troupe/core'
 import { logRetry, patiently } from '@troupe/core/internal'
+import type { OperatorMessages, SurveyedHost } from './operations/agent.ts'
 import type { Report } from './view.ts'
 
-/** The messages of a group's actor on each node. Only `$exchange` crosses nodes. */
-export interface HostMessages {
+/** The messages of a group's actor on each node. Only `$exchange` and the orders of operators cross nodes. */
+export interface HostMessages extends OperatorMessages {
   $exchange: (sent: Numbered & { readonly from: Ref<HostMessages> }) => Numbered
   $hosts: (reachable: readonly Ref<HostMessages>[]) => void
   $tick: () => void
@@ -43,6 +44,12 @@ export class Roster {
 
   get others(): readonly Report[] {
     return [...this.#peers.values()].flatMap(({ latest }) => latest?.report ?? [])
+  }
+
+  get hosts(): readonly SurveyedHost[] {
+    return [...this.#peers.values()].flatMap(({ ref, latest }) =>
+      latest === null ? [] : { report: latest.report, host: ref },
+    )
   }
 
   update(reachable: readonly Ref<HostMessages>[]): void {

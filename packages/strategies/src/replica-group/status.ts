@@ -1,6 +1,16 @@
 import type { Settings } from './options.ts'
 import { filesOf } from './replica-storage.ts'
-import { areCompatible, heldViews, primaryOf, type Report, type Terms, type View } from './view.ts'
+import {
+  areCompatible,
+  drainOf,
+  hasEnded,
+  heldViews,
+  isUsable,
+  primaryOf,
+  type Report,
+  type Terms,
+  type View,
+} from './view.ts'
 
 /** A replica group, as one node sees it. */
 export interface ReplicaGroupStatus {
@@ -16,6 +26,10 @@ export interface ReplicaGroupStatus {
     /** Absent if the node has named none. */
     readonly zone?: string
   }[]
+  /** The names of the nodes that are drained or being removed. Absent if there is none. */
+  readonly drained?: readonly string[]
+  /** The number of connected nodes that may hold a replica despite those drains. Absent without `drained`. */
+  readonly usableNodes?: number
   /** Why writes wait or fail, with the way out; null while the group takes them. */
   readonly problem: string | null
   /** Why this node is not ready; null if it is. */
@@ -32,11 +46,14 @@ export function statusOf(reports: readonly Report[], settings: Settings): Omit<R
     if (primary === null && !reports.some((one) => one.id === id)) return { ...site, state: 'unreachable' as const }
     return { ...site, state: state === 'current' && !isVoter ? 'catching-up' : state }
   })
+  const drained = (view?.drained ?? []).map(({ node }) => node).sort()
+  const usableNodes = reports.filter((one) => isUsable(one, view)).length
   return {
     strategy,
     copies,
     primary,
     replicas: replicas.sort((a, b) => (a.node < b.node ? -1 : 1)),
+    ...(drained.length > 0 && { drained, usableNodes }),
     problem: conflictOf(reports, settings) ?? delayOf(reports, settings),
   }
 }
@@ -76,7 +93,9 @@ function delayOf(
 ): string | null {
   const title = `replica group "${name}"`
   const { view } = reports[0]!
-  if (view === null || view.phase === 'forming' || view.members.length === 0) {
+  if (view?.phase === 'forming' && view.hasWrites && primaryOf(view, reports) !== undefined)
+    return `${title} is copying its restored state; wait, or start more nodes if it has fewer than ${majority}`
+  if (view === null || (view.phase === 'forming' && !view.hasWrites) || view.members.length === 0) {
     const loading = namesOf(reports.filter(({ replica }) => replica.phase === 'loading'))
     if (loading !== '')
       return `${title} has not started, because an unread disk may have its state; check the disk of ${loading}`
@@ -94,12 +113,12 @@ function delayOf(
   const voters = view.members.filter(({ isVoter }) => isVoter)
   if (primaryOf(view, reports) === undefined) {
     const missing = voters
-      .filter(({ id }) => !reports.some((one) => one.id === id))
+      .filter((voter) => !reports.some(({ id }) => id === voter.id) && !hasEnded(voter, view, reports))
       .map(({ node, address }) => `${node} (${address})`)
       .sort()
       .join(', ')
     if (missing === '') return `${title} has no primary; check the links and the logs of ${namesOf(voters)}`
-    return `${title} has no primary, and cannot reach ${missing}; connect to each, or start it again, with its data if you can`
+    return `${title} has no primary, and cannot reach ${missing}; connect to each, or start it again, with its data if you can, or give it up with "troupe remove NODE --force"`
   }
   const backups = voters.filter(({ state }) => state !== 'unreachable').length - 1
   // A node without replicas need not know the strategy.
@@ -113,14 +132,19 @@ function delayOf(
 
 /** A node becomes ready when another one may stop: its replica is current, or the group is complete without it. */
 export function unreadinessOf(reports: readonly Report[], settings: Settings): string | null {
-  const { id, view, replica } = reports[0]!
+  const { id, node, view, replica } = reports[0]!
   const { problem, copies } = statusOf(reports, settings)
   if (problem !== null || !settings.holdsCopies) return problem
   const stays = (member: string): boolean => reports.some((one) => one.id === member && one.stop === 'none')
   const current = view!.members.filter((one) => one.isVoter && one.state === 'current' && stays(one.id))
   const isCurrent = current.some((one) => one.id === id) && (replica.phase === 'backup' || replica.phase === 'primary')
   const isNeedless = replica.phase === 'spare' && current.length >= copies
-  return isCurrent || isNeedless ? null : `replica group "${settings.name}" is copying its state`
+  if (isCurrent || isNeedless) return null
+  const isExcluded = replica.phase === 'spare' && drainOf(view, node) !== null
+  const why = isExcluded
+    ? 'lacks a replica, and this node is drained; add a node, or undrain this one'
+    : 'is copying its state'
+  return `replica group "${settings.name}" ${why}`
 }
 
 /** Describes a strategy that cannot acknowledge writes while one replica restarts. @returns null for any other */

@@ -45,6 +45,23 @@ export interface Ancestor extends ViewId {
   readonly isContinued: boolean
 }
 
+/** An operator's order that a node is to have no replica. */
+export interface Drain {
+  readonly node: string
+  /**
+   * - `drained`: lasts until it is reverted. The replica stays until a spare has replaced it.
+   * - `removed`: the same, but it lasts only while the node is connected or has a replica.
+   * - `forced`: like `removed`, but the replica needs no replacement.
+   */
+  readonly mode: 'drained' | 'removed' | 'forced'
+}
+
+/** An operator's statement that replicas never return. Any later view voids it. */
+export interface GivenUp {
+  readonly view: ViewId
+  readonly ids: readonly string[]
+}
+
 export interface View extends ViewId {
   /**
    * - `forming`: takes no requests, because it has never had a majority of its replicas.
@@ -60,6 +77,8 @@ export interface View extends ViewId {
   readonly ancestors: readonly Ancestor[]
   /** The version of the user's state, and whether the primary can lower it. Absent while that is 1. */
   readonly state?: { readonly version: number; readonly canDowngrade: boolean }
+  /** Absent until an operator drains a node. A primary of 0.4.0 keeps it, but ignores it. */
+  readonly drained?: readonly Drain[]
 }
 
 export type ReplicaState =
@@ -84,7 +103,11 @@ export interface Report extends ReplicaId {
   readonly load?: number
   /** The version of the user's code. Absent in 0.4.0. */
   readonly codeVersion?: number
+  readonly givenUp?: GivenUp
 }
+
+/** The term of an ancestor that a restore or a deletion has ended. It is later than that of any view which an offline node may have. */
+export const FINAL_TERM: number = 2 ** 31 - 1
 
 export function protocolOf(name: string, history: string): Protocol<AnyGroup> {
   return raftGroup(`${name}/${history}`)
@@ -128,6 +151,10 @@ function currentViews(reports: readonly Report[]): View[] {
   const latest = new Map<string, View>()
   for (const { view } of reports)
     if (view !== null && compareViews(view, latest.get(view.history) ?? view) >= 0) latest.set(view.history, view)
+  // A restore into an empty group gives way to a write that has raced with it, unless it has served already.
+  const isOvertaken = ({ phase, ancestors }: View): boolean =>
+    phase === 'forming' && ancestors.some((one) => one.term === FINAL_TERM && !one.isContinued && isHeld(one, reports))
+  for (const view of latest.values()) if (isOvertaken(view)) latest.delete(view.history)
   const ancestors = [...latest.values()].flatMap((view) => view.ancestors)
   const ends = (ancestor: Ancestor, view: View): boolean =>
     ancestor.history === view.history &&
@@ -136,7 +163,7 @@ function currentViews(reports: readonly Report[]): View[] {
   return [...latest.values()].filter((view) => !ancestors.some((ancestor) => ends(ancestor, view)))
 }
 
-function isHeld({ history }: View, reports: readonly Report[]): boolean {
+function isHeld({ history }: ViewId, reports: readonly Report[]): boolean {
   return reports.some(({ view, hasWrites }) => hasWrites && view?.history === history)
 }
 
@@ -146,6 +173,24 @@ function compareIds(a: ViewId, b: ViewId): number {
 
 function compareViews(a: View, b: View): number {
   return compareIds(a, b) || Number(a.phase === 'recovering') - Number(b.phase === 'recovering')
+}
+
+/** Whether an operator has deleted or replaced the state since an earlier view. */
+export function erases({ ancestors }: View, earlier: View | undefined): boolean {
+  return ancestors.some((one) => one.history === earlier?.history && one.term === FINAL_TERM && one.isContinued)
+}
+
+export function isSameId(a: ViewId, b: ViewId): boolean {
+  return a.history === b.history && compareIds(a, b) === 0
+}
+
+export function drainOf(view: View | null, node: string): Drain['mode'] | null {
+  return view?.drained?.find((drain) => drain.node === node)?.mode ?? null
+}
+
+/** Whether a node may be given a replica. */
+export function isUsable({ isEligible, node }: Report, view: View | null): boolean {
+  return isEligible && drainOf(view, node) === null
 }
 
 export function isSameView(a: View | null, b: View | null): boolean {
@@ -158,9 +203,15 @@ export function primaryOf(view: View | null, reports: readonly Report[]): Report
   return reports.find((report) => report.replica.phase === 'primary' && isOfTerm(report))
 }
 
-/** Whether a replica is certainly gone, because its node knows this view and lacks the replica. Silence proves nothing. */
+/**
+ * Whether a replica is certainly gone, because its node knows this view and lacks the replica, or an operator has given it up.
+ *
+ * Silence proves nothing, and neither does a removal from the cluster. The other side of a partition may have the group's quorum,
+ * and acknowledge writes that a recovery would lack.
+ */
 export function hasEnded(member: ViewMember, view: View, reports: readonly Report[]): boolean {
   if (reports.some(({ id }) => id === member.id)) return false
+  if (reports.some(({ givenUp }) => givenUp?.ids.includes(member.id) && isSameId(givenUp.view, view))) return true
   // Names need not be unique, and a node with a disk may get the former address of another one.
   const names = new Set(view.members.map(({ node }) => node))
   const isNamed = names.size > 1 && names.size === view.members.length

@@ -10,8 +10,18 @@ export {
   type RegisterWrite,
   type View,
 } from '../released.ts'
-export { GroupConflictError } from '../replica-group/errors.ts'
+export { GroupConflictError, GroupUnavailableError } from '../replica-group/errors.ts'
 export type { ReplicaGroup } from '../replica-group/front.ts'
+export {
+  checkGroupBackup,
+  type GroupBackupChunks,
+  type GroupBackupSummary,
+} from '../replica-group/operations/backup-format.ts'
+export {
+  type GroupActionOptions,
+  type ReplicaGroups,
+  replicaGroups,
+} from '../replica-group/operations/replica-groups.ts'
 export type { ReplicaGroupOptions } from '../replica-group/options.ts'
 export { type Replicated, type ReplicatedContext, replicated } from '../replica-group/programs/replicated.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'

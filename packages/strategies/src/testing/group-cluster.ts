@@ -5,7 +5,9 @@ import {
   type ReplicaGroup,
   type ReplicaGroupOptions,
   type ReplicaGroupStatus,
+  type ReplicaGroups,
   replicaGroup,
+  replicaGroups,
 } from '../replication/index.ts'
 
 /** A query is the time for which it blocks its node, in ms. */
@@ -87,6 +89,10 @@ export class GroupCluster {
 
   status(node: string, group = 'list'): Promise<ReplicaGroupStatus> {
     return this.during(this.ref(node, group).ask('status'))
+  }
+
+  operate<T>(node: string, action: (groups: ReplicaGroups) => Promise<T>): Promise<T> {
+    return this.during(action(replicaGroups(this.system(node))))
   }
 
   /** The nodes with replicas, the primary first. */

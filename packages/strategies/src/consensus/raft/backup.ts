@@ -16,6 +16,8 @@ import type { RaftStorage, StateChunks, StoredSnapshot } from './storage.ts'
 interface Head {
   readonly format: number
   readonly snapshot: SnapshotId
+  /** Plain data of the part that has made the backup. */
+  readonly notes?: unknown
 }
 
 type Row = Head | { readonly entries: readonly Entry[] } | 'state' | 'end'
@@ -33,13 +35,7 @@ export async function* raftBackup<O, R, Q, A>(
   storage: RaftStorage,
   member?: Ref<RaftGroup<O, R, Q, A>>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const codec = new DataCodec()
-  let at = 0
-  const record = (row: Row, data: readonly Uint8Array[] = []): Uint8Array => {
-    const bytes = recordOf(codec, at, row, data)
-    at += bytes.length
-    return bytes
-  }
+  const record = recordWriter()
   let unread: StateChunks | null = null
   /** The storage keeps a snapshot until somebody has begun to read it, and stopped. */
   const release = async (): Promise<void> => {
@@ -74,6 +70,42 @@ export async function* raftBackup<O, R, Q, A>(
     await release()
     if (member === undefined) await storage.close()
   }
+}
+
+/** A backup of a state alone, without entries. */
+export async function* stateBackup(
+  head: Omit<Head, 'format'>,
+  state: StateChunks,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const record = recordWriter()
+  yield record({ format: FORMAT, ...head })
+  for await (const piece of state) yield record('state', [piece])
+  yield record('end')
+}
+
+/** Returns a function that encodes consecutive records. */
+function recordWriter(): (row: Row, data?: readonly Uint8Array[]) => Uint8Array {
+  const codec = new DataCodec()
+  let at = 0
+  return (row, data = []) => {
+    const bytes = recordOf(codec, at, row, data)
+    at += bytes.length
+    return bytes
+  }
+}
+
+/** Reads a whole backup. @throws {InvalidOptionError} if it is corrupt or incomplete @throws {NewerFormatError} */
+export async function checkRaftBackup(
+  backup: StateChunks,
+): Promise<{ readonly notes: unknown; readonly stateBytes: number }> {
+  let head: Head | undefined
+  let stateBytes = 0
+  for await (const { row, data } of rowsIn(backup)) {
+    head ??= row as Head
+    if (head.format > FORMAT) throw new NewerFormatError('the backup', head.format, FORMAT)
+    stateBytes += data.length
+  }
+  return { notes: head?.notes, stateBytes }
 }
 
 /** @returns null if the member has compacted some of them */
@@ -255,6 +287,7 @@ async function* rowsIn(backup: StateChunks): Rows {
   let neededBytes = HEAD_BYTES
   /** Where that record begins in the backup. */
   let place = 0
+  let hasEnded = false
   const damaged = (): InvalidOptionError =>
     new InvalidOptionError('restoreRaft', 'backup', `intact, but it is corrupt or truncated at byte ${place}`, backup)
   for await (const piece of backup) {
@@ -271,7 +304,7 @@ async function* rowsIn(backup: StateChunks): Rows {
       const record = recordAt(codec, rest, 0, place)
       if (record === null) throw damaged()
       yield { row: record.value as Row, data: record.data }
-      if (record.value === 'end') return
+      hasEnded = record.value === 'end'
       rest = rest.subarray(record.end)
       place += record.end
       neededBytes = HEAD_BYTES
@@ -279,5 +312,5 @@ async function* rowsIn(backup: StateChunks): Rows {
     parts = [rest]
     size = rest.length
   }
-  throw damaged()
+  if (!hasEnded || size > 0) throw damaged()
 }

@@ -1,0 +1,94 @@
+// [slow] [real time]
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { serveConsole } from '@troupe/console'
+import { createSystem } from '@troupe/core'
+import { keyspace, store } from '@troupe/data'
+import test from 'ava'
+import { replicaGroup } from 'troupe/strategies/replication'
+import { memoryNetwork } from 'troupe/transport-memory'
+import { called, emptyFolder } from './testing/called.ts'
+
+function counter() {
+  let sum = 0
+  return {
+    apply: (n) => (sum += n),
+    query: () => sum,
+    snapshot: () => sum,
+    restore(saved) {
+      sum = saved
+    },
+  }
+}
+
+/** The first node has the console, and no replica of the group. @param zones one letter for each further node, if there is a store */
+async function served(t, names, zones) {
+  t.timeout(120_000)
+  const network = memoryNetwork()
+  const systems = []
+  for (const name of names) {
+    const seeds = systems.map(({ address }) => address)
+    const options = { name, seeds, transport: network.transport(), membership: { foundAfterMs: 100 } }
+    const system = await createSystem({ defaults: '0.4', askTimeoutMs: 60_000, log: false, ...options })
+    systems.push(system)
+  }
+  t.teardown(() => Promise.all(systems.map((system) => system.stop())))
+  const consoles = await Promise.all(systems.map((one) => serveConsole(one, { token: 'secret', allowActions: true })))
+  const [group] = systems.map((system, i) => {
+    if (zones !== undefined) store(system, { zone: zones[i - 1], copies: 1 })
+    return replicaGroup(system, 'sum', counter, { holdsCopies: i > 0 })
+  })
+  if (zones !== undefined) await systems.map((system) => keyspace(system, 'rows', { shards: 1 }))[0].put('key', 1)
+  const holders = async () =>
+    (await group.ask('status')).replicas.filter(({ state }) => state === 'current').map(({ node }) => node)
+  await group.ask('write', 5)
+  while ((await holders()).length < 3) await sleep(50)
+  const folder = emptyFolder(t)
+  const [{ url }] = consoles
+  const troupe = (...args) => called(args, { env: { TROUPE_CONSOLE: url, TROUPE_TOKEN: 'secret' }, folder })
+  return { group, holders, folder, troupe, url }
+}
+
+test('the command backs up, deletes and restores a replica group', async (t) => {
+  const { group, folder, troupe } = await served(t, 'wabc')
+  const file = join(folder, 'sum.backup')
+  t.regex((await troupe('backup', '--group', 'sum', file)).out, /^Backed up replica group sum \(\d+ bytes\), as of 20/)
+  t.regex((await troupe('restore', '--group', 'sum', '--check', file)).out, /^The backup is intact/)
+  t.regex((await troupe('backup', '--group', 'other', file)).err, /has joined: sum/)
+  await group.ask('write', 1)
+  t.regex((await troupe('restore', '--group', 'sum', file)).err, /already has writes; pass --force/)
+  t.is((await troupe('restore', '--group', 'sum', '--force', file)).status, 0)
+  t.is(await group.ask('query'), 5)
+
+  t.regex((await troupe('delete-group', 'sum')).err, /Pass --yes/)
+  t.is((await troupe('delete-group', 'sum', '--yes')).status, 0)
+  t.is(await group.ask('query'), 0)
+  t.like(JSON.parse((await troupe('restore', '--group', 'sum', '--json', file)).out), { group: 'sum' })
+  t.is(await group.ask('query'), 5)
+})
+
+for (const [where, zones] of [
+  ['without a store', undefined],
+  ['beside a store', 'xxyy'],
+])
+  test(`drain, remove, the status and the metrics cover a replica group ${where}`, async (t) => {
+    const { holders, troupe, url } = await served(t, 'wabcd', zones)
+    const metrics = await (await fetch(`${url}/metrics`, { headers: { authorization: 'Bearer secret' } })).text()
+    for (const line of ['ready{group="sum"} 1', 'missing_copies{group="sum"} 0', 'at_risk{group="sum"} 0'])
+      t.true(metrics.includes(`troupe_group_${line}`), line)
+    t.is(/replica group sum .*losing zone . would stop it/.test((await troupe('status')).out), zones !== undefined)
+
+    const [removed, kept] = await holders()
+    t.regex((await troupe('remove', removed)).out, /has no replicas/)
+    t.false((await holders()).includes(removed))
+    t.regex((await troupe('drain', '--replicas', kept)).err, /sum keeps its replica on . until you add a node/)
+    t.regex((await troupe('status')).out, /replica group sum .*drained: ., ./)
+    await troupe('undrain', kept)
+
+    const refused = await troupe('remove', kept)
+    t.regex(
+      refused.err,
+      zones === undefined ? /needs 3 replicas.*pass --force/ : /Warning: replica group sum still lists/,
+    )
+    t.is(refused.status, zones === undefined ? 1 : 0)
+  })

@@ -1,0 +1,284 @@
+import { type ActorSystem, AskError, InvalidOptionError, type Ref } from '@troupe/core'
+import { BackupError } from '@troupe/core/internal'
+import { GroupUnavailableError } from '../errors.ts'
+import type { Settings } from '../options.ts'
+import type { HostMessages } from '../roster.ts'
+import { statusOf } from '../status.ts'
+import { type Drain, drainOf, hasEnded, isUsable, primaryOf, type Report, type View, type ViewMember } from '../view.ts'
+import { checkEmpty, type Replacement, type SurveyedHost } from './agent.ts'
+import { type ChunkSource, pullChunks } from './chunks.ts'
+
+/** The end of an operation's waits. */
+export interface Deadline {
+  /** In ms of the system's clock. */
+  readonly untilMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+const POLL_MS = 100
+/** Longer than an election. */
+const ELECTION_MS = 3_000
+const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY }
+
+/** The reachable nodes of a group at one moment, as this node sees them. */
+class Survey {
+  readonly hosts: readonly SurveyedHost[]
+  readonly reports: readonly Report[]
+  readonly view: View | null
+
+  constructor(hosts: readonly SurveyedHost[]) {
+    this.hosts = hosts
+    this.reports = hosts.map(({ report }) => report)
+    this.view = this.reports[0]!.view
+  }
+
+  get primary(): SurveyedHost | undefined {
+    const primary = this.view?.phase === 'serving' ? primaryOf(this.view, this.reports) : undefined
+    return this.hosts.find(({ report }) => report === primary)
+  }
+
+  /** The nodes that run 0.4.0. */
+  get outdated(): readonly string[] {
+    return this.reports.filter(({ load }) => load === undefined).map(({ node }) => node)
+  }
+
+  /** The nodes that may get a replica. */
+  get usable(): readonly SurveyedHost[] {
+    return this.hosts.filter(({ report }) => isUsable(report, this.view))
+  }
+
+  get absent(): readonly ViewMember[] {
+    return this.view?.members.filter(({ id }) => !this.reports.some((one) => one.id === id)) ?? []
+  }
+
+  get hasQuorum(): boolean {
+    return this.holdsForMajority(() => true)
+  }
+
+  holdsForMajority(condition: (report: Report) => boolean): boolean {
+    const voters = this.view?.members.filter(({ isVoter }) => isVoter) ?? []
+    const agreeing = voters.filter(({ id }) => this.reports.some((one) => one.id === id && condition(one)))
+    return 2 * agreeing.length > voters.length
+  }
+
+  hasReplicaOn(node: string): boolean {
+    return this.view?.members.some((member) => member.node === node) === true
+  }
+}
+
+/** Operates one group from this node. Each operation sends orders to hosts, and watches their reports until they show the result. */
+export class GroupOperator {
+  readonly #system: ActorSystem
+  readonly #settings: Settings
+  readonly #host: Ref<HostMessages>
+  readonly #title: string
+
+  constructor(system: ActorSystem, settings: Settings, host: Ref<HostMessages>) {
+    this.#system = system
+    this.#settings = settings
+    this.#host = host
+    this.#title = `replica group "${settings.name}"`
+  }
+
+  /** The names of the nodes that are connected, have a replica, or are drained. */
+  async nodes(): Promise<readonly string[]> {
+    const { reports, view } = await this.#survey(0)
+    return [...reports, ...(view?.members ?? []), ...(view?.drained ?? [])].map(({ node }) => node)
+  }
+
+  // Nodes
+
+  /** Resolves when a majority of the replicas knows the drain. */
+  async drain(node: string, mode: Drain['mode'] | null, deadline: Deadline): Promise<void> {
+    const isKnown = ({ view }: Report): boolean => drainOf(view, node) === mode
+    await this.#order(node, mode, deadline, (survey) => isKnown(survey.reports[0]!) && survey.holdsForMajority(isKnown))
+  }
+
+  /** @throws {InvalidOptionError | GroupUnavailableError} unless the other nodes can take the replica */
+  async checkRemoval(node: string, force: boolean, deadline: Deadline): Promise<void> {
+    const survey = await this.#afterElection(deadline)
+    this.#checkNodes('remove', node, survey)
+    if (!survey.hasReplicaOn(node)) return
+    if (!survey.hasQuorum && !(force && survey.absent.some((member) => member.node === node))) {
+      const lost = survey.absent.map((member) => member.node).join(', ')
+      throw new GroupUnavailableError(
+        `${node} cannot be removed, because ${this.#title} has no quorum without ${lost}; start those nodes. If they never return, ` +
+          'remove each and set "force", which gives up the writes that only they have',
+      )
+    }
+    const { copies } = survey.view!.terms
+    const left = survey.usable.filter(({ report }) => report.node !== node).length
+    if (left >= (force ? 1 : copies)) return
+    const advice = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or set "force"'
+    const what = `${this.#title} needs ${copies} replicas and only ${left} of its nodes would be left`
+    throw new InvalidOptionError('remove', 'node', `a node that is safe to remove, but ${what}; ${advice}`, node)
+  }
+
+  /** Call it after `checkRemoval`. */
+  async remove(node: string, force: boolean, deadline: Deadline): Promise<void> {
+    const survey = await this.#afterElection(deadline)
+    const lost = survey.absent.filter((member) => member.node === node).map(({ id }) => id)
+    if (force && !survey.hasQuorum && lost.length > 0) return this.#giveUp(node, lost, deadline)
+    const mode = force ? 'forced' : 'removed'
+    // A connected node stays drained until it has stopped.
+    const isDone = (next: Survey): boolean =>
+      !next.hasReplicaOn(node) &&
+      (next.primary === undefined || next.usable.every(({ report }) => report.node !== node)) &&
+      drainOf(next.view, node) !== 'drained'
+    await this.#order(node, mode, deadline, isDone)
+  }
+
+  /** The group recovers once all its absent voters are given up: see bootstrap.ts. */
+  async #giveUp(node: string, ids: readonly string[], deadline: Deadline): Promise<void> {
+    await this.#host.ask('$giveUp', ids)
+    this.#system.log.warn(`${this.#title} gives up the replica of ${node}; never start that node with its data again`)
+    const waitsForOthers = ({ absent, view, reports }: Survey): boolean =>
+      absent.some((member) => member.isVoter && member.node !== node && !hasEnded(member, view!, reports))
+    const isDone = (next: Survey): boolean => !next.hasReplicaOn(node) || waitsForOthers(next)
+    if ((await this.#until(deadline, isDone)) === null)
+      throw await this.#unavailable(`has not recovered without ${node}`)
+  }
+
+  /** Repeats an order until it has had its effect, because a failover may lose it. */
+  async #order(
+    node: string,
+    mode: Drain['mode'] | null,
+    deadline: Deadline,
+    isDone: (survey: Survey) => boolean,
+  ): Promise<void> {
+    const done = await this.#until(deadline, (survey) => {
+      this.#checkNodes(mode === null ? 'undrain' : 'drain', node, survey)
+      if (isDone(survey)) return true
+      const { primary } = survey
+      if (primary !== undefined && drainOf(primary.report.view, node) !== mode)
+        primary.host.tell('$drain', { node, mode })
+      return false
+    })
+    if (done === null) throw await this.#unavailable(`has not finished the change of ${node}, which may still continue`)
+  }
+
+  #checkNodes(call: string, node: string, { outdated, reports }: Survey): void {
+    if (outdated.length > 0) throw new GroupUnavailableError(this.#needsUpdate(outdated))
+    // A node that has restarted may be listed twice for a moment, at one address.
+    if (new Set(reports.filter((one) => one.node === node).map(({ address }) => address)).size < 2) return
+    const expected = `a unique name, but several nodes of ${this.#title} have it; stop the node instead`
+    throw new InvalidOptionError(call, 'node', expected, node)
+  }
+
+  // The state
+
+  /** Reads from a backup replica if it can, so that the primary keeps serving, and from this node if that has one. */
+  async *backup(deadline: Deadline): AsyncGenerator<Uint8Array, void, undefined> {
+    let cause: unknown
+    for (let round = 0; round === 0 || this.#system.clock.now() < deadline.untilMs; round++) {
+      const { hosts, view } = await this.#survey(round === 0 ? 0 : POLL_MS)
+      const holders = ['backup', 'primary'].flatMap((phase) =>
+        hosts.filter(({ report }) => report.replica.phase === phase && report.view?.history === view?.history),
+      )
+      const updated = holders.filter(({ report }) => report.load !== undefined)
+      if (holders.length > 0 && updated.length === 0)
+        throw new BackupError('old-nodes', this.#needsUpdate(holders.map(({ report }) => report.node)))
+      if (view?.phase !== 'serving' || updated.length === 0) continue
+      const timeoutMs = Math.max(ELECTION_MS, deadline.untilMs - this.#system.clock.now())
+      const source = await updated[round % updated.length]!.host.ask('$backup', undefined, { timeoutMs }).catch(
+        (error: unknown) => {
+          cause = error
+          return null
+        },
+      )
+      if (source !== null) return yield* this.#read(source)
+    }
+    const { message } = await this.#unavailable('cannot be backed up')
+    throw new BackupError('unavailable', cause instanceof Error ? `${message} (${cause.message})` : message, cause)
+  }
+
+  async *#read(source: Ref<ChunkSource>): AsyncGenerator<Uint8Array, void, undefined> {
+    try {
+      yield* pullChunks(source)
+    } catch (error) {
+      if (!(error instanceof AskError)) throw error
+      const what = `the backup of ${this.#title} is incomplete (${error.message})`
+      throw new BackupError('unavailable', `${what}; create it again`, error)
+    }
+  }
+
+  /**
+   * Replaces the state, and resolves when the group serves the new one.
+   *
+   * @returns the offline nodes that still have a replica of the old state
+   * @throws {BackupError | GroupUnavailableError}
+   */
+  async replace(order: Replacement, deadline: Deadline): Promise<readonly string[]> {
+    // Only a primary knows that the group is empty. A quorum could continue the old history, so most of it must be connected.
+    const mayStart = (survey: Survey): boolean =>
+      survey.usable.length > 0 && survey.hasQuorum && (order.force || survey.primary !== undefined)
+    const before = await this.#until(deadline, mayStart)
+    if (before === null) throw await this.#unavailable('is unchanged')
+    if (before.outdated.length > 0) throw new BackupError('old-nodes', this.#needsUpdate(before.outdated))
+    if (!order.force) checkEmpty(before.reports, this.#settings)
+
+    const startedMs = this.#system.clock.now()
+    const history = await before.usable[0]!.host.ask('$replace', order, NO_TIMEOUT).catch((error: unknown) => {
+      if (!(error instanceof AskError)) throw error
+      const what = `the state of ${this.#title} may not have been replaced (${error.message})`
+      throw new GroupUnavailableError(`${what}; repeat the call`, { cause: error })
+    })
+    if (typeof history !== 'string') throw new BackupError(history.reason, history.message)
+
+    const old = before.view!
+    const untilMs = deadline.untilMs + (this.#system.clock.now() - startedMs)
+    const after = await this.#until({ ...deadline, untilMs }, (survey) => {
+      const outdated = survey.reports.filter(({ view }) => view?.history === old.history)
+      if (!order.force) checkEmpty(outdated, this.#settings)
+      return hasReplaced(survey, old, history)
+    })
+    if (after === null) throw await this.#unavailable('does not serve its new state yet')
+    const isLost = after.view!.ancestors.some((one) => one.history === history && !one.isContinued)
+    if (isLost && order.backup?.hasWrites === true)
+      throw new GroupUnavailableError(
+        `${this.#title} has lost the node with the restored state, and is empty; repeat the call`,
+      )
+    return old.members.map(({ node }) => node).filter((node) => !after.reports.some((one) => one.node === node))
+  }
+
+  // Waiting
+
+  async #survey(afterMs: number): Promise<Survey> {
+    return new Survey(await this.#host.ask('$survey', afterMs, NO_TIMEOUT))
+  }
+
+  /** @returns null at the deadline */
+  async #until({ untilMs, signal }: Deadline, isDone: (survey: Survey) => boolean): Promise<Survey | null> {
+    for (let survey = await this.#survey(0); ; survey = await this.#survey(POLL_MS)) {
+      if (isDone(survey)) return survey
+      signal?.throwIfAborted()
+      if (this.#system.clock.now() >= untilMs) return null
+    }
+  }
+
+  async #afterElection({ signal }: Deadline): Promise<Survey> {
+    const untilMs = this.#system.clock.now() + ELECTION_MS
+    const isServing = (survey: Survey): boolean => survey.primary !== undefined && survey.hasQuorum
+    return (await this.#until({ untilMs, signal }, isServing)) ?? this.#survey(0)
+  }
+
+  async #unavailable(outcome: string): Promise<GroupUnavailableError> {
+    const { problem } = statusOf((await this.#survey(0)).reports, this.#settings)
+    return new GroupUnavailableError(`${this.#title} ${outcome}: ${problem ?? 'see its status, and raise the timeout'}`)
+  }
+
+  #needsUpdate(nodes: readonly string[]): string {
+    return `${this.#title} has an older release of Troupe on ${nodes.join(', ')}; finish the rolling update first`
+  }
+}
+
+/** Whether the new history or a successor serves, and most of the old voters have deleted their replicas, so that they can take no further write. */
+function hasReplaced({ view, primary, reports }: Survey, old: View, history: string): boolean {
+  if (primary === undefined || ![view!, ...view!.ancestors].some((one) => one.history === history)) return false
+  if (reports.some(({ id }) => old.members.some((member) => member.id === id))) return false
+  const voters = old.members.filter(({ isVoter }) => isVoter)
+  const informed = voters.filter(({ node }) =>
+    reports.some((one) => one.node === node && one.view?.history === view!.history),
+  )
+  return 2 * informed.length > voters.length
+}

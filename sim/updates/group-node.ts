@@ -1,0 +1,41 @@
+/** A node of the tests of replica groups on real processes. It runs on this version and on 0.4.0. */
+import { nodeDisk } from '@troupe/core/node-disk'
+import { startNode } from '@troupe/server'
+import { type ReplicaGroupStatus, replicaGroup } from '@troupe/strategies/replication'
+import { serveCommands } from '@troupe/test-tools/commands'
+
+export interface Commands {
+  /** Stores `count` rows of this size under the keys from `key` on. It may be repeated. */
+  write(key: number, count: number, bytes: number): Promise<void>
+  /** The number of rows, and the sum of their sizes. */
+  read(): Promise<Totals>
+  status(): Promise<ReplicaGroupStatus>
+}
+
+type Totals = { readonly rows: number; readonly bytes: number }
+type Rows = Map<number, Uint8Array>
+
+function table() {
+  let rows: Rows = new Map()
+  return {
+    apply(written: Rows): void {
+      for (const [key, value] of written) rows.set(key, value)
+    },
+    query: (): Totals => ({ rows: rows.size, bytes: [...rows.values()].reduce((sum, { length }) => sum + length, 0) }),
+    snapshot: (): unknown => new Map(rows),
+    restore(saved: unknown): void {
+      rows = saved as Rows
+    },
+  }
+}
+
+const system = await startNode()
+const group = replicaGroup(system, 'table', table, { disk: nodeDisk(`${process.env.DATA_FOLDER}-group`) })
+await serveCommands<Commands>({
+  write(key, count, bytes) {
+    const rows = Array.from({ length: count }, (_, i) => [key + i, new Uint8Array(bytes).fill(i)] as const)
+    return group.ask('write', new Map(rows), { timeoutMs: 60_000 })
+  },
+  read: () => group.ask('query', undefined, { timeoutMs: 60_000 }),
+  status: () => group.ask('status'),
+})
