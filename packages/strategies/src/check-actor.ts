@@ -1,5 +1,5 @@
-import { type AnyRef, InvalidOptionError, type Supervision } from '@troupe/core'
-import { hostedSupervision } from '@troupe/core/internal'
+import { type AnyRef, alwaysRestart, InvalidOptionError, type Supervision } from '@troupe/core'
+import { defaultsAround } from '@troupe/core/internal'
 
 /** Rejects a value that is not an actor, such as a ref, before it is spawned. @throws {InvalidOptionError} */
 export function checkActor(where: string, option: string, given: unknown): void {
@@ -17,5 +17,5 @@ interface AnyActor {
  * neither a bad request nor an outage stops the actor for good.
  */
 export function supervisionOf(self: AnyRef, { options }: AnyActor, given: Supervision | undefined): Supervision {
-  return given ?? options?.supervise ?? hostedSupervision(self)
+  return given ?? options?.supervise ?? defaultsAround(self)?.superviseHosted ?? alwaysRestart
 }

@@ -1,6 +1,4 @@
 import { STOPPING } from '../supervision/states.ts'
-import { alwaysRestart } from '../supervision/strategies.ts'
-import type { Supervision } from '../supervision/supervision.ts'
 import { isAwaited } from './ask/origin.ts'
 import { Cell } from './cell/cell.ts'
 import { afterQueued, drainAndStop } from './cell/lifecycle.ts'
@@ -35,13 +33,13 @@ export function isStopping(ref: AnyRef): boolean {
 }
 
 /**
- * The default supervision of the services that an actor of the library hosts. It never stops them.
+ * The defaults of an actor's node; undefined if the actor does not run in a node's runtime.
  *
- * @internal for the nodes, pools and fences of `@troupe/strategies`
+ * @internal for the nodes, pools, fences and caches of `@troupe/strategies`
  */
-export function hostedSupervision(self: AnyRef): Supervision {
-  if (!(self instanceof LocalRef) || !(self.target instanceof Cell)) return alwaysRestart
-  return self.target.host.defaults.superviseHosted
+export function defaultsAround(self: AnyRef): Cell['host']['defaults'] | undefined {
+  if (!(self instanceof LocalRef) || !(self.target instanceof Cell)) return undefined
+  return self.target.host.defaults
 }
 
 const RETIRE_CHECK_MS = 50

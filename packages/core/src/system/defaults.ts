@@ -41,6 +41,8 @@ export interface Defaults {
   readonly memoryInProduction: 'allowed' | 'refused'
   /** Whether every drill stops this node with a signal, restarts it in a realistic time, and fails for a fault that remains. */
   readonly strictDrills: boolean
+  /** Whether a cache keeps to the age limits of its values although its loads stay late. */
+  readonly strictCacheAge: boolean
 }
 
 const ORIGINAL: Defaults = {
@@ -62,6 +64,7 @@ const ORIGINAL: Defaults = {
   countsOnlySeeds: false,
   memoryInProduction: 'allowed',
   strictDrills: false,
+  strictCacheAge: false,
 }
 
 const OF_0_3: Defaults = {
@@ -83,6 +86,7 @@ const OF_0_3: Defaults = {
   countsOnlySeeds: false,
   memoryInProduction: 'refused',
   strictDrills: false,
+  strictCacheAge: false,
 }
 
 // A bundler could not leave a spread out of a page.
@@ -100,6 +104,7 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
 const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   release: '0.5',
   strictDrills: true,
+  strictCacheAge: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4, '0.5': OF_0_5 }

@@ -37,6 +37,7 @@ export interface CellHost {
     readonly superviseHosted: Supervision
     readonly throwFailsReply: boolean
     readonly sharesDeadline: boolean
+    readonly strictCacheAge: boolean
   }
   /** Supervises actors that are spawned without a supervision; undefined: their first failure ends them. */
   readonly supervise: Supervision | undefined

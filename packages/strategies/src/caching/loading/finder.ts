@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { defaultsAround, warnLimited } from '@troupe/core/internal'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, Loader } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'
@@ -291,12 +291,15 @@ export class Finder {
   /** The source may have been read at the start of the load, so the delay counts as age. @returns null if the value is too old */
   #late(key: string, cached: Cached, lateMs: number): Cached | null {
     if (!this.#loads.isSlow(key)) return this.#entries.aged(cached, lateMs)
-    // No load of this key would ever be new enough.
-    warnLimited(
-      this.#ctx,
-      'the loads of a key stay late, so its values can be older than ttlMs allows; raise loadTimeoutMs',
-    )
-    return cached
+    const isExempt = this.#mayBeTooOld(key)
+    const consequence = isExempt ? 'its values can be older than ttlMs allows' : 'its reads can fail'
+    warnLimited(this.#ctx, `the loads of a key stay late, so ${consequence}; raise loadTimeoutMs`)
+    return isExempt ? cached : this.#entries.aged(cached, lateMs)
+  }
+
+  /** No load of a slow key may ever be new enough. Programs with earlier defaults rely on getting its values anyway. */
+  #mayBeTooOld(key: string): boolean {
+    return this.#loads.isSlow(key) && defaultsAround(this.#ctx.self)?.strictCacheAge !== true
   }
 
   /** Answers with the entry that a write has stored during the load. The source may have a later write, which the next get would miss. */
@@ -415,9 +418,9 @@ export class Finder {
     this.#count('misses', flight.key, flight.takeWaiting().length)
   }
 
-  /** The grace period may have ended during the load. Gets from after its end keep waiting, unless no load would be in time. */
+  /** The grace period may have ended during the load. Gets from after its end keep waiting. */
   #fallBack(flight: Flight, fallback: Cached): void {
-    const leftMs = this.#loads.isSlow(flight.key) ? Number.POSITIVE_INFINITY : this.#entries.leftMs(fallback)
+    const leftMs = this.#mayBeTooOld(flight.key) ? Number.POSITIVE_INFINITY : this.#entries.leftMs(fallback)
     const waiters = flight.takeWaiting(this.#ctx.clock.now() + leftMs)
     this.#countStale(flight.key, waiters.length)
     for (const waiter of waiters) waiter.found(fallback)

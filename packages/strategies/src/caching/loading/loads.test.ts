@@ -141,6 +141,17 @@ for (const [name, kind] of Object.entries(KINDS)) {
     t.regex(lines.join(), /older than ttlMs allows; raise loadTimeoutMs/)
   })
 
+  test(`a ${name} cache with the defaults of 0.5 returns no value that is too old, however long its loads stay late (C7)`, async (t) => {
+    const lines = []
+    const system = { defaults: '0.5', log: (_level, _path, line) => lines.push(line) }
+    const tookMs = (_n, atMs) => (atMs < 30_000 ? 3_000 : 10)
+    const { read } = await stage(tookMs, { loadTimeoutMs: 500, ttlMs: 200 }, kind, system)
+    const answers = await read(36_000)
+    t.false(answers.some(({ atMs, value }) => atMs - value > 700))
+    t.not(answers.at(-1).value, 'failed')
+    t.regex(lines.join(), /its reads can fail; raise loadTimeoutMs/)
+  })
+
   test(`a ${name} cache serves its only key again if the source stays slow, with one load at a time (C5)`, async (t) => {
     const { source, read } = await stage((n) => (n === 1 ? 10 : 14_000), { ttlMs: 3_000 }, kind)
     const served = (await read(70_000)).filter(({ atMs, value }) => atMs > 3_000 && value !== 'failed')
