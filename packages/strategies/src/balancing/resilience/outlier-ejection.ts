@@ -153,6 +153,12 @@ export class OutlierEjection {
     return this.#count(record, failures, nowMs) ? [...swept, record] : swept
   }
 
+  /** Ends an ejection early. A further one is still longer. */
+  endEjection(id: string, nowMs: number): void {
+    const record = this.#records.get(id)
+    if (record !== undefined) record.untilMs = Math.min(record.untilMs, nowMs)
+  }
+
   isFailing(id: string): boolean {
     return this.#records.get(id)?.isFailing === true
   }

@@ -95,6 +95,8 @@ export class Health {
   readonly #targets: TargetSet
   readonly #outliers: OutlierEjection | null
   readonly #awayTimeoutMs: number
+  /** The ids of the targets whose latest ejection followed a timeout. */
+  readonly #timedOut = new Set<string>()
   #version = -1
 
   /** @param outliers null: bad answers eject no target */
@@ -124,6 +126,7 @@ export class Health {
     if (verdict === 'full') target.capacity.refused(target.openAsks, nowMs)
     if (verdict === 'overloaded' || (verdict === 'answered' && target.lastTookMs > hadMs / 2))
       target.overloadedAtMs = nowMs
+    if (verdict === 'overloaded' && !isTrial) this.#recallTimedOut(nowMs)
     if (verdict === 'draining') target.draining = true
     if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
     if (isAnswer(verdict) || verdict === 'failed' || verdict === 'unhandled') {
@@ -151,9 +154,22 @@ export class Health {
         ? outliers.rejected(judged, key, nowMs)
         : outliers.ended(judged, verdict !== 'answered', nowMs)
     for (const { id, untilMs } of ejections) {
+      if (id === judged && (verdict === 'silent' || verdict === 'unread')) this.#timedOut.add(id)
+      else this.#timedOut.delete(id)
       this.#targets.get(id)?.circuit.open(untilMs)
       this.#targets.refresh()
     }
+  }
+
+  /** The remaining targets cannot carry the load. A target that has timed out may only have stalled, so its trial begins early. */
+  #recallTimedOut(nowMs: number): void {
+    for (const id of this.#timedOut) {
+      const circuit = this.#targets.get(id)?.circuit
+      if (circuit?.state(nowMs) !== 'open') continue
+      circuit.open(nowMs)
+      this.#outliers?.endEjection(id, nowMs)
+    }
+    this.#timedOut.clear()
   }
 }
 
