@@ -170,6 +170,15 @@ for (const [target, latencyMs, ms] of [
     },
   )
 
+/** A request that fails if its answer leaves less than a quarter of the timeout. */
+const withLaterWork =
+  ({ clock }, ask) =>
+  async (index) => {
+    const sentMs = clock.now()
+    await ask(index)
+    if (clock.now() - sentMs > 0.75 * TIMEOUT_MS) throw new Error('too late')
+  }
+
 for (const target of ['a local actor', 'a remote actor', 'a hot entity', 'a balancer of nodes'])
   for (const factor of [1.05, 1.3, 3])
     test.serial(
@@ -177,17 +186,37 @@ for (const target of ['a local actor', 'a remote actor', 'a hot entity', 'a bala
       async (t) => {
         const scene = await start({ hasEngine: true })
         const refOf = await TARGETS[target](scene, scene.handlerOf('awaits'))
-        const { clock } = scene.a.system
-        const request = async (index) => {
-          const sentMs = clock.now()
-          await refOf(index).ask('work', { index, ms: 30 })
-          if (clock.now() - sentMs > 0.75 * TIMEOUT_MS) throw new Error('too late')
-        }
+        const request = withLaterWork(scene.a.system, (index) => refOf(index).ask('work', { index, ms: 30 }))
         const warmUpMs = TIMEOUT_MS * (4 + 1 / (factor - 1))
         const report = await scene.world.offer({ perSecond: (factor * 1_000) / 30, warmUpMs, forMs: 30_000, request })
         t.true(report.answered >= 900, JSON.stringify(report))
       },
     )
+
+for (const [target, how, ms, factor, timeouts] of [
+  ['300 remote actors', 'blocks', 40, 1.05, 10],
+  ['a local actor', 'awaits', 20, 1.05, 5],
+  // The 64 requests that a node serves at once fill most of the timeout.
+  ['a balancer of nodes', 'awaits', 32, 1.5, 8],
+])
+  test.serial(`${target} at ${factor} times its capacity leaves callers time after a burst (law 20)`, async (t) => {
+    const scene = await start()
+    const refOf = await TARGETS[target](scene, scene.handlerOf(how))
+    const request = withLaterWork(scene.b.system, (index) => refOf(index).ask('work', { ms }))
+    for (let i = 0; i < 100; i++) request(i).catch(() => {})
+    const perSecond = (factor * 1_000) / ms
+    const report = await scene.world.offer({ perSecond, warmUpMs: timeouts * TIMEOUT_MS, forMs: 20_000, request })
+    t.true(report.perSecond >= 950 / ms, JSON.stringify(report))
+  })
+
+test.serial('a balancer tries a stalled target again as soon as the other one is overloaded (law 20)', async (t) => {
+  const scene = await start()
+  const front = (await balanced(scene, serviceOf(scene.handlerOf('awaits')), 2))()
+  const request = (index) => front.ask('work', { ms: index === 0 ? 1.5 * TIMEOUT_MS : COST_MS })
+  const report = await scene.world.offer({ perSecond: 45, warmUpMs: 10_000, forMs: 20_000, request })
+  t.like(await scene.world.during(front.ask('$report')), { ejections: 1 })
+  t.true(report.perSecond >= 42, JSON.stringify(report))
+})
 
 test.serial('a batch that fits is served whole again soon after a rush (law 20)', async (t) => {
   const scene = await start()

@@ -1,7 +1,8 @@
 /** The kinds of queue in which an ask can wait. */
 import { type Actor, actor, type Ref } from '@troupe/core'
-import { balancer, LeastConnections, node, pool } from '@troupe/strategies/balancing'
-import type { Site, Work } from './site.ts'
+import { balancer, LeastConnections, node, pool, RoundRobin } from '@troupe/strategies/balancing'
+import type { Draw } from './draw.ts'
+import type { Layout, Site, Work } from './site.ts'
 
 /** The number of requests that each service handles at a time. */
 export const WORKERS = {
@@ -11,13 +12,30 @@ export const WORKERS = {
   'balanced nodes': 2,
   'balancer with maxInFlight': 2,
   'actors with maxInFlight': 3,
+  'computing actors': 1,
+  machines: 3,
 } as const
 
 export type Service = keyof typeof WORKERS
-export const SERVICES = Object.keys(WORKERS) as readonly Service[]
+const SERVICES = Object.keys(WORKERS) as readonly Service[]
 
 /** More actors than requests wait at a time, so that the requests wait for a slot and not in a mailbox. */
 const MANY_ACTORS = 1_500
+
+export interface ServiceLayout extends Layout {
+  readonly service: Service
+}
+
+export function drawService(draw: Draw): ServiceLayout {
+  const service = draw.oneOf(...SERVICES)
+  const isRemote = service === 'computing actors' || service === 'machines'
+  return {
+    service,
+    hasEntities: service === 'entity',
+    latencyMs: isRemote ? draw.oneOf(2, 40) : draw.oneOf(0, 0, 2, 40),
+    servers: service === 'machines' ? WORKERS.machines : 1,
+  }
+}
 
 /** @returns a function that gives the caller's ref for the next request */
 export async function startService(site: Site, service: Service): Promise<() => Ref<Work>> {
@@ -52,5 +70,19 @@ async function refsOf(site: Site, service: Service): Promise<readonly Ref<Work>[
         actor<Work>('worker', () => ({ work }), { maxInFlight: size }),
         MANY_ACTORS,
       )
+    case 'computing actors':
+      return spawn(
+        actor<Work>('worker', () => ({ work: (ms) => site.server.compute(ms) })),
+        MANY_ACTORS,
+      )
+    case 'machines': {
+      const targets: Ref<Work>[] = []
+      for (const server of site.servers) {
+        const service = actor<Work>('worker', () => ({ work: (ms) => site.sleep(ms, server) }))
+        targets.push(...(await site.reach([server.system.spawn(node(service))], server)))
+      }
+      const spreading = site.chance.oneOf(strategy, new RoundRobin())
+      return [site.caller.system.spawn(balancer({ targets, strategy: spreading }))]
+    }
   }
 }

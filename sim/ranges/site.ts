@@ -18,6 +18,8 @@ export interface Layout {
   /** From the callers to the services; 0 on one node. */
   readonly latencyMs: number
   readonly hasEntities: boolean
+  /** The number of nodes that run services, by default 1. More need a latency. */
+  readonly servers?: number
 }
 
 /** Requests that arrive whether or not the earlier ones have been answered. */
@@ -36,6 +38,8 @@ export interface Family<P extends Layout = Layout> {
 
 export class Site {
   readonly world: World
+  readonly servers: readonly SimulatedNode[]
+  /** The first of `servers`. */
   readonly server: SimulatedNode
   /** The same node as `server` if there is no latency. */
   readonly caller: SimulatedNode
@@ -43,10 +47,11 @@ export class Site {
   readonly #arrivals: Draw
   #names = 0
 
-  static async start(seed: number, { latencyMs, hasEntities }: Layout): Promise<Site> {
+  static async start(seed: number, { latencyMs, hasEntities, servers = 1 }: Layout): Promise<Site> {
     const world = new World({ seed, mode: 'fifo', trap: false, turnLimitMs: 60_000 })
     if (latencyMs > 0) world.network.setModel({ minLatencyMs: latencyMs, meanLatencyMs: 1.2 * latencyMs })
-    for (const name of latencyMs === 0 ? ['server'] : ['server', 'caller'])
+    const names = Array.from({ length: servers }, (_, i) => `server-${i}`)
+    for (const name of latencyMs === 0 ? names : [...names, 'caller'])
       world.add(name, async (node) => {
         const engine = hasEntities ? node.outside(memoryEngine) : null
         const joining = engine === null ? { seeds: node.others } : { membership: engine.membership }
@@ -59,7 +64,8 @@ export class Site {
 
   private constructor(seed: number, world: World) {
     this.world = world
-    this.server = world.nodes.get('server')!
+    this.servers = [...world.nodes.values()].filter(({ name }) => name !== 'caller')
+    this.server = this.servers[0]!
     this.caller = world.nodes.get('caller') ?? this.server
     this.chance = new Draw(seed, 'chance')
     this.#arrivals = new Draw(seed, 'arrivals')
@@ -73,10 +79,9 @@ export class Site {
     return new Promise((resolve) => node.runtime.scheduler.after(ms, resolve))
   }
 
-  /** @returns the caller's refs for actors of the server */
-  reach(refs: readonly Ref<Work>[]): Promise<readonly Ref<Work>[]> {
+  /** @returns the caller's refs for actors of a server */
+  reach(refs: readonly Ref<Work>[], { system }: SimulatedNode = this.server): Promise<readonly Ref<Work>[]> {
     const Directory = protocol<{ list(): readonly Ref<Work>[] }>(`directory-${this.#names++}`)
-    const { system } = this.server
     system.register(Directory, system.spawn(actor(Directory, () => ({ list: () => refs }))))
     return this.world.during(this.caller.system.find(Directory).then((directory) => directory.ask('list')))
   }

@@ -1,13 +1,12 @@
 /** A batch keeps as many asks in flight as fit its timeout, and meets some trouble. The score is the share of its rows that are answered. */
-import { SERVICES, type Service, startService, WORKERS } from '../services.ts'
-import { type Family, FOREVER_MS, type Layout, succeeds } from '../site.ts'
+import { drawService, type ServiceLayout, startService, WORKERS } from '../services.ts'
+import { type Family, FOREVER_MS, succeeds } from '../site.ts'
 
 const TIMEOUT_MS = 4_000
 /** The batch has this many rows for each ask in flight. */
 const ROUNDS = 20
 
-interface Batch extends Layout {
-  readonly service: Service
+interface Batch extends ServiceLayout {
   readonly inFlight: number
   /** The wait of each ask, as a share of the timeout. */
   readonly waitShare: number
@@ -20,11 +19,9 @@ interface Batch extends Layout {
 
 export const batches: Family<Batch> = {
   draw(draw) {
-    const service = draw.oneOf(...SERVICES)
+    const layout = drawService(draw)
     return {
-      service,
-      hasEntities: service === 'entity',
-      latencyMs: draw.oneOf(0, 0, 2, 40),
+      ...layout,
       inFlight: draw.oneOf(12, 30, 70, 160),
       waitShare: draw.between(0.4, 0.85),
       pauseMs: draw.oneOf(0, 0, 30, 400),

@@ -4,7 +4,7 @@ import { Shedding, SheddingPeriod } from './shedding.ts'
 /** The last share of an ask's timeout, which is left for the way back. An answer within it is late. */
 export const MARGIN = 0.05
 /** A caller may have up to this share of its timeout of work left after the answer. */
-const LATER_WORK = 0.25
+export const LATER_WORK = 0.25
 /** An overload lasts for this many timeouts after its latest late answers, or for this many handlers if that is longer. */
 const OVERLOAD_TIMEOUTS = 2
 const OVERLOAD_HANDLERS = 50
@@ -49,7 +49,12 @@ export class Admission {
 
   /** Whether it has no recent late answer. */
   get isCalm(): boolean {
-    return !this.#wasLate && this.#current() === null
+    return !this.#wasLate && !this.isOverloaded
+  }
+
+  /** Whether it has repeatedly answered late. */
+  get isOverloaded(): boolean {
+    return this.#current() !== null
   }
 
   /** @param behind the number of messages that would gain from a refusal */
@@ -66,11 +71,6 @@ export class Admission {
     // A limit before the queue can keep the backlog from growing. One that exceeds the timeout is no batch that fits.
     const excessMs = Math.max(0, behind * overload.paceMs - timeoutMs)
     return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
-  }
-
-  /** The time that a later queue has to leave the caller. That queue gets a constant number of asks, so it looks like a batch there. */
-  laterWorkMs(timeoutMs: number): number {
-    return this.#current() === null ? 0 : LATER_WORK * timeoutMs
   }
 
   /** Asks keep leaving the queue without a turn, because they have waited for as long as it allows. */
@@ -93,6 +93,7 @@ export class Admission {
     this.#usualMs = Math.min(this.#tookMs, tookMs)
     this.#tookMs = tookMs
     this.#wasLate = isLate
+    this.#shedding.answered()
     this.#current()?.add(ask, tookMs, nowMs)
     if (!isLate || !followsLate) return
     const handlerMs = this.#usualMs

@@ -411,18 +411,19 @@ export class Dispatcher {
   #divert(): boolean {
     const lane = this.lanes.of((this.#slots[this.#head * STRIDE] as Runnable).kind)
     if (lane === undefined) return false
-    this.#moveFirst(lane.entries)
+    lane.add(this.#takeFirst())
     this.putAside()
     return true
   }
 
-  #moveFirst(to: Ring<Entry>): void {
+  #takeFirst(): Entry {
     const slots = this.#slots
     const at = this.#head * STRIDE
-    to.push({ actor: slots[at] as Runnable, head: slots[at + 1], payload: slots[at + 2] })
+    const entry = { actor: slots[at] as Runnable, head: slots[at + 1], payload: slots[at + 2] }
     for (let i = at; i < at + STRIDE; i++) slots[i] = undefined
     this.#head = (this.#head + 1) & this.#mask
     this.#length--
+    return entry
   }
 
   #tryServe(lane: Lane): void {
@@ -471,7 +472,7 @@ export class Dispatcher {
   #close(lane: Lane): void {
     this.lanes.close(lane)
     if (lane.size === 0) return
-    while (this.#length > 0) this.#moveFirst(lane.entries)
+    while (this.#length > 0) lane.add(this.#takeFirst())
     while (lane.size > 0) {
       const { actor, head, payload } = lane.revisits.shift() ?? lane.entries.shift()!
       this.post(actor as Runnable, head, payload)

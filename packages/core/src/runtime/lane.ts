@@ -47,6 +47,7 @@ export class Lane {
   /** The turn ends early, so that an actor with a backlog can continue before the next costly entry. */
   isInterrupted = false
   #lightTurns = 0
+  #markers = 0
   /** The time that actors have left in this round. */
   readonly #budgets = new WeakMap<object, number>()
   #meanMs = COSTLY_MS
@@ -66,11 +67,22 @@ export class Lane {
     return this.entries.size + this.revisits.size
   }
 
+  /** The number of entries that are work. Flow control puts a marker behind the messages of each remote sender. */
+  get backlog(): number {
+    return this.size - this.#markers
+  }
+
+  add(entry: Entry): void {
+    if (isMarker(entry.head)) this.#markers++
+    this.entries.push(entry)
+  }
+
   // Rounds
 
   /** Whether an actor gets another visit without passing through the lane again. */
   mayRevisit(actor: object, queued: number): boolean {
-    if (this.#budgets.has(actor)) return true
+    // A visit for a marker takes no time. At the end of the lane, it would count as backlog.
+    if (queued === 0 || this.#budgets.has(actor)) return true
     // Otherwise the second of two asks would wait for two rounds, and miss a deadline that the whole backlog fits in.
     return (
       actor === this.#latest && this.size >= LONG_LANE && this.#inARow + queued <= MAX_IN_A_ROW && this.admission.isCalm
@@ -90,6 +102,7 @@ export class Lane {
   take(): Entry {
     if (this.#hasRevisit()) return this.revisits.shift()!
     const entry = this.entries.shift()!
+    if (isMarker(entry.head)) this.#markers--
     this.#latest = entry.actor
     this.#inARow = 0
     this.#budgets.set(entry.actor, BUDGET * Math.max(this.#meanMs, this.throttle.costMs))
@@ -155,4 +168,9 @@ export class Lane {
     for (const actor of this.#awaiting) this.#spend(actor, tookMs / this.#awaiting.length)
     this.#awaiting = []
   }
+}
+
+/** A marker is a message without a name. */
+export function isMarker(head: unknown): boolean {
+  return typeof head === 'object' && head !== null && 'message' in head && head.message === ''
 }

@@ -1,18 +1,20 @@
 /** An ask is old when its answer would leave its caller less than this share of the timeout. */
 const OLD_SHARE = 0.5
+/** A queue is short when an answer leaves this share of the timeout, and full when its backlog needs as much. */
+const NEARLY_ALL = 0.9
 /** A backlog has grown when it exceeds its baseline by this factor. Under a steady load, asks then wait for 60 % of their timeout. */
 const GROWTH = 1.2
 
 // These durations are in timeouts.
-/** An overload is lasting if late answers follow this long a time in which all asks were old. A slow call or a short rush is not. */
+/** An overload is lasting if its queue has not been short for this long. A slow call or a short rush is not. */
 const LASTING = 2
+/** A period of shedding costs a batch one round of its rows, so it waits this long for one. */
+const TRIAL_OF_BATCH = 10
 /** The first period of shedding. Callers who replace a refused ask have done so by its end. Each further period is twice as long. */
 const FIRST_PERIOD = 0.5
 const MAX_PERIOD = 4
 /** Growth counts for this long after late answers. If they return, it counts `BACKOFF` times as long. */
 const FIRST_ALERT = 40
-/** Late answers that continue for this long cause a trial. The next trial waits `BACKOFF` squared times as long. */
-const FIRST_TRIAL = 1.5
 const BACKOFF = 4
 
 /** The mailboxes of one kind of actor shed together. Otherwise a pool would send its whole excess to the first routee that sheds. */
@@ -27,17 +29,19 @@ export class SheddingPeriod {
  * The backlog tells them apart: under such arrivals it grows with the wait, and that of a batch is constant. So a queue sheds for a
  * period, and sheds again only if its backlog then grows.
  *
- * - A queue that a burst has filled cannot grow. A trial then sheds once, which makes room. A backlog that equals its baseline needs none.
+ * - A full queue cannot grow. It sheds for one period, which makes room.
  * - The backlog of users who pause between their requests grows by chance. So only late answers renew the alert, never growth.
  */
 export class Shedding {
   readonly #period: SheddingPeriod
   /** The backlog at the latest turn of an ask that was not old. */
   #baseline = Number.POSITIVE_INFINITY
-  /** The time of the first old ask after that turn. */
-  #oldSinceMs = Number.POSITIVE_INFINITY
+  /** The backlog at the latest turn of an old ask. */
+  #backlog = 0
   /** The age at which the latest old ask has become old. A more patient caller must not reset the baseline. */
   #oldFromMs = Number.POSITIVE_INFINITY
+  /** It begins with an old ask, and ends when the queue is short. */
+  #congestion: Congestion | null = null
   /** Null from the time when the queue has emptied without shedding, until the next lasting overload. */
   #alert: Alert | null = null
 
@@ -50,52 +54,60 @@ export class Shedding {
     if (leftMs >= OLD_SHARE * timeoutMs) {
       if (timeoutMs - leftMs > this.#oldFromMs) return false
       this.#baseline = behind
-      this.#oldSinceMs = Number.POSITIVE_INFINITY
+      if (behind === 0 || leftMs > NEARLY_ALL * timeoutMs) this.#congestion = null
       if (behind === 0 && nowMs > this.#period.untilMs + LASTING * timeoutMs) this.#alert = null
       return false
     }
+    this.#backlog = behind
     this.#oldFromMs = (1 - OLD_SHARE) * timeoutMs
-    this.#oldSinceMs = Math.min(this.#oldSinceMs, nowMs)
+    this.#congestion ??= { sinceMs: nowMs, answers: 0 }
     const alert = this.#alert
     if (alert === null || nowMs >= alert.untilMs) return false
-    alert.peak = Math.max(alert.peak, behind)
     if (nowMs < this.#period.untilMs) return true
     if (behind <= GROWTH * this.#baseline + 1) return false
     this.#period.untilMs = nowMs + alert.period * timeoutMs
     alert.period = Math.min(MAX_PERIOD, 2 * alert.period)
-    alert.trial = FIRST_TRIAL
-    alert.trialAtMs = Number.POSITIVE_INFINITY
     return true
+  }
+
+  /** Call it for each answer. */
+  answered(): void {
+    if (this.#congestion !== null) this.#congestion.answers++
   }
 
   /** Call it when the queue has repeatedly failed to answer in time. */
   wasLate(timeoutMs: number, nowMs: number): void {
-    if (this.#alert === null && nowMs - this.#oldSinceMs < LASTING * timeoutMs) return
-    this.#alert ??= new Alert()
+    const congestion = this.#congestion
+    const isLasting = congestion !== null && nowMs - congestion.sinceMs >= LASTING * timeoutMs
+    if (this.#alert === null && !isLasting) return
+    this.#alert ??= { untilMs: nowMs, length: 0, period: FIRST_PERIOD }
     const alert = this.#alert
     if (nowMs >= alert.untilMs) alert.length = Math.max(FIRST_ALERT, BACKOFF * alert.length)
     alert.untilMs = nowMs + alert.length * timeoutMs
-    const isPlanned = alert.trialAtMs < Number.POSITIVE_INFINITY
-    if (isPlanned && nowMs < alert.trialAtMs) return
-    const isBatch = Math.abs(alert.peak - this.#baseline) <= 1
-    if (isPlanned && !isBatch) {
+    if (congestion !== null && this.#needsRoom(congestion, timeoutMs, nowMs))
       this.#period.untilMs = Math.max(this.#period.untilMs, nowMs + FIRST_PERIOD * timeoutMs)
-      alert.trial *= BACKOFF ** 2
-    }
-    alert.trialAtMs = nowMs + alert.trial * timeoutMs
-    alert.peak = 0
+  }
+
+  /** A backlog that equals its baseline usually belongs to a batch. A limit before the queue has the same effect, so it gets one late trial. */
+  #needsRoom({ sinceMs, answers }: Congestion, timeoutMs: number, nowMs: number): boolean {
+    const lastedMs = nowMs - sinceMs
+    const isFull = (this.#backlog + 1) * (lastedMs / answers) > NEARLY_ALL * timeoutMs
+    if (!isFull) return false
+    if (Math.abs(this.#backlog - this.#baseline) > 1) return true
+    const hasShed = this.#period.untilMs > sinceMs
+    return !hasShed && lastedMs > TRIAL_OF_BATCH * timeoutMs
   }
 }
 
+interface Congestion {
+  readonly sinceMs: number
+  answers: number
+}
+
 /** The state of one lasting overload. The lengths are in timeouts. */
-class Alert {
-  untilMs = Number.NEGATIVE_INFINITY
-  length = 0
+interface Alert {
+  untilMs: number
+  length: number
   /** The length of the next period of shedding. */
-  period = FIRST_PERIOD
-  /** The wait for the next trial. */
-  trial = FIRST_TRIAL
-  trialAtMs = Number.POSITIVE_INFINITY
-  /** The longest backlog since the trial was planned. */
-  peak = 0
+  period: number
 }

@@ -195,8 +195,10 @@ class Node {
       arrival: null,
       onEnd: null,
     }
-    if (this.#inFlight < maxInFlight) this.#serve(waiting)
-    else {
+    if (this.#inFlight < maxInFlight) {
+      if (!isTold) this.#admission.bypass(waiting)
+      this.#serve(waiting)
+    } else {
       if (!isTold) this.#admission.enter(waiting)
       this.#waiting.push(waiting)
       this.#nextExpiryMs = Math.min(this.#nextExpiryMs, dueMs)

@@ -57,7 +57,7 @@ export class Overload {
 
   /** The number of actors in the queue of a kind. */
   waitingOf(kind: Kind): number {
-    return (this.limitOf(kind)?.waiting ?? 0) + (this.#lanes.of(kind.id)?.size ?? 0)
+    return (this.limitOf(kind)?.waiting ?? 0) + (this.#lanes.of(kind.id)?.backlog ?? 0)
   }
 
   /** Whether an ask may be in a queue that refuses or times it. */

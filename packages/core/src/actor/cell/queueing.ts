@@ -1,7 +1,9 @@
 // The slow path of `Cell.enqueue`, for a message that may have to wait in the actor's own queues.
+
 import { UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
 import { TURN_MESSAGES } from '../../runtime/dispatcher.ts'
+import { isMarker } from '../../runtime/lane.ts'
 import { STOPPING } from '../../supervision/states.ts'
 import { isTold } from '../ask/caller.ts'
 import { type Head, nameOf, originOf } from '../ask/origin.ts'
@@ -27,7 +29,7 @@ export function enqueueQueued(cell: Cell, head: Head, payload: unknown): boolean
 
 /** The actor has not started, is busy, is stopping or is observed by hooks, or the node is busy. */
 function enqueueScreened(cell: Cell, head: Head, payload: unknown): boolean {
-  if (cell.dispatcher.hasLanes && typeof head !== 'string') limitWait(cell, head)
+  if (cell.dispatcher.hasLanes) enterBusyNode(cell, head)
   const { tracing } = cell.host
   if (tracing !== null) return enqueueTraced(cell, tracing, head, payload)
   if (tryPost(cell, head, payload)) return true
@@ -36,6 +38,11 @@ function enqueueScreened(cell: Cell, head: Head, payload: unknown): boolean {
     return enqueueChecked(cell, head, payload)
   cell.mode |= QUEUED
   return pushInto(cell, waiting.plainMailbox, waiting, head, payload)
+}
+
+function enterBusyNode(cell: Cell, head: Head): void {
+  if (cell.waiting !== null) cell.waiting.endsWithMarker = isMarker(head)
+  if (typeof head !== 'string') limitWait(cell, head)
 }
 
 /** Queues a message with its trace context. */

@@ -108,7 +108,8 @@ export function scheduleVisit(cell: Cell): void {
   if (queued > 0) {
     if (waiting.slots !== null) return void waiting.slots.request()
     waiting.visitPosted = true
-    cell.dispatcher.postVisit(cell, VISIT, queued)
+    cell.dispatcher.postVisit(cell, VISIT, waiting.endsWithMarker ? queued - 1 : queued)
+    if (queued === 1) waiting.endsWithMarker = false
     if (cell.actor.isUrgent === true) cell.dispatcher.urgent.add(cell)
     return
   }

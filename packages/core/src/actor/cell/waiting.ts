@@ -61,6 +61,8 @@ export class Waiting {
   /** Null without `maxInFlight`. */
   slots: Slots | null = null
   admission: Admission | null = null
+  /** Whether the latest message is a marker of flow control. It is only kept while the node has lanes. */
+  endsWithMarker = false
   highWater: number = HIGH_WATER
   /** More cached handlers, each after its name. */
   readonly otherHandlers: (string | Handler)[] = []

@@ -1,5 +1,5 @@
 import { AskError, type Context, type Deferred, relayed } from '@troupe/core'
-import { Admission, type DueAsk, overloadOf, type RequestContext } from '@troupe/core/internal'
+import { Admission, type DueAsk, LATER_WORK, overloadOf, type RequestContext } from '@troupe/core/internal'
 
 /** The time of an ask when it has entered a queue. */
 export type Arrival = Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>
@@ -36,6 +36,16 @@ export class QueueAdmission {
     request.arrival = { timeoutMs: request.dueMs - this.#ctx.clock.now(), roundTripMs: this.#node.roundTripMs() }
   }
 
+  /** Call it from the handler of an ask that does not have to wait here. Refusals empty this queue at times, but not the next one. */
+  bypass(request: QueuedRequest): void {
+    if (!this.#admission.isOverloaded) return
+    const nowMs = this.#ctx.clock.now()
+    const hasQueuedLately = nowMs - this.#servedAtMs < request.dueMs - nowMs
+    if (!hasQueuedLately) return
+    this.enter(request)
+    this.#reserveLaterWork(request, request.arrival!)
+  }
+
   /**
    * Call it for a request that has waited for as long as the queue allows. That limit may prevent late answers, so repeated expiries
    * stand for them. A queue that serves nothing between two expiries has an outage, not an overload.
@@ -56,10 +66,7 @@ export class QueueAdmission {
     if (!this.#admission.refuses(ask, behind)) {
       this.#servedAtMs = this.#ctx.clock.now()
       request.onEnd = this.#admission.time(ask)
-      request.arrival = {
-        ...arrival,
-        roundTripMs: arrival.roundTripMs + this.#admission.laterWorkMs(arrival.timeoutMs),
-      }
+      if (this.#admission.isOverloaded) this.#reserveLaterWork(request, arrival)
       return true
     }
     const { overload, kind } = this.#node
@@ -69,5 +76,10 @@ export class QueueAdmission {
       relayed(new AskError(this.#ctx.self.path, name, 'not-sent', 'mailbox-full', cause.message, { cause })),
     )
     return false
+  }
+
+  /** The next queue gets a constant number of asks, so an overload looks like a batch there, and it would not shed. */
+  #reserveLaterWork(request: QueuedRequest, { timeoutMs, roundTripMs }: Arrival): void {
+    request.arrival = { timeoutMs, roundTripMs: roundTripMs + LATER_WORK * timeoutMs }
   }
 }
