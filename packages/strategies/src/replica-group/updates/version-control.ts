@@ -62,7 +62,13 @@ export class VersionControl {
     const lowest = Math.min(own, ...versions)
     if (lowest >= 1 && lowest < from) return this.#canDowngrade(from) ? lowest : from
     const areAllHere = holders.filter(isMember).length === view.members.length
-    return areAllHere && lowest === own ? own : from
+    return areAllHere && lowest === own && this.#canCommit(view) ? own : from
+  }
+
+  /** A change that waits in the log is not in the view, so older code could take it over, and then fail at it. */
+  #canCommit({ members }: View): boolean {
+    const backups = members.filter(({ isVoter, state }) => isVoter && state === 'current').length - 1
+    return backups >= this.#settings.acknowledgements(backups)
   }
 
   async #change(primary: MemberRef, change: VersionChange): Promise<void> {

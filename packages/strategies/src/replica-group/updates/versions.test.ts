@@ -208,3 +208,18 @@ async function updateAtRandom(t, kind, seed) {
   }
   t.notRegex(site.logs.join('\n'), /differ|other results|lost its quorum/, `seed ${seed}`)
 }
+
+test('the version does not begin to rise while the group has too few backups, so a rollback remains possible (R11)', async (t) => {
+  const strategy = { name: 'two-backups', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }
+  const site = await feeSite('an actor', { strategy, hasDisks: false, second: { downgrade: toEuros } })
+  await site.ask('a', 'write', 0)
+  await site.world.during(site.world.stop('c'))
+  await site.deploy('2', 'ab')
+
+  await site.deploy('1', 'ab')
+  await site.world.during(site.world.boot('c', '1'))
+  await site.world.advance(5_000)
+
+  t.is(await site.ask('c', 'write', 1), 5)
+  t.deepEqual(await site.ask('c', 'query'), { version: 1, euros: eurosOf(5, 5) })
+})
