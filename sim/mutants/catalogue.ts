@@ -47,6 +47,7 @@ import {
   skippedRows,
   stayingFollowers,
 } from './faulty-entities.ts'
+import { groupMutants } from './faulty-groups.ts'
 import {
   faultyClock,
   faultyHandlers,
@@ -403,4 +404,5 @@ export const catalogue: readonly Mutant[] = [
   { name: 'votes-before-they-are-written', scenario: raftCore.name, planted: raftWalks({ promisesEarly: true }) },
   // Raft groups: acknowledged writes survive crashes.
   mutant('disk-does-not-sync', raftCrashes, { disk: unsyncedDisk }),
+  ...groupMutants,
 ]

@@ -1,39 +1,32 @@
-/** A list of ids in a `replicaGroup` on all nodes, and the check that it is linearizable. */
-import { type Ref, TroupeError } from '@troupe/core'
+/** A list of ids in a `replicaGroup` on all nodes: its requests, its operations and its audit. */
+import { TroupeError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { memoryRaftStorage, replayRaft, restoreRaft } from '@troupe/strategies/consensus'
-import {
-  type ReplicaGroup,
-  type ReplicaGroupStatus,
-  type ReplicaGroups,
-  replicaGroup,
-  replicaGroups,
-} from '@troupe/strategies/replication'
+import { type ReplicaGroupStatus, type ReplicaGroups, replicaGroups } from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
+import { ListAnswers } from './list-answers.ts'
+import { joinList, type ListCode, type ListRef, releaseOf, replayerOf, type Seen } from './list-code.ts'
 import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
 
-/** The state that a request has seen. The first id tells a list from one that has started empty later. */
-interface Seen {
-  readonly first: number | null
-  readonly last: number | null
-  readonly length: number
+/** The latest process of a node. */
+interface Member extends ListRef {
+  readonly code: ListCode
+  readonly isReady: () => boolean
 }
-
-type Group = Ref<ReplicaGroup<number, Seen, 'end' | 'all', Seen & { readonly ids?: readonly number[] }>>
 
 const HEAL_MS = 40_000
 
 export const OPERATIONS = ['drain', 'undrain', 'remove', 'backup', 'backup'] as const
 
 export class GroupList {
+  /** Replaces parts of the code of each process with a planted bug. */
+  plant: (code: ListCode, node: SimulatedNode) => Partial<ListCode> = () => ({})
   readonly #terms: Terms
   readonly #violate: Violate
-  readonly #groups = new Map<string, Group>()
+  readonly #groups = new Map<string, Member>()
   readonly #operators = new WeakMap<SimulatedNode, ReplicaGroups>()
-  /** `minLength` follows from the requests that had ended before this one began. */
-  readonly #answers: (Seen & { readonly minLength: number })[] = []
-  #length = 0
+  readonly #answers: ListAnswers
   /** The nodes that have applied each id. */
   readonly #appliedOn = new Map<number, Set<string>>()
   /** By node: whether its process has started without its earlier data, and is not ready yet. */
@@ -50,29 +43,47 @@ export class GroupList {
   constructor(terms: Terms, violate: Violate) {
     this.#terms = terms
     this.#violate = violate
+    this.#answers = new ListAnswers(violate)
   }
 
   async join(node: SimulatedNode): Promise<void> {
     const { name, system, disk, incarnation, mistake } = node
-    const { groupStrategy, hasGroupDisks } = this.#terms
-    const files = hasGroupDisks ? disk.list().catch(() => null) : []
-    const options = {
-      strategy: GROUP_STRATEGIES[groupStrategy](),
-      zone: this.#zoneOf(name),
-      ...(hasGroupDisks && { disk }),
-    }
-    const applied = (id: number): unknown =>
-      this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
-    this.#groups.set(
-      name,
-      replicaGroup(system, 'list', () => list(applied), options),
-    )
+    const files = this.#terms.hasGroupDisks ? disk.list().catch(() => null) : []
+    const code = this.#codeOn(node)
+    const list = joinList(system, code)
+    const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
+    const isReady = (): boolean => part.whyNotReady!(part.read()) === null
+    this.#groups.set(name, { ...list, code, isReady })
     this.#operators.set(node, replicaGroups(system))
     const isLoss = mistake !== null || this.#lacksData.get(name)?.() === true || (await files)?.length === 0
     if (incarnation === 1 || !isLoss) return
     this.#hasLostTwo ||= [...this.#lacksData].some(([other, lacks]) => other !== name && lacks())
-    const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
-    this.#lacksData.set(name, () => part.whyNotReady!(part.read()) !== null)
+    this.#lacksData.set(name, () => !isReady())
+  }
+
+  isReady(node: string): boolean {
+    return this.#groups.get(node)?.isReady() === true
+  }
+
+  #codeOn(node: SimulatedNode): ListCode {
+    const { name, disk } = node
+    const { groupCode, groupStrategy, hasGroupDisks } = this.#terms
+    const release = releaseOf(this.#terms, node.version)
+    const code: ListCode = {
+      ...release,
+      kind: groupCode,
+      options: {
+        strategy: GROUP_STRATEGIES[groupStrategy](),
+        zone: this.#zoneOf(name),
+        ...(hasGroupDisks && { disk }),
+      },
+      onApply: (id, version) => {
+        this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
+        if (version > (release.versions.version ?? 1))
+          this.#violate('group-runs-older-code', `${name} has applied ${id} under version ${version}`)
+      },
+    }
+    return { ...code, ...this.plant(code, node) }
   }
 
   #zoneOf(node: string): string | undefined {
@@ -81,20 +92,38 @@ export class GroupList {
   }
 
   logged(node: string, line: string): void {
+    if (line.includes('a failover may change acknowledged writes')) this.#violate('group-replicas-differ', line)
     this.#hasRecovered ||= line.includes('has lost its quorum')
     if (/the Raft file|the replica file|is missing or empty|entries that it/.test(line)) this.#failed.add(node)
   }
 
-  /** Appends an id, or reads the end of the list. */
+  /** Appends an id, or reads the end of the list. Some ids are followed by a write and a query that do not wait for them. */
   async use(node: string, id: number | null): Promise<void> {
-    const group = this.#groups.get(node)!
-    const minLength = this.#length + (id === null ? 0 : 1)
-    const seen = await (id === null ? group.ask('query', 'end') : group.ask('write', id))
+    const member = this.#groups.get(node)!
+    const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
+    const requests = ids.map((each) => this.#request(member, each))
+    void this.#checkOrder(ids, requests)
+    await requests[0]
+    if (!this.#wasWhole && isWhole(await member.status())) this.#wasWhole = true
+  }
+
+  async #request({ ref }: Member, id: number | null): Promise<Seen> {
+    const floors = this.#answers.linearizable(id === null ? 0 : 1)
+    const seen = await (id === null ? ref.ask('query', 'end') : ref.ask('write', id))
     if (id !== null && seen.last !== id)
       this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
-    this.#answers.push({ ...seen, minLength })
-    this.#length = Math.max(this.#length, seen.length)
-    if (!this.#wasWhole && isWhole(await group.ask('status'))) this.#wasWhole = true
+    this.#answers.add(seen, floors)
+    return seen
+  }
+
+  /** Each request sees the acknowledged writes that its ref has sent before it. */
+  async #checkOrder(ids: readonly (number | null)[], requests: readonly Promise<Seen>[]): Promise<void> {
+    let length = 0
+    for (const [i, outcome] of (await Promise.allSettled(requests)).entries()) {
+      if (outcome.status === 'rejected') continue
+      if (length > 0) this.#answers.add(outcome.value, { 'group-reorders': length + (ids[i] === null ? 0 : 1) })
+      length = outcome.value.length
+    }
   }
 
   /** An operation may fail under faults, but only with an error of Troupe. @param node the one to drain or remove */
@@ -102,20 +131,20 @@ export class GroupList {
     const groups = this.#operators.get(operator)
     try {
       if (operation !== 'backup') await groups?.[operation](node, { timeoutMs: 3_000 })
-      else if (groups !== undefined) await this.#backUp(groups)
+      else if (groups !== undefined) await this.#backUp(groups, operator)
     } catch (error) {
       if (!(error instanceof TroupeError)) this.#violate('group-operation-fails', `${operation}: ${error}`)
     }
   }
 
   /** A backup is judged like a query. */
-  async #backUp(groups: ReplicaGroups): Promise<void> {
-    const minLength = this.#length
+  async #backUp(groups: ReplicaGroups, { runtime }: SimulatedNode): Promise<void> {
+    const floors = this.#answers.linearizable(0)
     const storage = memoryRaftStorage()
-    const machine = list(() => {})
+    const { machine, end } = replayerOf(this.#terms, runtime.clock)
     await restoreRaft(storage, groups.backup('list', { timeoutMs: 3_000 }), 'restored')
-    await replayRaft(storage, () => machine)
-    this.#answers.push({ ...machine.query('end'), minLength })
+    await replayRaft(storage, machine)
+    this.#answers.add(end(), floors)
   }
 
   /** Judges the group after all faults. */
@@ -131,23 +160,22 @@ export class GroupList {
       return
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
-    const { ids = [], first } = await this.#groups.values().next().value!.ask('query', 'all')
+    const { entries = [], first } = await this.#groups.values().next().value!.ref.ask('query', 'all')
+    const ids = entries.map(({ id }) => id)
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
-    const hasStartedAgain = this.#hasRecovered || this.#answers.some((seen) => (seen.first ?? first) !== first)
+    if (entries.some(({ wallMs }, i) => wallMs < (entries[i - 1]?.wallMs ?? 0)))
+      this.#violate('group-time-goes-back', `the writes got the times ${entries.map(({ wallMs }) => wallMs)}`)
+    const hasStartedAgain = this.#hasRecovered || this.#answers.sawOtherList(first)
     if (this.#hasLostTwo && hasStartedAgain) return
-    if (this.#terms.groupStrategy === 'asynchronous') return this.#auditReplicated(ids)
-    // The final list is the only possible order of the writes, so no search is needed.
-    const wrong = this.#answers.find(
-      ({ last, length, minLength }) => length < minLength || (ids[length - 1] ?? null) !== last,
-    )
-    if (wrong !== undefined) this.#violate('group-not-linearizable', `${JSON.stringify(wrong)}, but the list is ${ids}`)
+    if (this.#terms.groupStrategy === 'asynchronous') this.#auditReplicated(ids)
+    else this.#answers.audit(entries)
   }
 
   /** A group without a quorum deletes no corrupt files. It asks an operator to. @returns whether a node has asked */
   async #wipeCorruptNodes({ world }: SimulatedCluster): Promise<boolean> {
     let hasAsked = false
     for (const name of this.#failed) {
-      const { problem, whyNotReady } = await this.#groups.get(name)!.ask('status')
+      const { problem, whyNotReady } = await this.#groups.get(name)!.status()
       if (!`${problem} ${whyNotReady}`.includes('delete the files')) continue
       hasAsked = true
       world.wipe(name)
@@ -162,17 +190,41 @@ export class GroupList {
     if (lost !== undefined) this.#violate('group-loses-replicated-write', `${[...lost[1]]} had ${lost[0]}`)
   }
 
-  /** @returns null once each node sees three current replicas, in as many zones as possible; otherwise what they see */
+  /** @returns null once each node sees three current replicas, in as many zones as possible, at the right version; otherwise what they see */
   async #awaitHealing(cluster: SimulatedCluster): Promise<string | null> {
     for (const untilMs = cluster.nowMs + HEAL_MS; ; await cluster.sleep(500)) {
-      const all = await Promise.all([...this.#groups.values()].map((group) => group.ask('status')))
+      const all = await Promise.all([...this.#groups.values()].map((group) => group.status()))
       const [operator] = cluster.nodes.values()
       const drained = new Set(all.flatMap((status) => status.drained ?? []))
       for (const node of drained) await this.operate(operator!, 'undrain', node)
-      if (drained.size === 0 && all.every((status) => isWhole(status) && this.#isSpread(status))) return null
+      const isHealed = drained.size === 0 && all.every((status) => isWhole(status) && this.#isSpread(status))
+      const wrongVersion = isHealed ? await this.#wrongVersion() : null
+      if (isHealed && wrongVersion === null) return null
+      await this.#updateRefusedNode(cluster, all)
       if (cluster.nowMs >= untilMs)
-        return JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
+        return wrongVersion ?? JSON.stringify([all[0]!.replicas, ...new Set(all.map(({ problem }) => problem))])
     }
+  }
+
+  /** A healed group has the version of its oldest code. */
+  async #wrongVersion(): Promise<string | null> {
+    const members = [...this.#groups.values()]
+    const expected = Math.min(...members.map(({ code }) => code.versions.version ?? 1))
+    const { version } = await members[0]!.ref.ask('query', 'end')
+    return version === expected ? null : `the group has version ${version}, and its oldest code ${expected}`
+  }
+
+  /** An operator updates a node that the group refuses, unless a majority with newer code can downgrade the state for it. */
+  async #updateRefusedNode({ world }: SimulatedCluster, all: readonly ReplicaGroupStatus[]): Promise<void> {
+    const index = all.findIndex(({ problem }) => /this node('s code has| runs) version/.test(problem ?? ''))
+    if (index < 0) return
+    const canDowngrade = (node: string): boolean =>
+      this.#groups.get(node)?.code.versions.downgrade !== undefined && this.isReady(node)
+    const { replicas } = all[index]!
+    if (replicas.filter(({ node }) => canDowngrade(node)).length > replicas.length / 2) return
+    const name = [...this.#groups.keys()][index]!
+    await world.stop(name)
+    await world.boot(name, '2')
   }
 
   /** A node with corrupt files may take no replica. */
@@ -184,22 +236,4 @@ export class GroupList {
 
 function isWhole({ problem, replicas }: ReplicaGroupStatus): boolean {
   return problem === null && replicas.filter(({ state }) => state === 'current').length === 3
-}
-
-function list(applied: (id: number) => void) {
-  let ids: number[] = []
-  const seen = (): Seen => ({ first: ids[0] ?? null, last: ids.at(-1) ?? null, length: ids.length })
-  return {
-    apply(id: number): Seen {
-      ids.push(id)
-      applied(id)
-      return seen()
-    },
-    query: (part: 'end' | 'all'): Seen & { readonly ids?: readonly number[] } =>
-      part === 'end' ? seen() : { ...seen(), ids },
-    snapshot: (): unknown => [...ids],
-    restore(snapshot: unknown): void {
-      ids = snapshot as number[]
-    },
-  }
 }

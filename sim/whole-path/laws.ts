@@ -35,6 +35,11 @@ const VIOLATIONS = [
   // The replica group
   'group-not-linearizable',
   'group-answers-other-write',
+  'group-reorders',
+  'group-write-changes',
+  'group-replicas-differ',
+  'group-time-goes-back',
+  'group-runs-older-code',
   'group-loses-replicated-write',
   'group-never-heals',
   'group-operation-fails',

@@ -75,6 +75,9 @@ export interface Terms {
   readonly hasGroupDisks: boolean
   /** The zone of each node, by its position; empty for none. */
   readonly groupZones: string
+  readonly groupCode: 'machine' | 'actor'
+  /** Whether the second release changes the group's code, and whether that has `downgrade`. */
+  readonly groupUpdate: 'none' | 'one-way' | 'reversible'
 }
 
 export function drawTerms(random: Random): Terms {
@@ -101,6 +104,8 @@ export function drawTerms(random: Random): Terms {
     groupStrategy: pickName(random, GROUP_STRATEGIES),
     hasGroupDisks: random.below(2) === 0,
     groupZones: pick(random, ['', 'xxyz', 'xyzz', 'xyxy']),
+    groupCode: pick(random, ['machine', 'actor', 'actor']),
+    groupUpdate: pick(random, ['none', 'one-way', 'reversible']),
   }
 }
 

@@ -19,7 +19,7 @@ type Trouble = (scene: Scene, name: string) => Promise<void>
 const COMMON = { stall, stalledLink, isolation, emptyBackups, badSource, stopWithRefusingSource, failingService }
 const OF_REDIS = { badRedis, eviction, redisRestart }
 
-/** Draws up to six troubles, and up to three operations of the replica group. They may overlap. */
+/** Draws up to six troubles, up to three operations of the replica group, and an update. They may overlap. */
 export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   const { world } = cluster
   const draws = world.random.stream('troubles')
@@ -28,13 +28,15 @@ export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   if (site.terms.ownersChange) troubles.push('changeOfOwners', 'changeOfOwners')
   if (site.terms.layout === 'distributed' && draws.below(2) === 0) troubles.push('refusedRows')
   troubles.push(...Array.from({ length: draws.below(4) }, () => 'groupOperation'))
-  Object.assign(table, { changeOfOwners, refusedRows, groupOperation })
+  if (site.terms.groupUpdate !== 'none') troubles.push('update')
+  Object.assign(table, { changeOfOwners, refusedRows, groupOperation, update })
   const [reporter] = cluster.nodes.values()
   site.troubles = 0
   for (const [i, trouble] of cluster.shrinkable([...troubles.entries()])) {
     const random = draws.stream(`${i}`)
     const name = pick(random, NODES)
-    world.at(500 + random.below(DURATION_MS - 1_000), async () => {
+    // An update takes seconds, and should end under traffic.
+    world.at(500 + random.below(trouble === 'update' ? 1_500 : DURATION_MS - 1_000), async () => {
       if (site.isHealing) return
       reporter!.note('trouble', { trouble, name })
       site.troubles!++
@@ -101,6 +103,27 @@ async function groupOperation({ cluster, site, random }: Scene, name: string): P
   const operator = cluster.nodes.get(pick(random, NODES))
   // It never ends if its node crashes.
   if (operator !== undefined) void site.list.operate(operator, pick(random, OPERATIONS), name)
+}
+
+/** Deploys the second release, and may roll it back: on all nodes if it has `downgrade`, and otherwise on one by mistake. */
+async function update(scene: Scene, name: string): Promise<void> {
+  await deploy(scene, '2', NODES)
+  if (scene.random.below(2) === 0) return
+  await scene.cluster.sleep(1_000)
+  await deploy(scene, '1', scene.site.terms.groupUpdate === 'reversible' ? NODES : [name])
+}
+
+/** Stops or kills each node in turn, and waits up to 3 s for the readiness of its replica. */
+async function deploy({ cluster, site, random }: Scene, version: string, names: readonly string[]): Promise<void> {
+  const { world } = cluster
+  for (const name of names) {
+    if (random.below(2) === 0) world.crash(name)
+    else await world.stop(name)
+    void world.boot(name, version)
+    const untilMs = cluster.nowMs + 3_000
+    do await cluster.sleep(100)
+    while (!site.list.isReady(name) && cluster.nowMs < untilMs)
+  }
 }
 
 async function badSource(scene: Scene): Promise<void> {

@@ -1,0 +1,42 @@
+/** Bugs for the replica group of `whole-path`. */
+import type { SimulatedNode } from '@troupe/testkit'
+import { wholePath } from '../scenarios/whole-path.ts'
+import type { ListCode } from '../whole-path/list-code.ts'
+import { siteOf } from '../whole-path/site.ts'
+import { faultyHandlers } from './faulty-parts.ts'
+import { type Mutant, mutant } from './planting.ts'
+
+export const groupMutants: readonly Mutant[] = [
+  // Messages to one ref take effect in their order (R8).
+  mutant(
+    'group-write-is-overtaken',
+    wholePath,
+    faultyHandlers(({ $routed, write }, ctx) => {
+      if ($routed === undefined || write === undefined) return {}
+      return { late: write, write: (id) => (Number(id) < 0 ? write(id) : ctx.forward(ctx.self, 'late', id)) }
+    }),
+  ),
+  // A handler has the same result on all replicas (R9).
+  faultyCode('group-replicas-draw-apart', ({ feeAt }, { random }) => ({
+    feeAt: (version) => feeAt(version) + random.below(100),
+  })),
+  // An update changes no acknowledged write (R10).
+  faultyCode('group-update-ignores-version', ({ feeAt }) => ({ feeAt: () => feeAt(2) })),
+  faultyCode('group-skips-migration', ({ versions: { migrate: _, ...versions } }) => ({ versions })),
+  // The version rises when all nodes have the code (R11).
+  mutant(
+    'group-version-stays',
+    wholePath,
+    faultyHandlers(({ $version }, ctx) => ($version === undefined ? {} : { $version: () => ctx.reply() })),
+  ),
+  // Replicas are placed in different zones (O4).
+  faultyCode('group-ignores-zones', ({ options }) => ({ options: { ...options, zone: undefined } })),
+]
+
+function faultyCode(name: string, change: (code: ListCode, node: SimulatedNode) => Partial<ListCode>): Mutant {
+  const start = (node: SimulatedNode): unknown => {
+    siteOf(node).list.plant = change
+    return wholePath.start(node)
+  }
+  return { name, scenario: wholePath.name, planted: { ...wholePath, start } }
+}
