@@ -12,6 +12,10 @@ async function slowThirdNode(seed, delayMs) {
   return cluster
 }
 
+function writePatiently(cluster, name) {
+  return cluster.during(cluster.ref(name).ask('write', 'x', { timeoutMs: 30_000 }))
+}
+
 async function untilReady(cluster, name, stepMs = 1) {
   const untilMs = cluster.world.nowMs + 60_000
   while ((await cluster.status(name)).whyNotReady !== null && cluster.world.nowMs < untilMs)
@@ -20,18 +24,18 @@ async function untilReady(cluster, name, stepMs = 1) {
 }
 
 for (const [moment, reach] of [
-  ['its first write', (cluster) => cluster.write('a', 'x')],
+  ['its first write', (cluster) => writePatiently(cluster, 'a')],
   ['one node is ready', (cluster) => untilReady(cluster, 'a')],
 ])
   test(`a new group survives a crash right after ${moment} (O1)`, async (t) => {
     for (const seed of SEEDS)
-      for (const delayMs of [0, 25, 70]) {
+      for (const delayMs of [0, 25, 70, 300]) {
         const cluster = await slowThirdNode(seed, delayMs)
         await reach(cluster)
         const [victim, survivor] = (await cluster.holders('a')).slice(seed % 2)
         cluster.world.crash(victim)
 
-        await t.notThrowsAsync(cluster.write(survivor, 'y'), `seed ${seed}, ${delayMs} ms`)
+        await t.notThrowsAsync(writePatiently(cluster, survivor), `seed ${seed}, ${delayMs} ms`)
       }
   })
 

@@ -97,7 +97,10 @@ export class Controller {
     if (voters.length >= possible) return true
     // A large state, as after a restore, takes its time.
     const isCopying = this.#member.machine.isUsed && placed.some(({ state }) => state === 'catching-up')
-    return nowMs - this.#majoritySinceMs >= (isCopying ? STALLED_MS : FORMING_MS)
+    const limitMs = isCopying ? STALLED_MS : FORMING_MS
+    // A new replica needs several round trips.
+    const lagMs = Math.max(...placed.map(({ id }) => this.#member.core.lagMs(id)))
+    return nowMs - this.#majoritySinceMs >= limitMs + 8 * lagMs
   }
 
   #sample(): void {
