@@ -79,7 +79,15 @@ export { internalsOf } from './system/internals.ts'
 export { type CheckResult, type ReadinessCheck, readinessOf } from './system/readiness.ts'
 export { logRetry, type RetryOptions, retry } from './system/retry.ts'
 export { isShared, joinOnce } from './system/shared-system.ts'
-export { type KeyedActor, type SavedActor, type StatusPart, statusParts, statusVerdict } from './system/status-parts.ts'
+export {
+  type Defect,
+  defects,
+  type KeyedActor,
+  type SavedActor,
+  type StatusPart,
+  statusParts,
+  statusVerdict,
+} from './system/status-parts.ts'
 export { BackupError, type GroupActions, privateData, type StoreActions, storeActions } from './system/store-actions.ts'
 export { within } from './system/time-limit.ts'
 export { CertificateError, type CertificateRefusal } from './transport/certificate-refusals.ts'

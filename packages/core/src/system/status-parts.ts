@@ -34,6 +34,21 @@ export const statusVerdict: Extension<StatusVerdict> = extension(
   (): StatusVerdict => ({ read: null }),
 )
 
+/** A mistake in the user's code that a node has found and logged. */
+export interface Defect {
+  readonly text: string
+  /** Whether an earlier release has let it pass, so that only a strict drill fails. */
+  readonly isTolerated: boolean
+}
+
+/** Gives a drill the defects, which a restart of their node would remove from any status. */
+export interface DefectListener {
+  /** Null outside of drills. */
+  report: ((defect: Defect) => void) | null
+}
+
+export const defects: Extension<DefectListener> = extension('defects', (): DefectListener => ({ report: null }))
+
 /** Finds actors by key. */
 export interface KeyedPart {
   /**

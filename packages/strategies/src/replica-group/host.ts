@@ -3,6 +3,7 @@ import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import { StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
+import { Comparison } from './comparison/comparison.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
 import { LocalReplica } from './local-replica.ts'
@@ -43,6 +44,7 @@ export class Host {
   readonly #onRoute: (route: Route) => void
   readonly #replica: LocalReplica
   readonly #roster: Roster
+  readonly #comparison: Comparison
   readonly #versions: VersionControl
   readonly #agent: Agent
   #controller: Controller | null = null
@@ -64,6 +66,7 @@ export class Host {
     this.#settings = settings
     this.#onRoute = onRoute
     this.#replica = new LocalReplica(ctx, settings, () => internalsOf(system).runtime.ids.next())
+    this.#comparison = new Comparison(ctx, system, settings, this.#replica)
     this.#versions = new VersionControl(ctx, settings)
     const parts = {
       system,
@@ -87,6 +90,7 @@ export class Host {
         if (sent.report.stop !== 'none') this.#replica.view = chooseView([...this.#reports, sent.report])
         return this.#roster.answer(from, sent)
       },
+      $digests: (sent) => this.#comparison.receive(sent),
       $hosts: (reachable) => {
         this.#roster.update(reachable)
         this.#tick()
@@ -123,7 +127,10 @@ export class Host {
     countReplica(this.#system, this.#settings, reports[0]!)
     this.#roster.publish(reports[0]!)
     this.#route(reports)
-    if (primaryOf(replica.view, reports) !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
+    const primary = primaryOf(replica.view, reports)
+    const comparing = this.#roster.hosts.find(({ report }) => report === primary && report.codeVersion !== undefined)
+    this.#comparison.tick(comparing?.host)
+    if (primary !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
     this.#departure?.tick(reports, this.#aliveMs)
     const isIdle = replica.isIdle && this.#problem.text === null && this.#departure === null
     this.#ctx.timer('tick').after(isIdle ? IDLE_TICK_MS : TICK_MS, '$tick')

@@ -6,6 +6,7 @@ import { HistoryLostError } from '../consensus/raft/errors.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { type MemberHost, type RunningMember, raftMember } from '../consensus/raft/raft.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'
+import { Digests } from './comparison/digests.ts'
 import type { Settings } from './options.ts'
 import { type GroupRecord, ReplicaStorage, STAGED } from './replica-storage.ts'
 import type { HostMessages } from './roster.ts'
@@ -18,6 +19,8 @@ interface Held {
   hasWrites: boolean
   /** The error that has stopped its member permanently. */
   failure: Error | null
+  /** Those of its last member, also after the end of that. */
+  digests?: Digests
 }
 
 /** A Raft member, from its spawn until it has ended. */
@@ -71,7 +74,7 @@ export class LocalReplica {
     if (this.#held === null) return { phase: 'spare' }
     if (this.#held.failure !== null) return { phase: 'failed', hasDiverged: hasDiverged(this.#held) }
     if (this.leading !== null) return { phase: 'primary' }
-    return { phase: this.#member !== null && this.#started?.phase === 'current' ? 'backup' : 'catching-up' }
+    return { phase: this.member !== null && this.#started?.phase === 'current' ? 'backup' : 'catching-up' }
   }
 
   get error(): Error | null {
@@ -88,13 +91,17 @@ export class LocalReplica {
     return member.machine.isUsed || log.from(log.applied + 1, Infinity)?.some(({ data }) => data.length > 0) === true
   }
 
+  get digests(): Digests | null {
+    return this.#held?.history === this.view?.history ? (this.#held?.digests ?? null) : null
+  }
+
   get isIdle(): boolean {
-    return this.#started === null || this.#member?.core.isQuiescent === true
+    return this.#started === null || this.member?.core.isQuiescent === true
   }
 
   /** The member while it leads. It knows the committed members only once it has applied an entry of its term. */
   get leading(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
-    const member = this.#member
+    const member = this.member
     if (member === null || this.#held?.history !== this.view?.history) return null
     const { leadership, log, term } = member.core
     const leads = leadership !== null && log.applied > leadership.inherited.index && term >= this.view!.term
@@ -103,11 +110,11 @@ export class LocalReplica {
 
   /** The member while it runs, in any role. */
   get running(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
-    const member = this.#member
+    const member = this.member
     return member && { member, ref: this.#started!.ref }
   }
 
-  get #member(): RunningMember | null {
+  get member(): RunningMember | null {
     const member = this.#started?.phase === 'stopping' ? null : this.#started?.member
     return member?.signal.aborted === false ? member : null
   }
@@ -214,7 +221,7 @@ export class LocalReplica {
   /** Stores a snapshot before a graceful stop, because the next start may have other code, which must not replay this log. */
   async saveState(): Promise<void> {
     const ctx = this.#ctx
-    const member = this.#member
+    const member = this.member
     if (member === null || this.#settings.disk === null) return
     const { ref } = this.#started!
     const { log, leadership } = member.core
@@ -245,7 +252,7 @@ export class LocalReplica {
 
   /** No primary can tell the only voter that its folder is outdated. The group recovers by itself only if that loses no write. */
   #checkLog(view: View): void {
-    const last = this.#member?.core.log.last
+    const last = this.member?.core.log.last
     const isOnlyVoter = view.members.every(({ id, isVoter }) => isVoter === (id === this.id))
     if (last === undefined || !isOnlyVoter || isAtLeast(last, view)) return
     this.failed(view.hasWrites ? new Error(OLDER_FOLDER) : new HistoryLostError(this.id, {}))
@@ -315,7 +322,8 @@ export class LocalReplica {
     this.#frozen = { view, last: { term, index } }
   }
 
-  #start({ history, storage }: Held): void {
+  #start(held: Held): void {
+    const { history, storage } = held
     const { id } = this
     const { name, program, terms, acknowledgements } = this.#settings
     const host: MemberHost = {
@@ -329,7 +337,9 @@ export class LocalReplica {
       prepare: program.prepare,
       loaded: (member) => {
         started.member = member
+        held.digests = new Digests(member.machine, program, this.#ctx.clock)
       },
+      applied: (entry, outcome, stateBytes) => held.digests!.applied(entry, outcome, stateBytes),
     }
     const options = { id, storage, members: id === history ? [id] : [], isNewId: true }
     const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), program.machine, options, host), {
@@ -352,11 +362,11 @@ export class LocalReplica {
     const isWaiting = (): boolean => this.#started === started && started.phase === 'catching-up'
     while (isWaiting()) {
       await ctx.sleep(POLL_MS)
-      if (!isWaiting() || this.#member?.core.leader == null) continue
+      if (!isWaiting() || this.member?.core.leader == null) continue
       try {
         const index = await started.ref.ask('$readIndex', undefined, { timeoutMs: 5 * ROUND_MS })
         const untilMs = ctx.clock.now() + ROUND_MS
-        while (isWaiting() && (this.#member?.core.log.applied ?? 0) < index) await ctx.sleep(POLL_MS)
+        while (isWaiting() && (this.member?.core.log.applied ?? 0) < index) await ctx.sleep(POLL_MS)
         if (isWaiting() && ctx.clock.now() <= untilMs) started.phase = 'current'
       } catch (error) {
         if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot reach the primary' })

@@ -1,11 +1,14 @@
 import type { Context, Ref } from '@troupe/core'
 import { logRetry, patiently } from '@troupe/core/internal'
+import type { SentDigests } from './comparison/comparison.ts'
 import type { OperatorMessages, SurveyedHost } from './operations/agent.ts'
 import type { Report } from './view.ts'
 
-/** The messages of a group's actor on each node. Only `$exchange` and the orders of operators cross nodes. */
+/** The messages of a group's actor on each node. Only `$exchange`, `$digests` and the orders of operators cross nodes. */
 export interface HostMessages extends OperatorMessages {
   $exchange: (sent: Numbered & { readonly from: Ref<HostMessages> }) => Numbered
+  /** Sent to the primary, unless that runs 0.4.0. */
+  $digests: (sent: SentDigests) => void
   $hosts: (reachable: readonly Ref<HostMessages>[]) => void
   $tick: () => void
   /** The local Raft member has ended. */

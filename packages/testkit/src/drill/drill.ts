@@ -111,10 +111,18 @@ async function runStage<App>(
   const status = await remainingFaults(platform, platform.isStrict && problems.length === 0)
   platform.setLinksLimited(true)
 
-  const findings = { ...(platform.killed !== null && { killed: platform.killed }), ...status }
+  // Later defects are probably consequences of the first one.
+  const failure = platform.defects.find(({ isTolerated }) => !isTolerated)?.text
+  const faults = [platform.defects.find(({ isTolerated }) => isTolerated)?.text, status.operator].filter(Boolean)
+  const findings = {
+    ...(platform.killed !== null && { killed: platform.killed }),
+    ...status,
+    ...(faults.length > 0 && { operator: faults.join('; ') }),
+  }
   const [strict, warnings] = platform.isStrict ? [findings, {}] : [{}, findings]
   const recoveryMs = answersMs - endMs
-  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs, problems, strict }
+  const unsolved = failure === undefined ? problems : [...problems, failure]
+  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs, problems: unsolved, strict }
   return {
     requests: requests.length,
     failed: failed.length,

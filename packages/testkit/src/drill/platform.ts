@@ -1,4 +1,4 @@
-import { internalsOf, toError } from '@troupe/core/internal'
+import { type Defect, defects, internalsOf, toError } from '@troupe/core/internal'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import { World } from '../simulation/world.ts'
@@ -33,6 +33,8 @@ interface Slot<App> {
 export class Platform<App> {
   readonly world: World
   readonly work: WorkLog
+  /** The defects that any node has found since the start. */
+  readonly defects: Defect[] = []
   /** The bytes that each node has sent to the others. */
   readonly sentBytes: Map<string, number> = new Map()
   isQuiet = false
@@ -153,6 +155,7 @@ export class Platform<App> {
       const app = await this.#options.start(node, this.work.meterOf(slot.process))
       slot.instance = new Instance(this.world, node, app, this.#options.isReady)
       slot.error = null
+      node.system.extension(defects).report = (defect) => void this.defects.push(defect)
       this.isStrict ||= internalsOf(node.system).defaults.strictDrills
       this.world.setRestartMs(this.restartMs)
     } catch (thrown) {

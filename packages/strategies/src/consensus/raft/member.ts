@@ -715,8 +715,11 @@ export class Member {
       if (count > 0 && this.#clock.now() >= untilMs) break
       count++
       this.queries.beforeEntry(entry, this.#host?.rule.commitsAlone === true)
-      this.#proposals.applied(entry, this.#outcomeOf(entry))
-      if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, this.#machine.checksumAt(entry.index))
+      const outcome = this.#outcomeOf(entry)
+      const checksum = this.#machine.checksumAt(entry.index)
+      this.#host?.applied(entry, checksum === null ? null : outcome, this.#snapshots.stateBytes)
+      this.#proposals.applied(entry, outcome)
+      if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, checksum)
     }
     const entries = count === committed.length ? committed : committed.slice(0, count)
     this.#core.applied(entries)

@@ -18,13 +18,14 @@ import type { AcknowledgementRule } from './acknowledgements.ts'
 import { replayArchive } from './archived-entries.ts'
 import { reopen } from './checkpoints.ts'
 import { type Links, RaftCore, type RaftCoreOptions } from './core/raft-core.ts'
+import type { EntryId } from './core/raft-log.ts'
 import { beginning } from './core/ready.ts'
 import { EventReporter, type RaftEvent } from './events.ts'
 import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group.ts'
 import type { MachineFiles } from './machine-files.ts'
 import type { MemberParts } from './member.ts'
 import { memberHandlers } from './member-handlers.ts'
-import { SessionMachine } from './sessions.ts'
+import { type Outcome, SessionMachine } from './sessions.ts'
 import { measured, type Pause, piecesOf, readState } from './state-pieces.ts'
 import { memoryRaftStorage } from './storage/memory.ts'
 import type { RaftStorage } from './storage.ts'
@@ -190,6 +191,8 @@ export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone
   readonly rule: AcknowledgementRule
   /** Completes an operation before the leader puts it into the log. If it throws, the operation is rejected. */
   prepare(operation: unknown): unknown
+  /** Called after each entry. @param outcome null unless the machine has applied it @param stateBytes the size of the last snapshot */
+  applied(entry: EntryId, outcome: Outcome | null, stateBytes: number): void
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
 }

@@ -115,6 +115,10 @@ export class SessionMachine {
     return this.#machine.files
   }
 
+  get userMachine(): AnyMachine {
+    return this.#machine
+  }
+
   get version(): number {
     return this.#machine[VERSIONS]?.current ?? 1
   }

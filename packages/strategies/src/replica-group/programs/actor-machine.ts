@@ -20,6 +20,8 @@ interface Saved {
   readonly seed: number
 }
 
+/** A state with more fields is a dictionary, and is compared as a whole. */
+const MAX_FIELDS = 64
 const SYNCHRONOUS =
   'synchronous, because each replica runs it; do I/O in the actor that asks the group, and send the result in the payload'
 
@@ -39,6 +41,13 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
       probe.handlerOf(name)
       return [name, payload, Math.floor(clock.wall())]
     },
+    describe: (operation) => `the message "${(operation as Stamped)[0]}"`,
+    partsOf(machine) {
+      const { state } = machine.snapshot() as Saved
+      const fields = Object.entries(state)
+      return fields.length > MAX_FIELDS ? [['state', state]] : fields.map(([name, value]) => [`field "${name}"`, value])
+    },
+    toleratesDifferences: false,
   }
 }
 

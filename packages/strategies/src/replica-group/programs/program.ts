@@ -12,6 +12,12 @@ export interface Program {
   machine(): AnyMachine
   /** Completes an operation on the primary, or rejects it by throwing. */
   prepare(operation: unknown): unknown
+  /** Names an operation in the log of a node. */
+  describe(operation: unknown): string
+  /** The parts of a machine's state that replicas compare, with their names; null if it cannot be read in one piece. */
+  partsOf(machine: AnyMachine): readonly (readonly [name: string, value: unknown])[] | null
+  /** Whether replicas that differ fail only a strict drill. */
+  readonly toleratesDifferences: boolean
 }
 
 /** The messages of the ref of a group. */

@@ -18,6 +18,9 @@ export interface VersionedMachine<O, R, Q, A> extends Omit<GroupMachine<O, R, Q,
 
 export type UserMachine = VersionedMachine<unknown, unknown, unknown, unknown>
 
+/** The length of an operation in a log line. */
+const MAX_SHOWN = 80
+
 const MACHINE_FACADE: Facade = {
   id: 'replica-group',
   kinds: /* @__PURE__ */ new Map([
@@ -37,6 +40,23 @@ export function machineProgram(make: () => UserMachine, options: VersionOptions<
     canDowngrade: options.downgrade !== undefined,
     machine: () => toRaftMachine(make(), options),
     prepare: (operation) => operation,
+    describe,
+    partsOf,
+    toleratesDifferences: true,
+  }
+}
+
+function describe(operation: unknown): string {
+  const text = String(JSON.stringify(operation, (_key, value) => (typeof value === 'bigint' ? String(value) : value)))
+  return `the operation ${text.length > MAX_SHOWN ? `${text.slice(0, MAX_SHOWN)}...` : text}`
+}
+
+function partsOf(machine: AnyMachine): ReturnType<Program['partsOf']> {
+  try {
+    return machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null
+  } catch {
+    // The member logs this error when it saves a snapshot.
+    return null
   }
 }
 

@@ -1,0 +1,148 @@
+// [slow]
+import { DataCodec, protocol } from '@troupe/core'
+import { drill } from '@troupe/testkit'
+import test from 'ava'
+import { Asynchronous, query, replicaGroup, replicated } from '../../replication/index.ts'
+import { GroupSite } from '../../testing/group-site.ts'
+import { ValueHash } from './value-hash.ts'
+
+/** The handlers `order` and `note` depend on their node, as they would with a random id. */
+const shopOn = ({ name }) =>
+  replicated(protocol('shop'), (ctx) => {
+    const state = ctx.state({ count: 0, notes: [], text: '' })
+    return {
+      count: () => ({ count: ++state.count, code: ctx.random.next(), at: new Date(ctx.clock.wall()) }),
+      fill: (length) => Object.assign(state, { text: 'x'.repeat(length) }).text.length,
+      order: () => `id-${name}`,
+      note: () => void state.notes.push(name),
+      check: (nodes) => nodes.includes(name) && JSON.parse('{'),
+      total: query(() => state.count),
+    }
+  })
+
+const shopSite = (options) => new GroupSite('abc', (node) => replicaGroup(node.system, shopOn(node), options)).start()
+const differences = ({ logs }) => logs.filter((line) => /has (a )?different/.test(line))
+
+async function burst(site, count, middle = () => {}) {
+  for (let i = 0; i < count; i++) {
+    site.refs.a.tell('count')
+    if (i === count >> 1) middle()
+    if (i % 100 === 0) await site.world.advance(5)
+  }
+}
+
+for (const [message, line] of [
+  ['order', /different results for the message "order"/],
+  ['note', /a different field "notes" after the message "note"/],
+])
+  test(`the primary names each differing backup once, and the message "${message}" (R13)`, async (t) => {
+    const site = await shopSite()
+    for (const sent of ['count', message, 'count', message]) {
+      await site.ask('a', sent)
+      await site.world.advance(300)
+    }
+
+    t.is(differences(site).length, 2)
+    for (const text of differences(site)) t.regex(text, line)
+  })
+
+test('one differing result among thousands is reported, also with a large state (R13)', async (t) => {
+  const site = await shopSite()
+  await site.ask('a', 'fill', 2_000_000)
+  await burst(site, 4_000, () => site.refs.a.tell('order'))
+  await site.world.advance(1_000)
+
+  t.regex(differences(site).join(), /different results for the message "order"/)
+})
+
+test('a state that begins to differ under load is reported (R13)', async (t) => {
+  const site = await shopSite()
+  await site.ask('a', 'fill', 100_000)
+  await burst(site, 3_000, () => site.refs.a.tell('note'))
+  await site.world.advance(3_000)
+
+  t.regex(differences(site).join(), /a different field "notes"/)
+})
+
+test('a primary on which a handler alone throws is named with that message, although it is stopped (R13)', async (t) => {
+  const site = await shopSite()
+  const [primary] = await site.roles()
+  await t.throwsAsync(site.ask('a', 'check', [primary]))
+  await site.world.advance(5_000)
+
+  t.regex(differences(site).join(), /different results for the message "check"/)
+})
+
+test('equal replicas are not reported, even if an asynchronous primary loses writes', async (t) => {
+  const site = await shopSite({ strategy: new Asynchronous() })
+  const [primary, backup] = await site.roles()
+  await burst(site, 500)
+  await site.ask(primary, 'count')
+  site.isolate(primary)
+  await site.ask(primary, 'count')
+  for (let i = 0; i < 5; i++) await site.ask(backup, 'fill', i)
+  site.world.network.heal()
+  await site.world.advance(8_000)
+  await burst(site, 500)
+  await site.world.advance(2_000)
+
+  t.deepEqual(differences(site), [])
+})
+
+// Drills
+
+const drillOf = (event, join, message, defaults = '0.4') =>
+  drill(event, {
+    start: async (node) => join(await node.createSystem({ defaults, seeds: node.others, log: false }), node),
+    request: (ref, index) => ref.ask(message, index),
+    perSecond: 2,
+    stableMs: 2_000,
+  })
+
+test('a drill fails for an actor whose replicas differ, and passes for one whose replicas agree', async (t) => {
+  const join = (system, node) => replicaGroup(system, shopOn(node), { disk: node.disk })
+
+  t.regex((await drillOf('rolling-restart', join, 'note')).overBudget.operator, /different field "notes"/)
+  t.deepEqual((await drillOf('rolling-restart', join, 'count')).overBudget, {})
+})
+
+test('a snapshot that omits the state fails a strict drill without countLost, and is a warning of others', async (t) => {
+  const forgetful = (count = 0) => ({ apply: () => ++count, snapshot: () => null, restore() {} })
+  const join = (system, { disk }) => replicaGroup(system, 'counter', forgetful, { disk })
+  const lenient = await drillOf('rolling-restart', join, 'write')
+  const strict = await drillOf('replace-machines', join, 'write', '0.5')
+
+  t.deepEqual(lenient.overBudget, {})
+  for (const text of [lenient.warnings.operator, strict.overBudget.operator])
+    t.regex(text, /different results for the operation \d+/)
+})
+
+// Hashes
+
+const hashOf = (value) => new ValueHash(Infinity).of(value)
+
+test('a value has the hash of its decoded copy, and different values have different hashes', (t) => {
+  const instance = Object.assign(new (class Seat {})(), { row: 1 })
+  const values = [
+    ...[-0, 1, 1.5, 2 ** 40, '1', 'null', null, undefined, true, false, 2n ** 70n, new Date(1), new Error('x')],
+    ...[[1, 2], [2, 1], [[1], 2], [], {}, { a: 1, b: 2 }, { a: 2, b: 1 }, instance, new Uint8Array([1])],
+    ...[new Map([[1, 2]]), new Map([[2, 1]]), new Set([3, 4])],
+  ]
+  const codec = new DataCodec()
+
+  t.deepEqual(
+    values.map((value) => hashOf(codec.decode(codec.encode(value).slice()))),
+    values.map(hashOf),
+  )
+  t.is(new Set(values.map(hashOf)).size, values.length)
+  t.is(hashOf({ a: new Set([1, 2]), b: 1 }), hashOf({ b: 1, a: new Set([2, 1]) }))
+})
+
+test('the hash of a cyclic value ends, and is incomplete', (t) => {
+  const cyclic = {}
+  Object.assign(cyclic, { left: cyclic, right: cyclic })
+  const hash = new ValueHash(1_000_000)
+  hash.of(cyclic)
+
+  t.false(hash.isComplete)
+})
