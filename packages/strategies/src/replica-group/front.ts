@@ -4,7 +4,7 @@ import { Client, type ClientMessages, type Reply } from '../consensus/raft/clien
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'
 import type { Route } from './host.ts'
-import type { Facade } from './programs/program.ts'
+import type { Settings } from './options.ts'
 import type { ReplicaGroupStatus } from './status.ts'
 import { protocolOf } from './view.ts'
 
@@ -12,7 +12,7 @@ import { protocolOf } from './view.ts'
 export interface ReplicaGroup<O, R, Q, A> {
   /** Applies an operation once, also through a failover. After a timeout it may have been applied, or may be later. */
   write: (operation: O) => R
-  /** Answers from the primary's state, which has every acknowledged write that the strategy has not lost. */
+  /** Answers from a state that has every acknowledged write that the strategy has not lost, unless the option `reads` is `any`. */
   query: (query: Q) => A
   status: () => ReplicaGroupStatus
 }
@@ -23,14 +23,25 @@ interface Front extends ClientMessages {
 }
 
 /** The actor behind the ref of a group: a Raft client of the current history, which holds requests while there is none. */
-export function frontOf(name: string, facade: Facade, routeNow: () => Route): Actor<Front> {
+export function frontOf({ name, program, reads }: Settings, routeNow: () => Route): Actor<Front> {
+  const { facade } = program
   const definition = actor(
     protocol<Front>(facade.id),
     (ctx) => {
       const client = new Client(ctx, `replica group "${name}"`, true)
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
-      let route: Omit<Route, 'status'> = { history: null, conflict: null }
+      let route: Pick<Route, 'history' | 'conflict'> = { history: null, conflict: null }
       let followed: { readonly history: string; readonly lister: AnyRef; refs: readonly MemberRef[] } | null = null
+      const readRecent = (query: unknown): unknown => {
+        const { history, local } = routeNow()
+        if (local === null || history !== route.history) return client.add(query, 'recentRead')
+        if (!client.mayReadFrom(local)) return client.add(query, 'recentRead', local.isRecent)
+        try {
+          return local.answer(query)
+        } catch (error) {
+          return ctx.replyError(error)
+        }
+      }
       const handlerOf = (message: string, kind: 'write' | 'read'): Handler => {
         const told = toldReply(ctx, `replica group "${name}"`, message)
         return (payload) => {
@@ -41,6 +52,7 @@ export function frontOf(name: string, facade: Facade, routeNow: () => Route): Ac
           }
           if (route.history === null) return ctx.stash()
           const wrapped = facade.wrap(message, payload)
+          if (kind === 'read' && reads === 'any') return readRecent(wrapped)
           return isTold ? client.addTold(wrapped, told) : client.add(wrapped, kind)
         }
       }
@@ -75,8 +87,8 @@ export function frontOf(name: string, facade: Facade, routeNow: () => Route): Ac
     },
     { stashCapacity: 100_000 },
   )
-  const reads = [...facade.kinds].filter(([, kind]) => kind !== 'write').map(([message]) => message)
-  return withReads(definition, reads)
+  const queries = [...facade.kinds].filter(([, kind]) => kind !== 'write').map(([message]) => message)
+  return withReads(definition, queries)
 }
 
 /** Logs the failure of a told write, which no caller learns of. */

@@ -1,6 +1,7 @@
 import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
+import type { RecentReads } from '../consensus/raft/recent-reads.ts'
 import { StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
 import { Comparison } from './comparison/comparison.ts'
@@ -22,6 +23,8 @@ export interface Route {
   readonly history: string | null
   /** Why requests are refused. */
   readonly conflict: string | null
+  /** Reads the replica on this node; null unless that runs. */
+  readonly local: RecentReads | null
   readonly status: ReplicaGroupStatus
 }
 
@@ -210,7 +213,12 @@ export class Host {
     const whyNotReady = this.#awaitsUpdate(reports) ? failure : unreadiness
     const history = outdated === null && takesRequests(reports, this.#settings) ? view!.history : null
     const problem = outdated ?? (status.problem === null ? null : (conflict ?? failure ?? status.problem))
-    this.#onRoute({ history, conflict, status: { ...status, problem, whyNotReady } })
+    this.#onRoute({
+      history,
+      conflict,
+      local: this.#replica.member?.recent ?? null,
+      status: { ...status, problem, whyNotReady },
+    })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }
 

@@ -334,6 +334,7 @@ export class LocalReplica {
       },
       // A log from the time when it was the only voter would replace the logs of all later replicas.
       mayLeadAlone: (last) => this.isViewConfirmed && isAtLeast(last, this.view!),
+      hasLocalReader: this.#settings.reads === 'any',
       prepare: program.prepare,
       loaded: (member) => {
         started.member = member

@@ -17,6 +17,11 @@ export interface ReplicaGroupOptions {
   readonly inMemory?: boolean
   /** With false, this node only sends requests. Default true. */
   readonly holdsCopies?: boolean
+  /**
+   * The replicas that answer this node's queries. `primary` is linearizable. With `any`, a query may miss the writes that other nodes
+   * have made in the last 2 s, and a node with a replica sends no message for it. Default `primary`.
+   */
+  readonly reads?: 'primary' | 'any'
   /** The zone or rack of this node. The replicas are placed in different zones. Default: that of the node's store, or none. */
   readonly zone?: string | undefined
 }
@@ -28,6 +33,7 @@ export interface Settings {
   readonly majority: number
   readonly disk: Disk | null
   readonly holdsCopies: boolean
+  readonly reads: 'primary' | 'any'
   readonly zone: string | null
   readonly program: Program
   /** The number of backups that must have a write. A group that has shrunk below a majority needs as many as a majority would. */
@@ -58,10 +64,11 @@ export function settingsOf(
     disk: is.objectWith('a disk, such as nodeDisk(folder)', 'open', 'list'),
     inMemory: is.boolean,
     holdsCopies: is.boolean,
+    reads: is.oneOf('primary', 'any'),
     zone: isZone,
     ...VERSION_CHECKS,
   })
-  const { strategy = new Majority(), disk = null, holdsCopies = true, zone = null } = options
+  const { strategy = new Majority(), disk = null, holdsCopies = true, reads = 'primary', zone = null } = options
   if (options.inMemory === true && disk !== null)
     throw new InvalidOptionError('replicaGroup', 'inMemory', 'omitted when "disk" is set', true)
   const copies = isAlone ? 1 : (options.copies ?? 3)
@@ -75,5 +82,5 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
-  return { name, terms, majority, disk, holdsCopies, zone, acknowledgements, program }
+  return { name, terms, majority, disk, holdsCopies, reads, zone, acknowledgements, program }
 }

@@ -117,7 +117,7 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
     problem,
     whyNotReady: problem,
   }
-  let route: Route = { history: null, conflict: null, status }
+  let route: Route = { history: null, conflict: null, local: null, status }
   const onRoute = (next: Route): void => {
     if (next.history !== route.history || next.conflict !== route.conflict) front.tell('$routed')
     route = next
@@ -125,7 +125,7 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
   const hosting = actor(hostProtocol(name), (ctx) => new Host(ctx, system, settings, onRoute).handlers)
   const host = system.spawn(neverRefused(hosting), { name: `replicas-${name}`, supervise: alwaysResume })
   const front = system.spawn(
-    frontOf(name, settings.program.facade, () => route),
+    frontOf(settings, () => route),
     { name: `to-replicas-${name}`, supervise: alwaysResume },
   )
 

@@ -14,7 +14,16 @@ import {
 } from '@troupe/core'
 import { overdueMs, patiently, tellAhead, withLag, withReads } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
-import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
+import type {
+  AnyGroup,
+  LeaderListener,
+  LeaderNotice,
+  MemberRef,
+  RaftGroup,
+  RecentAnswer,
+  SessionWrite,
+} from './group.ts'
+import { Floor, type RecentReads } from './recent-reads.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
 import { SuspectQuery } from './suspect-query.ts'
 import { type Part, type PartResult, Uploader } from './uploads.ts'
@@ -65,7 +74,7 @@ interface Request {
   readonly reply: Reply
   /** The deadline of the caller, in ms of the system's clock. */
   readonly untilMs: number
-  readonly kind: 'write' | 'part' | 'read' | 'followerRead' | 'staleRead'
+  readonly kind: 'write' | 'part' | 'read' | 'followerRead' | 'staleRead' | 'recentRead'
   readonly payload: unknown
   /**
    * The position of an operation in its session, assigned when it is first sent. It never changes. The question of an ordered client
@@ -193,9 +202,9 @@ export class Client {
   #loggedMs = Number.NEGATIVE_INFINITY
   /** When a suspect query was last logged, in ms. */
   #suspectedMs = Number.NEGATIVE_INFINITY
-
   /** The requests that were never sent, in their order; null unless this client is ordered. */
   readonly #unsent: Set<number> | null
+  #floor = new Floor()
 
   /** @param isOrdered whether writes and reads take effect in the order in which they were added */
   constructor(ctx: ClientContext, group: string, isOrdered = false) {
@@ -224,6 +233,7 @@ export class Client {
     const requests = [...this.#requests.values()]
     this.#requests.clear()
     this.#unsent?.clear()
+    this.#floor = new Floor()
     this.#forgetSession()
     this.#opening = null
     this.#openingName = null
@@ -298,6 +308,14 @@ export class Client {
     const reply = this.#ctx.reply<unknown>()
     this.#start({ reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, overdue: NONE })
     return reply
+  }
+
+  /** Whether a member on this node can answer a recent read now. If so, its state counts as seen. */
+  mayReadFrom(local: RecentReads): boolean {
+    const floor = this.#floor.current
+    if (this.#unanswered.size > 0 || this.#unsent?.size !== 0 || !local.reaches(floor)) return false
+    this.#floor.saw(local.index, floor)
+    return true
   }
 
   /** Adds the write of a `tell`, for which no ask waits. */
@@ -389,6 +407,7 @@ export class Client {
     if (request.overdue.length > 0 && this.#resume(request, member)) return
     const options = { timeoutMs: leftMs }
     if (kind === 'read' && this.#unsent !== null) return void this.#readInOrder(number, request, member, options)
+    if (kind === 'recentRead') return void this.#readRecent(number, request, member, options)
     if (!isWrite(kind)) return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
@@ -408,12 +427,32 @@ export class Client {
   }
 
   #readInOrder(number: number, request: Request, member: MemberRef, options: AskOptions): void {
-    request.place ??= { session: this.#session ?? 0, sequence: this.#lastSequence + 1 }
-    this.#unsent!.delete(number)
-    const read = { session: request.place.session, after: this.#predecessorOf(request), question: request.payload }
+    const session = this.#placeRead(number, request)
+    const read = { session, after: this.#predecessorOf(request), question: request.payload }
     if (this.#leader?.keepsOrder === true) this.#attempt(number, request, member, member.ask('$read', read, options))
     // Otherwise the end of its predecessor sends it.
     else if (read.after === 0) this.#attempt(number, request, member, member.ask('read', read.question, options))
+  }
+
+  #readRecent(number: number, request: Request, member: MemberRef, options: AskOptions): void {
+    const session = this.#placeRead(number, request)
+    const sequence = this.#predecessorOf(request)
+    const floor = this.#floor
+    const sent = floor.current
+    const after = sequence === 0 ? null : ([session, sequence] as const)
+    const read = { index: sent.index, written: sent.written, after, question: request.payload }
+    this.#attempt(number, request, member, member.ask('$recent', read, options), (reply) => {
+      const [index, answer] = reply as RecentAnswer<unknown>
+      floor.saw(index, sent)
+      return answer
+    })
+  }
+
+  /** @returns the session of the operations that the read follows */
+  #placeRead(number: number, request: Request): number {
+    request.place ??= { session: this.#session ?? 0, sequence: this.#lastSequence + 1 }
+    this.#unsent?.delete(number)
+    return request.place.session
   }
 
   /** The sequence number of the last unanswered operation before a request; 0 if there is none. */
@@ -517,7 +556,14 @@ export class Client {
     for (const [number, { kind, place }] of this.#requests) if (isWrite(kind) && place === null) next(number)
   }
 
-  #attempt(number: number, request: Request, member: MemberRef, answer: Promise<unknown>): void {
+  /** @param unwrap makes the result of the reply that ends the request */
+  #attempt(
+    number: number,
+    request: Request,
+    member: MemberRef,
+    answer: Promise<unknown>,
+    unwrap?: (reply: unknown) => unknown,
+  ): void {
     const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
     request.attempt = attempt
     this.#checkSoon()
@@ -530,13 +576,15 @@ export class Client {
         this.#answeredMs = this.#ctx.clock.now()
         this.#avoided.delete(member.id)
         if (!this.#requests.has(number)) return
+        this.#wrote(request)
         this.#end(number, request, false)
-        request.reply.resolve(result)
+        request.reply.resolve(unwrap === undefined ? result : unwrap(result))
       },
       (error) => {
         if (!this.#requests.has(number) || this.#ctx.signal.aborted) return
         failed?.(error, this.#ctx.clock.now())
         if (isFinal(error)) {
+          this.#wrote(request)
           this.#end(number, request, true)
           if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
           request.reply.reject(error.cause ?? error)
@@ -556,6 +604,11 @@ export class Client {
         this.#later(number)
       },
     )
+  }
+
+  /** An error counts too, because it may show a state. */
+  #wrote({ kind, place }: Request): void {
+    if (kind === 'write' && this.#unsent !== null) this.#floor.wrote(place!.session, place!.sequence)
   }
 
   #avoid(member: MemberRef, kind: Request['kind']): void {
@@ -606,7 +659,7 @@ function isWrite(kind: Request['kind']): kind is 'write' | 'part' {
 }
 
 function needsLeader(kind: Request['kind']): boolean {
-  return kind !== 'followerRead' && kind !== 'staleRead'
+  return kind === 'read' || isWrite(kind)
 }
 
 /** Whether the request was rejected permanently, or cannot be sent to any member. */

@@ -44,6 +44,8 @@ export interface RaftGroup<O, R, Q, A> {
   $write: (request: SessionWrite<O>) => R
   /** A `read` in the order of a session's operations. Members of 0.4.0 lack it. */
   $read: (request: SessionRead<Q>) => A
+  /** Answers from a state of this member that is at most 2 s old, and reaches the client's floor. Only members with a host have it. */
+  $recent: (request: RecentRead<Q>) => RecentAnswer<A>
   /** A part of a large operation of a session. Members of preview 3 lack it. */
   $part: (request: SessionWrite<Part>) => PartResult
   /** Stores a snapshot of this member, and removes the entries before it from its storage. Returns false if that has failed. */
@@ -121,6 +123,24 @@ export interface SessionRead<Q> {
   readonly after: number
   readonly question: Q
 }
+
+export type WriteId = readonly [session: number, sequence: number]
+
+/** The oldest state that a client may see. */
+export interface ReadFloor {
+  /** The entry of the latest state that it has read. */
+  readonly index: number
+  /** Its last answered write, unless `index` includes that. */
+  readonly written: WriteId | null
+}
+
+export interface RecentRead<Q> extends ReadFloor {
+  /** An unanswered write that must be applied first. */
+  readonly after: WriteId | null
+  readonly question: Q
+}
+
+export type RecentAnswer<A> = readonly [index: number, answer: A]
 
 export interface SnapshotPiece {
   readonly from: string

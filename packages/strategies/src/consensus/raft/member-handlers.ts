@@ -37,6 +37,7 @@ export function memberHandlers(
     $part: (request) => whenLoaded((member) => member.writePart(request) as Deferred<PartResult> | Forwarded),
     read: (query) => whenLoaded(({ queries }) => queries.read(query)),
     $read: (request) => whenLoaded((member) => member.readInOrder(request)),
+    $recent: (request) => whenLoaded((member) => member.readRecent(request)),
     followerRead: (query) => whenLoaded(({ queries }) => queries.followerRead(query)),
     staleRead: (query) => whenLoaded(({ queries }) => queries.staleRead(query)),
     $readIndex: () => whenLoaded(({ queries }) => queries.readIndex()),

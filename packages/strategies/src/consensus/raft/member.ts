@@ -25,6 +25,8 @@ import type {
   Introduction,
   LeaderListener,
   MemberRef,
+  RecentAnswer,
+  RecentRead,
   SessionRead,
   SessionWrite,
   SnapshotPiece,
@@ -33,6 +35,7 @@ import { ConnectionWatch, checkFounders, type Peers } from './peers.ts'
 import { OPENING, Proposals } from './proposals.ts'
 import { Queries } from './queries.ts'
 import type { MemberHost } from './raft.ts'
+import type { RecentReads } from './recent-reads.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
 import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
@@ -47,6 +50,7 @@ import {
   isMessageTo,
   isPartWrite,
   isPiece,
+  isRecentRead,
   isSessionRead,
   isSessionWrite,
   isVersionChange,
@@ -71,6 +75,8 @@ export interface MemberParts {
   readonly arbiter: ArbiterOptions | null
   /** Null for a member that its user has spawned. */
   readonly host: MemberHost | null
+  /** Null without a host. */
+  readonly recent: RecentReads | null
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
   readonly firstLeader?: string
@@ -121,6 +127,7 @@ export class Member {
   readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
   readonly #host: MemberHost | null
+  readonly #recent: RecentReads | null
   #isTurnQueued = false
   /** Whether requests are stashed until an earlier write of their session has arrived. */
   #hasEarlyRequests = false
@@ -158,6 +165,7 @@ export class Member {
     this.#reporter = parts.reporter
     this.#clients = parts.clients
     this.#host = parts.host
+    this.#recent = parts.recent
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
     this.#mustBootstrap = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
@@ -240,6 +248,10 @@ export class Member {
   readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
     if (!isSessionRead(request)) return this.refuse('malformed')
     return this.#isEarly(request.session, request.after) ? this.#stashEarly() : this.queries.readInOrder(request)
+  }
+
+  readRecent(request: RecentRead<unknown>): RecentAnswer<unknown> | Deferred<RecentAnswer<unknown>> | Forwarded {
+    return isRecentRead(request) && this.#recent !== null ? this.#recent.read(request) : this.refuse('malformed')
   }
 
   /** Whether a request has overtaken the write that it must follow. A log keeps the order of its entries, so a proposal is enough. */
@@ -516,6 +528,7 @@ export class Member {
       this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
     }
     this.queries.answerApplied()
+    this.#recent?.check()
     this.#releaseWrites()
     if (this.#hasEarlyRequests) this.#ctx.unstash()
     this.#hasEarlyRequests = false
@@ -719,6 +732,7 @@ export class Member {
       const checksum = this.#machine.checksumAt(entry.index)
       this.#host?.applied(entry, checksum === null ? null : outcome, this.#snapshots.stateBytes)
       this.#proposals.applied(entry, outcome)
+      this.#recent?.applied(entry.index)
       if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, checksum)
     }
     const entries = count === committed.length ? committed : committed.slice(0, count)

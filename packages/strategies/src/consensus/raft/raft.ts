@@ -25,6 +25,7 @@ import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group
 import type { MachineFiles } from './machine-files.ts'
 import type { MemberParts } from './member.ts'
 import { memberHandlers } from './member-handlers.ts'
+import { RecentReads } from './recent-reads.ts'
 import { type Outcome, SessionMachine } from './sessions.ts'
 import { measured, type Pause, piecesOf, readState } from './state-pieces.ts'
 import { memoryRaftStorage } from './storage/memory.ts'
@@ -189,6 +190,8 @@ export function raft(
 /** A part of this package that runs a member on its own node. */
 export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone'>> {
   readonly rule: AcknowledgementRule
+  /** Whether the host answers queries from the member's state. */
+  readonly hasLocalReader: boolean
   /** Completes an operation before the leader puts it into the log. If it throws, the operation is rejected. */
   prepare(operation: unknown): unknown
   /** Called after each entry. @param outcome null unless the machine has applied it @param stateBytes the size of the last snapshot */
@@ -198,7 +201,7 @@ export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone
 }
 
 /** The state of a member, which its host may read but not change. It is valid until `signal` is aborted. */
-export interface RunningMember extends Pick<MemberParts, 'core' | 'machine'> {
+export interface RunningMember extends Pick<MemberParts, 'core' | 'machine' | 'recent'> {
   readonly signal: AbortSignal
 }
 
@@ -248,10 +251,11 @@ export function raftMember(
           stored,
           ctx.clock.now(),
         )
-        host?.loaded({ core, machine, signal: ctx.signal })
+        const recent = host && new RecentReads(ctx, core, machine, host.hasLocalReader)
+        host?.loaded({ core, machine, recent, signal: ctx.signal })
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
-        return { ...settings, arbiter, host, reporter, core, storage, machine, stateBytes, clients }
+        return { ...settings, arbiter, host, recent, reporter, core, storage, machine, stateBytes, clients }
       }
       ctx.pipe(
         load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0)),

@@ -1,6 +1,6 @@
 import type { ConfigurationChange } from './core/configuration.ts'
 import type { RaftMessage } from './core/message.ts'
-import type { EntryRange, Introduction, SessionRead, SessionWrite, SnapshotPiece } from './group.ts'
+import type { EntryRange, Introduction, RecentRead, SessionRead, SessionWrite, SnapshotPiece } from './group.ts'
 import type { VersionChange } from './state-version.ts'
 import type { Part } from './uploads.ts'
 import type { GroupView } from './views.ts'
@@ -101,6 +101,15 @@ export const isSessionWrite: (value: SessionWrite<unknown>) => boolean = shaped(
 })
 
 export const isSessionRead: (value: SessionRead<unknown>) => boolean = shaped({ session: isCount, after: isCount })
+
+const isWriteIfAny: Check = (value) =>
+  value === null || (Array.isArray(value) && value.length === 2 && value.every(isCount))
+
+export const isRecentRead: (value: RecentRead<unknown>) => boolean = shaped({
+  index: isCount,
+  written: isWriteIfAny,
+  after: isWriteIfAny,
+})
 
 export const isVersionChange: (value: VersionChange) => boolean = shaped({ from: isCount, to: isCount })
 

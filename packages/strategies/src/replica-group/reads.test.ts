@@ -1,0 +1,185 @@
+// [slow]
+import { protocol, SeededRandom } from '@troupe/core'
+import { times } from '@troupe/test-tools/slow-suite'
+import test from 'ava'
+import { Asynchronous, Majority, query, replicaGroup, replicated, Synchronous } from '../replication/index.ts'
+import { GroupSite } from '../testing/group-site.ts'
+
+/** A counter whose query names the node that answers. `d` holds no replica. */
+function counterSite({ names = 'abcd', seed, ...options } = {}) {
+  const join = (node) => {
+    const counter = replicated(protocol('counter'), (ctx) => {
+      const state = ctx.state({ count: 0 })
+      return {
+        add: () => ++state.count,
+        read: query((costMs = 0) => {
+          node.compute(costMs)
+          return { count: state.count, node: node.name }
+        }),
+      }
+    })
+    const { system, disk, name } = node
+    return replicaGroup(system, counter, { reads: 'any', disk, holdsCopies: name !== 'd', ...options })
+  }
+  return new GroupSite(names, join, seed).start()
+}
+
+test('a node with a replica reads without a message, also after a long pause', async (t) => {
+  const site = await counterSite()
+  await site.ask('d', 'add')
+  await site.world.advance(60_000)
+  for (const node of 'abc') site.isolate(node)
+
+  for (const node of 'abc') t.deepEqual(await site.ask(node, 'read'), { count: 1, node })
+  await t.throwsAsync(site.ask('a', 'read', -1), { message: /compute/ })
+})
+
+test('a query sees exactly the writes that were told before it, and the local replica answers it (R8, R14)', async (t) => {
+  const site = await counterSite()
+  const [, backup] = await site.roles()
+  const answers = Array.from({ length: 20 }, () => {
+    site.refs[backup].tell('add')
+    return site.refs[backup].ask('read')
+  })
+
+  t.deepEqual(
+    await site.world.during(Promise.all(answers)),
+    answers.map((_, i) => ({ count: i + 1, node: backup })),
+  )
+})
+
+test('three replicas answer at least 2.6 times as many costly queries as the primary, while another node writes', async (t) => {
+  const answeredBy = async (reads) => {
+    const { world, refs } = await counterSite({ reads })
+    let count = 0
+    const read = () => refs.d.ask('read', 5).then(() => read(count++), Boolean)
+    const write = () => refs.a.ask('add').then(write, Boolean)
+    for (let i = 0; i < 24; i++) read()
+    write()
+    await world.advance(3_000)
+    return count
+  }
+  const ratio = (await answeredBy('any')) / (await answeredBy('primary'))
+
+  t.log(`ratio ${ratio.toFixed(2)}`)
+  t.true(ratio >= 2.6, `${ratio}`)
+})
+
+for (const role of [0, 1])
+  test(`a ${role === 0 ? 'primary' : 'backup'} that is cut off stops answering within 2 s, and answers again later (R15)`, async (t) => {
+    const site = await counterSite()
+    const node = (await site.roles())[role]
+    site.isolate(node)
+    await site.world.advance(2_000)
+    await site.ask('d', 'add')
+
+    await t.throwsAsync(site.ask(node, 'read'), { message: /no reply/ })
+    site.world.network.heal()
+    await site.world.advance(5_000)
+    t.deepEqual(await site.ask(node, 'read'), { count: 1, node })
+  })
+
+test('local queries continue without a wait through a failover', async (t) => {
+  const site = await counterSite()
+  const [primary, backup] = await site.roles()
+  site.world.crash(primary)
+
+  for (let i = 0; i < 50; i++) {
+    const sinceMs = site.world.nowMs
+    await site.ask(backup, 'read')
+    t.true(site.world.nowMs - sinceMs < 5)
+    await site.world.advance(100)
+  }
+})
+
+test('replicas without the option answer a node that has it, and the group quiesces afterwards', async (t) => {
+  const counter = replicated(protocol('counter'), () => ({ read: query(() => 1) }))
+  const join = ({ system, name }) =>
+    replicaGroup(system, counter, name === 'd' ? { reads: 'any', holdsCopies: false } : {})
+  const site = await new GroupSite('abcd', join).start()
+  const eventsIn = async (ms) => {
+    const before = site.world.trace.count
+    await site.world.advance(ms)
+    return site.world.trace.count - before
+  }
+  const idle = await eventsIn(5_000)
+  for (let i = 0; i < 3; i++) t.is(await site.ask('d', 'read'), 1)
+  await site.world.advance(15_000)
+
+  t.true((await eventsIn(5_000)) <= 1.2 * idle)
+})
+
+test('a ref whose writes an asynchronous primary has lost reads again from the new one', async (t) => {
+  const site = await counterSite({ strategy: new Asynchronous() })
+  const [primary, backup] = await site.roles()
+  await site.ask(primary, 'add')
+  await site.world.advance(100)
+  site.isolate(primary)
+  for (let i = 0; i < 10; i++) await site.ask(primary, 'add')
+  await site.ask(primary, 'read')
+  await site.ask(primary, 'add')
+  await site.ask(backup, 'add')
+  site.world.network.heal()
+  await site.world.advance(8_000)
+
+  t.like(await site.ask(primary, 'read'), { count: 2 })
+  const sinceMs = site.world.nowMs
+  await site.ask(primary, 'read')
+  t.true(site.world.nowMs - sinceMs < 5)
+})
+
+test('a ref sees its writes, never goes back, and misses only the last 2 s, under all faults (R14, R15)', async (t) => {
+  for (let seed = 1; seed <= times(4, 80); seed++) {
+    const { violations, reads } = await readUnderFaults(seed)
+    t.deepEqual(violations, [], `seed ${seed}`)
+    t.true(reads > 200, `seed ${seed}: ${reads} reads`)
+  }
+})
+
+async function readUnderFaults(seed) {
+  const random = new SeededRandom(seed)
+  const names = seed % 2 === 0 ? 'abcd' : 'abcdef'
+  const strategy = seed % 3 === 0 ? new Synchronous() : new Majority()
+  const site = await counterSite({ names, seed, strategy, copies: names.length - 1 })
+  const { world } = site
+  const pick = () => names[random.below(names.length)]
+  const outcome = { violations: [], reads: 0 }
+  const acknowledged = []
+  /** The highest count that each ref has seen. A restarted node has a new ref. */
+  const seen = new Map()
+  const send = (name) => {
+    const ref = site.refs[name]
+    const see = (count) => seen.set(ref, Math.max(count, seen.get(ref) ?? 0))
+    if (random.below(4) === 0)
+      return ref.ask('add').then((count) => see(count) && acknowledged.push({ count, atMs: world.nowMs }))
+    const old = acknowledged.filter(({ atMs }) => atMs <= world.nowMs - 2_000).map(({ count }) => count)
+    const least = Math.max(seen.get(ref) ?? 0, ...old)
+    return ref.ask('read').then(({ count, node }) => {
+      outcome.reads++
+      see(count)
+      if (count < least) outcome.violations.push(`${name} read ${count} from ${node}, but needs ${least}`)
+    })
+  }
+  const run = async (ms) => {
+    for (const untilMs = world.nowMs + ms; world.nowMs < untilMs; await world.advance(random.below(20))) {
+      const name = pick()
+      if (world.nodes.has(name)) send(name).catch(Boolean)
+    }
+  }
+  const faults = [
+    (node) => [world.crash(node), () => world.during(world.boot(node))],
+    (node) => [world.pause(node), () => world.resume(node)],
+    (node) => [site.isolate(node), () => world.network.heal()],
+    (node, other) => [world.network.cut(node, other), () => world.network.heal()],
+    (node, other) => [world.shapeLink(node, other, { delayMs: 300 }), () => world.shapeLink(node, other, {})],
+  ]
+  for (let round = 0; round < 4; round++) {
+    const node = random.below(2) === 0 ? ((await site.status('d')).primary ?? 'a') : pick()
+    const other = names.replace(node, '')[random.below(names.length - 1)]
+    const [, end] = faults[random.below(faults.length)](node, other)
+    await run(random.below(4_000))
+    await end()
+    await run(1_500)
+  }
+  return outcome
+}
