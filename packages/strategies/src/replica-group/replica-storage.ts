@@ -71,7 +71,10 @@ export class ReplicaStorage {
   }
 
   async remove(id: string): Promise<void> {
-    for (const file of await this.#list(`${this.#name}.${id}`)) await this.#disk!.remove(file)
+    const files = await this.#list(`${this.#name}.${id}`)
+    for (const file of files) await this.#disk!.remove(file)
+    // A crash would bring files back that the next record no longer names.
+    if (files.length > 0) await this.#disk!.sync()
   }
 
   /** Removes the files that replicas without a log have left. */

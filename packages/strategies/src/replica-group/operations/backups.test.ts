@@ -133,8 +133,10 @@ test('a restore without force erases no write that races with it (O7)', async (t
   for (let afterMs = 0; afterMs < 150; afterMs += 4) {
     const cluster = await GroupCluster.started('abc', { seed: afterMs, hasDisks: true })
     const write = cluster.world.sleep(afterMs).then(() => cluster.ref('b').ask('write', 'x'))
-    const [written, restored] = await Promise.allSettled([write, restore(cluster, 'a', chunks, { timeoutMs: 10_000 })])
+    const writing = Promise.allSettled([write])
+    const [restored] = await Promise.allSettled([restore(cluster, 'a', chunks, { timeoutMs: 10_000 })])
     await cluster.world.advance(6_000)
+    const [written] = await writing
     const items = await cluster.read('c')
 
     outcomes.add(restored.status)
