@@ -53,7 +53,7 @@ export class ConsoleClient {
   }
 
   /** Requests an action whose response may have any size or delay, and is read at the caller's pace. */
-  download(path: string, body: unknown): Promise<AsyncIterable<Uint8Array>> {
+  download(path: string, body: unknown): Promise<IncomingMessage> {
     return this.#stream(path, jsonOf(body))
   }
 

@@ -209,6 +209,11 @@ async function* download(options: BackupCommandOptions, terminal: Terminal): Chu
   const { group } = options
   const path = group === undefined ? '/backup' : '/backup-group'
   const chunks = await new ConsoleClient(options, terminal, timeoutMs).download(path, { timeoutMs, omit, group })
+  const omitted = chunks.headers['troupe-omitted-groups']
+  if (omitted !== undefined)
+    terminal.err(
+      `Warning: this omits the replica groups ${plain(String(omitted))}. Save each with "troupe backup --group NAME".`,
+    )
   try {
     yield* chunks
   } catch (error) {
