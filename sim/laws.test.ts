@@ -669,6 +669,8 @@ const FIRST_SEEDS = {
   'followers-stay': 8,
   'clocks-are-not-compared': 59,
   'lease-ends-early': 9,
+  'group-reads-backups-by-default': 22,
+  'group-backup-confirms-itself': 13,
 }
 
 test('scenarios find the bugs planted for them', async (t) => {

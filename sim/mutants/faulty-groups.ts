@@ -29,6 +29,23 @@ export const groupMutants: readonly Mutant[] = [
     wholePath,
     faultyHandlers(({ $version }, ctx) => ($version === undefined ? {} : { $version: () => ctx.reply() })),
   ),
+  // Queries are linearizable by default (R3).
+  faultyCode('group-reads-backups-by-default', ({ options }) => ({ options: { ...options, reads: 'any' } })),
+  // A ref that reads from backups never goes back (R14).
+  mutant(
+    'group-backup-ignores-reader',
+    wholePath,
+    faultyHandlers(({ $recent }) => {
+      if ($recent === undefined) return {}
+      return { $recent: (request) => $recent({ ...(request as object), index: 0, written: null }) }
+    }),
+  ),
+  // A replica that is cut off stops answering (R15).
+  mutant(
+    'group-backup-confirms-itself',
+    wholePath,
+    faultyHandlers(({ $readIndex }) => ($readIndex === undefined ? {} : { $readIndex: () => 0 })),
+  ),
   // Replicas are placed in different zones (O4).
   faultyCode('group-ignores-zones', ({ options }) => ({ options: { ...options, zone: undefined } })),
 ]

@@ -1,5 +1,5 @@
 /** A list of ids in a `replicaGroup` on all nodes: its requests, its operations and its audit. */
-import { TroupeError } from '@troupe/core'
+import { type Clock, TroupeError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { memoryRaftStorage, replayRaft, restoreRaft } from '@troupe/strategies/consensus'
 import { type ReplicaGroupStatus, type ReplicaGroups, replicaGroups } from '@troupe/strategies/replication'
@@ -22,6 +22,8 @@ export const OPERATIONS = ['drain', 'undrain', 'remove', 'backup', 'backup'] as 
 export class GroupList {
   /** Replaces parts of the code of each process with a planted bug. */
   plant: (code: ListCode, node: SimulatedNode) => Partial<ListCode> = () => ({})
+  /** This node sends a query in the place of each write. */
+  readOnlyNode: string | null = null
   readonly #terms: Terms
   readonly #violate: Violate
   readonly #groups = new Map<string, Member>()
@@ -40,10 +42,10 @@ export class GroupList {
   /** The nodes that have logged that their replica is corrupt or has diverged. */
   readonly #failed = new Set<string>()
 
-  constructor(terms: Terms, violate: Violate) {
+  constructor(terms: Terms, clock: Clock, violate: Violate) {
     this.#terms = terms
     this.#violate = violate
-    this.#answers = new ListAnswers(violate)
+    this.#answers = new ListAnswers(clock, violate)
   }
 
   async join(node: SimulatedNode): Promise<void> {
@@ -67,7 +69,7 @@ export class GroupList {
 
   #codeOn(node: SimulatedNode): ListCode {
     const { name, disk } = node
-    const { groupCode, groupStrategy, hasGroupDisks } = this.#terms
+    const { groupCode, groupStrategy, hasGroupDisks, backupReaders } = this.#terms
     const release = releaseOf(this.#terms, node.version)
     const code: ListCode = {
       ...release,
@@ -76,6 +78,7 @@ export class GroupList {
         strategy: GROUP_STRATEGIES[groupStrategy](),
         zone: this.#zoneOf(name),
         ...(hasGroupDisks && { disk }),
+        ...(backupReaders.includes(name) && { reads: 'any' }),
       },
       onApply: (id, version) => {
         this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
@@ -98,30 +101,39 @@ export class GroupList {
   }
 
   /** Appends an id, or reads the end of the list. Some ids are followed by a write and a query that do not wait for them. */
-  async use(node: string, id: number | null): Promise<void> {
+  async use(node: string, wanted: number | null): Promise<void> {
     const member = this.#groups.get(node)!
+    const id = node === this.readOnlyNode ? null : wanted
     const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
-    const requests = ids.map((each) => this.#request(member, each))
-    void this.#checkOrder(ids, requests)
+    const requests = ids.map((each) => this.#request(node, each))
+    void this.#checkOrder(member, ids, requests)
     await requests[0]
+    // A query right after an answer finds the backups at their most outdated.
+    if (id !== null && id % 3 === 1) await this.#request(node, null)
     if (!this.#wasWhole && isWhole(await member.status())) this.#wasWhole = true
   }
 
-  async #request({ ref }: Member, id: number | null): Promise<Seen> {
-    const floors = this.#answers.linearizable(id === null ? 0 : 1)
+  async #request(node: string, id: number | null): Promise<Seen> {
+    const { ref } = this.#groups.get(node)!
+    const mayAskBackup = id === null && this.#terms.backupReaders.includes(node)
+    const floors = mayAskBackup ? this.#answers.recent(ref) : this.#answers.linearizable(id === null ? 0 : 1)
     const seen = await (id === null ? ref.ask('query', 'end') : ref.ask('write', id))
     if (id !== null && seen.last !== id)
       this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
-    this.#answers.add(seen, floors)
+    this.#answers.add(ref, seen, floors)
     return seen
   }
 
   /** Each request sees the acknowledged writes that its ref has sent before it. */
-  async #checkOrder(ids: readonly (number | null)[], requests: readonly Promise<Seen>[]): Promise<void> {
+  async #checkOrder(
+    { ref }: Member,
+    ids: readonly (number | null)[],
+    requests: readonly Promise<Seen>[],
+  ): Promise<void> {
     let length = 0
     for (const [i, outcome] of (await Promise.allSettled(requests)).entries()) {
       if (outcome.status === 'rejected') continue
-      if (length > 0) this.#answers.add(outcome.value, { 'group-reorders': length + (ids[i] === null ? 0 : 1) })
+      if (length > 0) this.#answers.add(ref, outcome.value, { 'group-reorders': length + (ids[i] === null ? 0 : 1) })
       length = outcome.value.length
     }
   }
@@ -144,7 +156,7 @@ export class GroupList {
     const { machine, end } = replayerOf(this.#terms, runtime.clock)
     await restoreRaft(storage, groups.backup('list', { timeoutMs: 3_000 }), 'restored')
     await replayRaft(storage, machine)
-    this.#answers.add(end(), floors)
+    this.#answers.add(groups, end(), floors)
   }
 
   /** Judges the group after all faults. */
@@ -160,7 +172,8 @@ export class GroupList {
       return
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
-    const { entries = [], first } = await this.#groups.values().next().value!.ref.ask('query', 'all')
+    // The ref of the last write sees that, whichever replica answers.
+    const { entries = [], first } = await [...this.#groups.values()].at(-1)!.ref.ask('query', 'all')
     const ids = entries.map(({ id }) => id)
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
     if (entries.some(({ wallMs }, i) => wallMs < (entries[i - 1]?.wallMs ?? 0)))
@@ -214,14 +227,16 @@ export class GroupList {
     return version === expected ? null : `the group has version ${version}, and its oldest code ${expected}`
   }
 
-  /** An operator updates a node that the group refuses, unless a majority with newer code can downgrade the state for it. */
+  /** An operator updates a node that the group refuses, unless enough nodes with newer code can downgrade the state for it. */
   async #updateRefusedNode({ world }: SimulatedCluster, all: readonly ReplicaGroupStatus[]): Promise<void> {
     const index = all.findIndex(({ problem }) => /this node('s code has| runs) version/.test(problem ?? ''))
     if (index < 0) return
     const canDowngrade = (node: string): boolean =>
       this.#groups.get(node)?.code.versions.downgrade !== undefined && this.isReady(node)
     const { replicas } = all[index]!
-    if (replicas.filter(({ node }) => canDowngrade(node)).length > replicas.length / 2) return
+    const hasMajority = replicas.filter(({ node }) => canDowngrade(node)).length > replicas.length / 2
+    const lacksBackups = this.#terms.groupStrategy === 'custom' && NODES.filter(canDowngrade).length < 3
+    if (hasMajority && !lacksBackups) return
     const name = [...this.#groups.keys()][index]!
     await world.stop(name)
     await world.boot(name, '2')

@@ -36,6 +36,8 @@ const VIOLATIONS = [
   'group-not-linearizable',
   'group-answers-other-write',
   'group-reorders',
+  'group-reader-goes-back',
+  'group-read-too-old',
   'group-write-changes',
   'group-replicas-differ',
   'group-time-goes-back',

@@ -1,28 +1,48 @@
 /** Records the answers of the replicated list, and judges them by the final list. That is the only possible order, so no search is needed. */
+import type { Clock } from '@troupe/core'
 import type { Violate } from './laws.ts'
 import { type Entry, type Seen, sumOf } from './list-code.ts'
 
 /** The shortest list that a request may see, by the law that a shorter one breaks. */
-export type Floors = Partial<Record<'group-not-linearizable' | 'group-reorders', number>>
+export type Floors = Partial<
+  Record<'group-not-linearizable' | 'group-reorders' | 'group-reader-goes-back' | 'group-read-too-old', number>
+>
+
+/** The documented age of a read from a backup, and 0.1 % for a clock that drifts. */
+const MAX_AGE_MS = 2_002
 
 export class ListAnswers {
+  readonly #clock: Clock
   readonly #violate: Violate
-  readonly #answers: { readonly seen: Seen; readonly floors: Floors }[] = []
-  /** The longest list that an ended request has seen. */
-  #length = 0
+  readonly #answers: {
+    readonly reader: object
+    readonly seen: Seen
+    readonly floors: Floors
+    readonly atMs: number
+  }[] = []
 
-  constructor(violate: Violate) {
+  constructor(clock: Clock, violate: Violate) {
+    this.#clock = clock
     this.#violate = violate
   }
 
   /** Call it before a request. @param writes 1 for a write, whose own entry counts */
   linearizable(writes: number): Floors {
-    return { 'group-not-linearizable': this.#length + writes }
+    return { 'group-not-linearizable': longestOf(this.#answers) + writes }
   }
 
-  add(seen: Seen, floors: Floors): void {
-    this.#answers.push({ seen, floors })
-    this.#length = Math.max(this.#length, seen.length)
+  /** Call it before a query that a backup may answer. */
+  recent(reader: object): Floors {
+    const dueMs = this.#clock.now() - MAX_AGE_MS
+    return {
+      'group-reader-goes-back': longestOf(this.#answers.filter((answer) => answer.reader === reader)),
+      'group-read-too-old': longestOf(this.#answers.filter(({ atMs }) => atMs <= dueMs)),
+    }
+  }
+
+  /** @param reader the ref that has got the answer */
+  add(reader: object, seen: Seen, floors: Floors): void {
+    this.#answers.push({ reader, seen, floors, atMs: this.#clock.now() })
   }
 
   /** Whether a request has seen a list that began with another id. */
@@ -41,4 +61,8 @@ export class ListAnswers {
       if (broken !== undefined) return void this.#violate(broken, what)
     }
   }
+}
+
+function longestOf(answers: readonly { readonly seen: Seen }[]): number {
+  return Math.max(0, ...answers.map(({ seen }) => seen.length))
 }

@@ -45,7 +45,7 @@ export class Site {
     this.ledger = new Ledger(this.terms, clock, this.violate)
     this.database = new Database(this.ledger)
     this.redis = new Redis(clock, this.violate)
-    this.list = new GroupList(this.terms, this.violate)
+    this.list = new GroupList(this.terms, clock, this.violate)
     this.journal = new Journal(this.terms, this.violate)
   }
 }

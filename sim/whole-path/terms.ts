@@ -78,6 +78,8 @@ export interface Terms {
   readonly groupCode: 'machine' | 'actor'
   /** Whether the second release changes the group's code, and whether that has `downgrade`. */
   readonly groupUpdate: 'none' | 'one-way' | 'reversible'
+  /** The nodes whose queries backups may answer. */
+  readonly backupReaders: readonly string[]
 }
 
 export function drawTerms(random: Random): Terms {
@@ -106,6 +108,7 @@ export function drawTerms(random: Random): Terms {
     groupZones: pick(random, ['', 'xxyz', 'xyzz', 'xyxy']),
     groupCode: pick(random, ['machine', 'actor', 'actor']),
     groupUpdate: pick(random, ['none', 'one-way', 'reversible']),
+    backupReaders: pick(random, [[], ['n2', 'n4'], NODES]),
   }
 }
 

@@ -18,8 +18,10 @@ type Trouble = (scene: Scene, name: string) => Promise<void>
 
 const COMMON = { stall, stalledLink, isolation, emptyBackups, badSource, stopWithRefusingSource, failingService }
 const OF_REDIS = { badRedis, eviction, redisRestart }
+/** These take seconds, so they begin early, and end under traffic. */
+const LONG = ['update', 'isolatedReader']
 
-/** Draws up to six troubles, up to three operations of the replica group, and an update. They may overlap. */
+/** Draws up to six troubles, and those of the replica group: up to three operations, an update and an isolated reader. They may overlap. */
 export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   const { world } = cluster
   const draws = world.random.stream('troubles')
@@ -29,14 +31,14 @@ export function planTroubles(cluster: SimulatedCluster, site: Site): void {
   if (site.terms.layout === 'distributed' && draws.below(2) === 0) troubles.push('refusedRows')
   troubles.push(...Array.from({ length: draws.below(4) }, () => 'groupOperation'))
   if (site.terms.groupUpdate !== 'none') troubles.push('update')
-  Object.assign(table, { changeOfOwners, refusedRows, groupOperation, update })
+  if (site.terms.backupReaders.length > 0 && draws.below(2) === 0) troubles.push('isolatedReader')
+  Object.assign(table, { changeOfOwners, refusedRows, groupOperation, update, isolatedReader })
   const [reporter] = cluster.nodes.values()
   site.troubles = 0
   for (const [i, trouble] of cluster.shrinkable([...troubles.entries()])) {
     const random = draws.stream(`${i}`)
     const name = pick(random, NODES)
-    // An update takes seconds, and should end under traffic.
-    world.at(500 + random.below(trouble === 'update' ? 1_500 : DURATION_MS - 1_000), async () => {
+    world.at(500 + random.below(LONG.includes(trouble) ? 1_500 : DURATION_MS - 1_000), async () => {
       if (site.isHealing) return
       reporter!.note('trouble', { trouble, name })
       site.troubles!++
@@ -75,15 +77,28 @@ async function stalledLink(scene: Scene, name: string): Promise<void> {
 
 /** Cuts a node off from the other nodes, while callers still reach it. */
 async function isolation(scene: Scene, name: string): Promise<void> {
-  const setLinks = (action: 'cut' | 'restore'): void => {
-    for (const other of NODES.filter((each) => each !== name)) {
-      scene.cluster.network[action](name, other)
-      scene.cluster.network[action](other, name)
-    }
-  }
-  setLinks('cut')
+  setLinks(scene, name, 'cut')
   await aWhile(scene)
-  setLinks('restore')
+  setLinks(scene, name, 'restore')
+}
+
+/** A node sends only queries to the group while it is cut off, because they would wait behind an unanswered write. */
+async function isolatedReader(scene: Scene): Promise<void> {
+  const { cluster, site, random } = scene
+  const name = pick(random, site.terms.backupReaders)
+  site.list.readOnlyNode = name
+  await cluster.sleep(500)
+  setLinks(scene, name, 'cut')
+  await cluster.sleep(4_000)
+  setLinks(scene, name, 'restore')
+  site.list.readOnlyNode = null
+}
+
+function setLinks({ cluster }: Scene, name: string, action: 'cut' | 'restore'): void {
+  for (const other of NODES.filter((each) => each !== name)) {
+    cluster.network[action](name, other)
+    cluster.network[action](other, name)
+  }
 }
 
 /** The backups restart without their data, and then the primary stalls. */
