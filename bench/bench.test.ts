@@ -265,12 +265,16 @@ slowTest('the bench of the path reads the orders that it has written', async (t)
     '--quick',
     '--rounds=1',
     '--peers=none',
-    '--only=read64dates',
+    '--only=read64dates,costly',
     '--json',
   )
 
   t.is(status, 0, err)
-  t.true(JSON.parse(out)['read64dates: CPU µs'] > 0)
+  const figures = JSON.parse(out)
+  t.true(figures['read64dates: CPU µs'] > 0)
+  for (const setup of ['actor', 'backups', 'colocated'])
+    t.true(figures[`read64dates: CPU time of ${setup}, of troupe`] > 0)
+  t.true(figures['costly: rate of three replicas with reads from backups, of one'] > 2)
 })
 
 slowTest('the bench of replication compares a Raft group with etcd, or says that there is none', async (t) => {

@@ -1,6 +1,9 @@
 /** The processes of the path, in the order of their start. */
 export const ROLES = ['backup1', 'backup2', 'primary', 'node-1', 'node-2', 'caller'] as const
 
+/** The service nodes of a path in which each of them has a replica. */
+export const COLOCATED: readonly string[] = ['node-1', 'node-2', 'node-3']
+
 /** The port of each role, on loopback. */
 export type Ports = Readonly<Record<string, number>>
 

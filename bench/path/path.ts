@@ -11,11 +11,14 @@ import {
 } from '../bench.ts'
 import { bundle, COMMIT } from '../bundle.ts'
 import { install } from '../workflows/peers.ts'
-import { ROLES } from './contestant.ts'
+import { COLOCATED, ROLES } from './contestant.ts'
+import { costlyReads } from './costly-reads.ts'
 import { Deployment, FOLDER, type Sample } from './deployment.ts'
 import type { Load, Program } from './process-main.ts'
 
 const PEERS = ['moleculer', 'grpc'] as const
+/** Further ways to run Troupe. */
+const SETUPS = ['actor', 'backups', 'colocated'] as const
 /** Later versions need Node 22. */
 const MOLECULER = { moleculer: '0.14.36' }
 const ROUND_MS = 500
@@ -30,6 +33,8 @@ const LOADS: Readonly<Record<string, Load>> = {
   write1dates: { request: 'write', hasDates: true, inFlight: 1 },
   read1dates: { request: 'read', hasDates: true, inFlight: 1 },
 }
+
+const ROWS = [...Object.keys(LOADS), 'costly']
 
 const HOPS: Readonly<Record<string, { readonly roles: readonly string[]; readonly load: Load }>> = {
   date: { roles: ['echo', 'caller'], load: LOADS.read64dates! },
@@ -49,24 +54,13 @@ export const path: Bench = {
   name: 'path',
   about: 'orders through a cache, a balancer, two nodes, a primary and two backups, beside Moleculer and gRPC-js',
   rounds: 5,
-  extra: { only: listOf(Object.keys(LOADS)), peers: listOf([...PEERS, 'none']), before: COMMIT },
+  extra: { only: listOf(ROWS), setups: listOf([...SETUPS, 'none']), peers: listOf([...PEERS, 'none']), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
-    const peers = chosen(PEERS, options.extra.peers)
-    const problem = peers.includes('moleculer') ? install(MOLECULER, FOLDER) : null
-    if (problem !== null) throw new Error(`Moleculer ${problem}; leave it out with --peers=grpc`)
-    const samples = {}
-    await deployed('troupe', peers, ROLES, options, async (columns) => {
-      let filled: Load | undefined
-      for (const row of chosen(Object.keys(LOADS), options.extra.only)) {
-        const load = LOADS[row]!
-        if (load.hasDates !== filled?.hasDates) for (const { deployment } of columns) await deployment.fill(load)
-        // The first row also warms up the code that all rows share.
-        if (filled === undefined && !options.quick) for (const { deployment } of columns) await deployment.warmUp(load)
-        filled = load
-        Object.assign(samples, await compare(row, load, columns, options))
-      }
-    })
-    return samplesReport(samples)
+    const rows = chosen(ROWS, options.extra.only)
+    const loads = rows.filter((row) => row !== 'costly')
+    const measured = loads.length > 0 ? await measurePath(loads, options) : {}
+    const simulated = rows.includes('costly') ? await costlyReads(options.quick) : {}
+    return samplesReport({ ...measured, ...simulated })
   },
 }
 
@@ -89,21 +83,41 @@ export const hops: Bench = {
   },
 }
 
-/** Runs `use` while Troupe, its peers and the commit of `--before` are up. */
+async function measurePath(rows: readonly string[], options: RunOptions): Promise<Samples> {
+  const peers = chosen(PEERS, options.extra.peers)
+  const problem = peers.includes('moleculer') ? install(MOLECULER, FOLDER) : null
+  if (problem !== null) throw new Error(`Moleculer ${problem}; leave it out with --peers=grpc`)
+  const samples = {}
+  await deployed('troupe', [...chosen(SETUPS, options.extra.setups), ...peers], ROLES, options, async (columns) => {
+    let filled: Load | undefined
+    for (const row of rows) {
+      const load = LOADS[row]!
+      if (load.hasDates !== filled?.hasDates) for (const { deployment } of columns) await deployment.fill(load)
+      // The first row also warms up the code that all rows share.
+      if (filled === undefined && !options.quick) for (const { deployment } of columns) await deployment.warmUp(load)
+      filled = load
+      Object.assign(samples, await compare(row, load, columns, options))
+    }
+  })
+  return samples
+}
+
+/** Runs `use` while Troupe, the other programs and the commit of `--before` are up. */
 async function deployed(
   own: Program,
-  peers: readonly Program[],
+  others: readonly Program[],
   roles: readonly string[],
   { extra }: RunOptions,
   use: (columns: readonly Column[]) => Promise<void>,
 ): Promise<void> {
   const code = await bundle('path/process-main.ts')
-  const plans = [{ name: 'troupe', program: own, code }, ...peers.map((name) => ({ name, program: name, code }))]
+  const plans = [{ name: 'troupe', program: own, code }, ...others.map((name) => ({ name, program: name, code }))]
   if (extra.before !== undefined)
     plans.push({ name: 'before', program: own, code: await bundle('path/process-main.ts', extra.before) })
   const columns = plans.map((plan) => ({ ...plan, deployment: new Deployment() }))
   try {
-    for (const { deployment, code, program } of columns) await deployment.start(code, program, roles)
+    for (const { deployment, code, program } of columns)
+      await deployment.start(code, program, program === 'colocated' ? [...COLOCATED, 'caller'] : roles)
     await use(columns)
   } finally {
     await Promise.all(columns.map(({ deployment }) => deployment.stop()))
@@ -111,7 +125,7 @@ async function deployed(
   }
 }
 
-/** Measures the columns in turns, and divides the first by each of the others. */
+/** Measures the columns in turns, and divides the first by each peer. A further setup is divided by the first and by each peer. */
 async function compare(
   row: string,
   load: Load,
@@ -126,9 +140,14 @@ async function compare(
   const of = (column: Column, figure: keyof Sample): number[] => samples.get(column)!.map((sample) => sample[figure])
   const own = columns[0]!
   const figures = { [`${row}: CPU µs`]: of(own, 'cpuUs'), [`${row}: per second`]: of(own, 'perSecond') }
-  for (const other of columns.slice(1)) {
+  const setups = columns.filter(({ name }) => SETUPS.some((setup) => setup === name))
+  const peers = columns.slice(1).filter((column) => !setups.includes(column))
+  for (const other of peers) {
     figures[`${row}: CPU time, of ${other.name}`] = ratiosOf(of(own, 'cpuUs'), of(other, 'cpuUs'))
     figures[`${row}: rate, of ${other.name}`] = ratiosOf(of(own, 'perSecond'), of(other, 'perSecond'))
   }
+  for (const setup of setups)
+    for (const other of [own, ...peers])
+      figures[`${row}: CPU time of ${setup.name}, of ${other.name}`] = ratiosOf(of(setup, 'cpuUs'), of(other, 'cpuUs'))
   return figures
 }

@@ -1,6 +1,7 @@
 /** One process of the benches `path` and `hops`: `PROGRAM ROLE PORTS PEERS_FOLDER`. It runs loads, and reports its CPU time. */
 import { closedLoop } from '../types/loads.ts'
-import { ORDERS, type Order, orderOf } from './contestant.ts'
+import { ORDERS, type Order, orderOf, type Start } from './contestant.ts'
+import type { Setup } from './troupe.ts'
 
 export interface Load {
   readonly request: 'read' | 'write'
@@ -13,7 +14,10 @@ export type Command = 'cpu' | { readonly fill: Load } | { readonly run: Load; re
 export type Program = keyof typeof PROGRAMS
 
 const PROGRAMS = {
-  troupe: () => import('./troupe.ts'),
+  troupe: () => troupe('troupe'),
+  actor: () => troupe('actor'),
+  backups: () => troupe('backups'),
+  colocated: () => troupe('colocated'),
   moleculer: () => import('./moleculer.ts'),
   grpc: () => import('./grpc.ts'),
   hops: () => import('./hops.ts'),
@@ -27,6 +31,11 @@ const [plain, dated] = [false, true].map((hasDates) => Array.from({ length: ORDE
 let sent = 0
 process.on('message', async (command: Command) => process.send!(await obey(command)))
 process.send!('ready')
+
+async function troupe(setup: Setup): Promise<{ readonly start: Start }> {
+  const { startOf } = await import('./troupe.ts')
+  return { start: startOf(setup) }
+}
 
 async function obey(command: Command): Promise<number | object> {
   if (command === 'cpu') {

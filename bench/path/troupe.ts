@@ -1,33 +1,61 @@
-import { type ActorSystem, actor, createSystem, protocol } from '@troupe/core'
+import { type ActorSystem, actor, createSystem, protocol, type Ref } from '@troupe/core'
 import { balancer, node, RoundRobin } from '@troupe/strategies/balancing'
 import { cache, MemoryStore } from '@troupe/strategies/caching'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { CACHED_ORDERS, HOST, type Order, type Ports, type Requests, type Start, TIMEOUT_MS } from './contestant.ts'
+import {
+  CACHED_ORDERS,
+  COLOCATED,
+  HOST,
+  type Order,
+  type Ports,
+  type Requests,
+  type Start,
+  TIMEOUT_MS,
+} from './contestant.ts'
 
 interface Orders {
   write: (order: Order) => void
   query: (id: string) => Order | undefined
 }
 
-/** The group elects its primary among these. */
-const REPLICAS = ['backup1', 'backup2', 'primary']
+const APART: readonly string[] = ['backup1', 'backup2', 'primary']
+const TWO_NODES: readonly string[] = ['node-1', 'node-2']
 
-export const start: Start = async (role, ports) => {
-  if (role === 'caller') return caller(ports)
-  const system = await systemOf(role, ports, REPLICAS)
-  const holdsCopies = REPLICAS.includes(role)
-  // `hops --before` bundles this file with commits that lack `replicaGroup`, which a static import would refuse.
-  const { PrimaryBackup, replicaGroup } = await import('@troupe/strategies/replication')
-  const group = replicaGroup(system, 'orders', table, { strategy: new PrimaryBackup(), holdsCopies })
-  if (holdsCopies) return {}
-  const Orders = protocol<Orders>(role)
-  const orders = actor(
-    Orders,
-    () => ({ write: (order) => group.ask('write', order), query: (id) => group.ask('query', id) }),
-    { interleave: ['write', 'query'] },
-  )
-  system.register(Orders, system.spawn(node(orders)))
-  return {}
+/** The ways to run Troupe. `replicas` are the roles among which the group elects its primary. */
+const SETUPS = {
+  troupe: { isActor: false, readsBackups: false, replicas: APART, nodes: TWO_NODES },
+  actor: { isActor: true, readsBackups: false, replicas: APART, nodes: TWO_NODES },
+  backups: { isActor: true, readsBackups: true, replicas: APART, nodes: TWO_NODES },
+  colocated: { isActor: true, readsBackups: true, replicas: COLOCATED, nodes: COLOCATED },
+} as const
+
+export type Setup = keyof typeof SETUPS
+
+export function startOf(setup: Setup): Start {
+  const { replicas, nodes } = SETUPS[setup]
+  return async (role, ports) => {
+    if (role === 'caller') return caller(ports, nodes)
+    const system = await systemOf(role, ports, replicas)
+    const group = await groupOn(system, setup)
+    if (!nodes.includes(role)) return {}
+    const Orders = protocol<Orders>(role)
+    const orders = actor(Orders, (ctx) => ({ write: () => ctx.forward(group), query: () => ctx.forward(group) }))
+    system.register(Orders, system.spawn(node(orders)))
+    return {}
+  }
+}
+
+async function groupOn(system: ActorSystem, setup: Setup): Promise<Ref<Orders>> {
+  const { isActor, readsBackups, replicas } = SETUPS[setup]
+  // `--before` bundles this file with commits that lack these names, which a static import would refuse.
+  const { PrimaryBackup, query, replicaGroup, replicated } = await import('@troupe/strategies/replication')
+  const options = { strategy: new PrimaryBackup(), holdsCopies: replicas.includes(system.name) }
+  if (!isActor) return replicaGroup(system, 'orders', table, options)
+  const definition = replicated(protocol<Orders>('orders'), (ctx) => {
+    const { orders } = ctx.state({ orders: new Map<string, Order>() })
+    return { write: (order) => void orders.set(order.id, order), query: query((id) => orders.get(id)) }
+  })
+  return replicaGroup(system, definition, readsBackups ? { ...options, reads: 'any' } : options)
 }
 
 /** Starts the node of a role, which connects to those of `others`. */
@@ -37,8 +65,7 @@ export function systemOf(name: string, ports: Ports, others: readonly string[]):
   return createSystem({ name, transport, seeds, askTimeoutMs: TIMEOUT_MS, log: false })
 }
 
-async function caller(ports: Ports): Promise<Requests> {
-  const names = ['node-1', 'node-2']
+async function caller(ports: Ports, names: readonly string[]): Promise<Requests> {
   const system = await systemOf('caller', ports, names)
   const targets = await Promise.all(names.map((name) => system.find(protocol<Orders>(name))))
   const nodes = system.spawn(balancer({ strategy: new RoundRobin(), targets }))

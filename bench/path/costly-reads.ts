@@ -1,0 +1,48 @@
+/** Counts the costly reads that a simulated group answers, by the number of its replicas. The counts are the same on every machine. */
+import { protocol, type Ref } from '@troupe/core'
+import { query, type ReplicaGroupOptions, replicaGroup, replicated } from '@troupe/strategies/replication'
+import { World } from '@troupe/testkit'
+import type { Samples } from '../bench.ts'
+
+interface Search {
+  search: () => void
+}
+const Search = protocol<Search>('search')
+
+const READ_MS = 2
+const IN_FLIGHT = 24
+const FORMING_MS = 5_000
+
+export async function costlyReads(quick: boolean): Promise<Samples> {
+  const forMs = quick ? 200 : 5_000
+  const one = await readsPerSecond(1, {}, forMs)
+  const fromPrimary = await readsPerSecond(3, {}, forMs)
+  const fromBackups = await readsPerSecond(3, { reads: 'any' }, forMs)
+  return {
+    'costly: per second, of one replica': [one],
+    'costly: rate of three replicas, of one': [fromPrimary / one],
+    'costly: rate of three replicas with reads from backups, of one': [fromBackups / one],
+  }
+}
+
+/** The reads come from a node without a replica. */
+async function readsPerSecond(copies: number, options: ReplicaGroupOptions, forMs: number): Promise<number> {
+  const world = new World({ seed: 1 })
+  const refs = new Map<string, Ref<Search>>()
+  for (const name of [...'abc'.slice(0, copies), 'caller'])
+    world.add(name, async (node) => {
+      const system = await node.createSystem({ defaults: '0.4', seeds: node.others, log: false })
+      const index = replicated(Search, () => ({ search: query(() => node.compute(READ_MS)) }))
+      refs.set(name, replicaGroup(system, index, { ...options, copies, holdsCopies: name !== 'caller' }))
+    })
+  await world.start()
+  await world.advance(FORMING_MS)
+
+  const startMs = world.nowMs
+  let answered = 0
+  const readRepeatedly = async (): Promise<void> => {
+    for (; world.nowMs < startMs + forMs; answered++) await refs.get('caller')!.ask('search')
+  }
+  await world.during(Promise.all(Array.from({ length: IN_FLIGHT }, readRepeatedly)))
+  return (1_000 * answered) / (world.nowMs - startMs)
+}
