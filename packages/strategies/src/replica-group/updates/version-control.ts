@@ -107,7 +107,7 @@ export function outdatedOf(view: View | null, { name, program, holdsCopies }: Se
   if (!holdsCopies || !isOutdated(view, program.version)) return null
   const { version, canDowngrade } = view!.state!
   const wayOut = canDowngrade
-    ? `it waits for a majority with version ${version} to downgrade the state`
+    ? `it waits for a majority with version ${version} to downgrade the state; if that has too few backups for a write, start this node with version ${version}`
     : `start it with version ${version} or later`
   return `replica group "${name}" has version ${version}, but this node's code has version ${program.version}; ${wayOut}`
 }
