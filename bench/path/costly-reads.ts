@@ -15,13 +15,13 @@ const FORMING_MS = 5_000
 
 export async function costlyReads(quick: boolean): Promise<Samples> {
   const forMs = quick ? 200 : 5_000
-  const one = await readsPerSecond(1, {}, forMs)
-  const fromPrimary = await readsPerSecond(3, {}, forMs)
-  const fromBackups = await readsPerSecond(3, { reads: 'any' }, forMs)
+  const gainOf = async (options: ReplicaGroupOptions): Promise<number> => {
+    const one = await readsPerSecond(1, options, forMs)
+    return (await readsPerSecond(3, options, forMs)) / one
+  }
   return {
-    'costly: per second, of one replica': [one],
-    'costly: rate of three replicas, of one': [fromPrimary / one],
-    'costly: rate of three replicas with reads from backups, of one': [fromBackups / one],
+    'costly: rate of three replicas, of one': [await gainOf({})],
+    'costly: rate of three replicas with reads from backups, of one': [await gainOf({ reads: 'any' })],
   }
 }
 
