@@ -330,9 +330,11 @@ export class Client {
   }
 
   #start(request: Request): void {
-    this.#requests.set(++this.#lastNumber, request)
-    this.#unsent?.add(this.#lastNumber)
-    this.send(this.#lastNumber)
+    const number = ++this.#lastNumber
+    this.#requests.set(number, request)
+    // Otherwise it is sent after the earlier ones.
+    if (this.#unsent === null || this.#unsent.size === 0) this.#send(number)
+    if (request.place === null && this.#requests.has(number)) this.#unsent?.add(number)
   }
 
   upload(operation: unknown): Deferred<unknown> {

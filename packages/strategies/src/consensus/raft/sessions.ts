@@ -189,8 +189,7 @@ export class SessionMachine {
         ? outcome
         : { message: outcome.error instanceof Error ? outcome.error.message : String(outcome.error) },
     )
-    for (const old of session.outcomes.keys()) if (old <= answered) session.outcomes.delete(old)
-    session.answered = Math.max(session.answered, answered)
+    forgetUpTo(session, answered)
     return outcome
   }
 
@@ -301,4 +300,15 @@ export class SessionMachine {
     this.#founders = next.#founders
     this.#isUsed = next.#isUsed
   }
+}
+
+/** Drops the outcomes that the client has. The cost does not grow with the number of operations in flight. */
+function forgetUpTo(session: Session, answered: number): void {
+  const { outcomes } = session
+  if (answered - session.answered <= outcomes.size) {
+    for (let old = session.answered + 1; old <= answered; old++) outcomes.delete(old)
+  } else {
+    for (const old of outcomes.keys()) if (old <= answered) outcomes.delete(old)
+  }
+  session.answered = Math.max(session.answered, answered)
 }
