@@ -1,6 +1,7 @@
 // [slow]
 import { actor, protocol, SeededRandom } from '@troupe/core'
 import { times } from '@troupe/test-tools/slow-suite'
+import { World } from '@troupe/testkit'
 import test from 'ava'
 import { balancer, node as limited, RoundRobin } from '../../balancing/index.ts'
 import { cache, MemoryStore } from '../../caching/index.ts'
@@ -73,6 +74,21 @@ test('the ref of a replicated actor works behind a node, a balancer and a cache'
 
   for (const seat of 'xyz') await site.world.during(offices.ask('sell', { seat, guest: seat }))
   for (const seat of 'zyx') t.like(await site.world.during(tickets.ask('get', seat)), { guest: seat })
+})
+
+test('a client reaches the messages of an exposed replicated actor, but not those of its group', async (t) => {
+  const world = new World({ seed: 1 })
+  world.add('a', async (node) => {
+    const system = await node.createSystem({ defaults: '0.4', expose: [Office], log: false })
+    system.register(Office, replicaGroup(system, office, { copies: 1 }))
+  })
+  world.add('page', () => {}, true)
+  const [server, page] = await world.during(Promise.all([world.boot('a'), world.boot('page')]))
+  const client = await world.during(page.createClient({ seeds: [server.system.address] }))
+  const sales = await world.during(client.find(Office))
+
+  t.like(await world.during(sales.ask('sell', { seat: 'a1', guest: 'ada' })), { guest: 'ada' })
+  await t.throwsAsync(world.during(sales.ask('$status')))
 })
 
 test('a replicated actor gives a handler’s error to the asker, and logs that of a tell', async (t) => {
