@@ -52,7 +52,7 @@ const thing = (setup, optionsOf) => (system, isNew) => {
 }
 
 /** Starts a run on each release, and ends all of them on the old one. @returns their results, and the effects of their steps */
-async function rollBackRuns(codeOf, optionsOf) {
+async function rollBackRuns(codeOf, optionsOf, end = (run) => run.signal('go').then(() => run.result())) {
   const effects = []
   const { world, deploy, call } = await start((system, isNew) => {
     const code = async (ctx) => {
@@ -71,15 +71,7 @@ async function rollBackRuns(codeOf, optionsOf) {
   }
   await world.advance(30_000)
   const results = []
-  for (const id of ['old', 'new'])
-    results.push(
-      await call((runs) =>
-        runs
-          .get(id)
-          .signal('go')
-          .then(() => runs.get(id).result()),
-      ),
-    )
+  for (const id of ['old', 'new']) results.push(await call((runs) => end(runs.get(id))))
   return { results, effects }
 }
 
@@ -211,7 +203,7 @@ const ROWS = {
     t.deepEqual([...counts, await call((add) => add())], [1, 1, 2, 2])
   },
 
-  async 'a new step, sleep or wait of a workflow'(t) {
+  async 'a new sleep, wait, or step without `undo` of a workflow'(t) {
     const { results, effects } = await rollBackRuns(async (ctx, isNew, effect) => {
       if (isNew) await ctx.step('check', effect('check'), { added: true })
       if (isNew) await ctx.waitFor('approved', { added: true })
@@ -219,6 +211,16 @@ const ROWS = {
     })
     t.deepEqual(results, ['ship', 'ship'])
     t.deepEqual(effects, ['old ship', 'new check', 'new ship'])
+  },
+
+  async 'a new step or child with `undo`'(t) {
+    const code = async (ctx, _, effect) => {
+      if (ctx.version >= 2) await ctx.step('reserve', effect('reserve'), { undo: effect('release') })
+    }
+    const optionsOf = (isNew) => ({ version: 2, ...(!isNew && { startVersion: 1 }) })
+    const cancel = (run) => run.cancel().then(() => t.throwsAsync(run.result()))
+    const { effects } = await rollBackRuns(code, optionsOf, cancel)
+    t.deepEqual(effects, ['new reserve', 'new release'])
   },
 
   async 'a renamed step or child'(t) {
