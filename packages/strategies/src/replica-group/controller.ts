@@ -153,10 +153,9 @@ export class Controller {
     const isGone = state === 'unreachable' && known !== undefined && hasEnded(known, view, reports)
     if (isGone || report?.replica.phase === 'failed') loss = 'ended'
     const identity = idOf(report ?? known ?? { id, node: id, address: '', isDurable: true })
-    const { isDurable } = identity
     const stop = report?.stop ?? 'none'
     const drain = drainOf(view, identity.node)
-    return { ...candidateOf(report ?? identity), identity, isDurable, isVoter: votes, state, loss, stop, drain }
+    return { ...candidateOf(report ?? identity), identity, isVoter: votes, state, loss, stop, drain }
   }
 
   #spares(view: View, reports: readonly Report[]): readonly Candidate[] {

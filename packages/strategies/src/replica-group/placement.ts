@@ -4,7 +4,7 @@ import { bestFirst, type Candidate, type Gain, gainOf, worstOf } from './spread.
 import type { Drain, Report, ViewMember } from './view.ts'
 
 /** A replica, as its primary sees it. */
-export interface Placed extends Candidate, Pick<ViewMember, 'isDurable' | 'isVoter' | 'state'> {
+export interface Placed extends Candidate, Pick<ViewMember, 'isVoter' | 'state'> {
   /** `absent`: unreachable or stalled for so long that a spare replaces it. `ended`: it cannot return. */
   readonly loss: 'none' | 'absent' | 'ended'
   readonly stop: Report['stop']
@@ -92,7 +92,7 @@ export function nextMove(
   const isSettled = replicas.every((one) => one.isVoter && stays(one) && isCurrent(one))
   if (!isSettled || replicas.length !== terms.copies) return null
   const ranked = bestFirst(spares, replicas)
-  for (const gain of ['overlap', 'load'] as const) {
+  for (const gain of ['risk', 'load'] as const) {
     const spare = ranked.find((one) => gainOf(one, replicas) === gain)
     if (spare !== undefined) return { id: spare.id, gain }
   }

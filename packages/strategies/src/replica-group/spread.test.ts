@@ -68,3 +68,19 @@ test('groups spread evenly over the nodes, also over new ones, and then stay (O4
     t.deepEqual(await placement(), settled)
   }
 })
+
+test('replicas stay on disks when nodes without one join, so a power cut loses nothing (O4)', async (t) => {
+  const groups = ['list', 'g1', 'g2', 'g3']
+  const optionsOf = (node) => (node.name.startsWith('x') ? { disk: node.disk, ...inZone(node) } : inZone(node))
+  const cluster = await GroupCluster.started(['x1', 'x2', 'x3'], { groups, optionsOf })
+  await cluster.write('x1', 'kept')
+  const inMemory = ['y1', 'y2', 'z1', 'z2']
+  for (const name of inMemory) cluster.add(name)
+  await cluster.boot(...inMemory)
+  await cluster.world.advance(30_000)
+  for (const group of groups) t.is(zonesOf(await cluster.holders('x1', group)), 'xxx')
+
+  for (const name of cluster.world.nodes.keys()) cluster.world.crash(name)
+  await cluster.world.start()
+  t.deepEqual(await cluster.read('y1'), ['kept'])
+})
