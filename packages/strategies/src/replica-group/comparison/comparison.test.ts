@@ -46,6 +46,21 @@ for (const [message, line] of [
     for (const text of differences(site)) t.regex(text, line)
   })
 
+test('a snapshot that cannot be read does not stop the group (R13)', async (t) => {
+  const machine = () => {
+    const items = []
+    const snapshot = () => ({
+      get last() {
+        return items.at(-1)?.toFixed()
+      },
+    })
+    return { apply: (item) => items.push(item), snapshot, restore() {} }
+  }
+  const site = await new GroupSite('abc', (node) => replicaGroup(node.system, 'list', machine)).start()
+
+  t.is(await site.ask('a', 'write', 'no number'), 1)
+})
+
 test('one differing result among thousands is reported, also with a large state (R13)', async (t) => {
   const site = await shopSite()
   await site.ask('a', 'fill', 2_000_000)

@@ -116,9 +116,7 @@ export class Digests {
     const { index, term } = this.#unhashed!
     this.#unhashed = null
     const hash = new ValueHash(MAX_STATE_BYTES)
-    const parts = this.#program
-      .partsOf(this.#machine.userMachine)
-      ?.map(([part, value]) => [part, hash.of(value)] as const)
+    const parts = this.#hashParts(hash)
     if (parts === undefined || !hash.isComplete) {
       this.#dueMs = Number.POSITIVE_INFINITY
       return
@@ -128,6 +126,16 @@ export class Digests {
     const pauseMs = (hash.size + MIN_STATE_BYTES) / STATE_BYTES_PER_MS
     if (nowMs - this.#dueMs > 2 * pauseMs) this.#stride = Math.ceil(this.#stride / 2)
     this.#dueMs = nowMs + pauseMs
+  }
+
+  /** @returns undefined if the state cannot be hashed */
+  #hashParts(hash: ValueHash): readonly (readonly [string, number])[] | undefined {
+    try {
+      return this.#program.partsOf(this.#machine.userMachine)?.map(([part, value]) => [part, hash.of(value)] as const)
+    } catch {
+      // The member logs this error when it saves a snapshot.
+      return undefined
+    }
   }
 
   /** A snapshot has replaced the entries before this one. */

@@ -41,7 +41,7 @@ export function machineProgram(make: () => UserMachine, options: VersionOptions<
     machine: () => toRaftMachine(make(), options),
     prepare: (operation) => operation,
     describe,
-    partsOf,
+    partsOf: (machine) => (machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null),
     toleratesDifferences: true,
   }
 }
@@ -49,15 +49,6 @@ export function machineProgram(make: () => UserMachine, options: VersionOptions<
 function describe(operation: unknown): string {
   const text = String(JSON.stringify(operation, (_key, value) => (typeof value === 'bigint' ? String(value) : value)))
   return `the operation ${text.length > MAX_SHOWN ? `${text.slice(0, MAX_SHOWN)}...` : text}`
-}
-
-function partsOf(machine: AnyMachine): ReturnType<Program['partsOf']> {
-  try {
-    return machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null
-  } catch {
-    // The member logs this error when it saves a snapshot.
-    return null
-  }
 }
 
 function checkMachine(make: () => UserMachine, { migrate, downgrade }: VersionOptions<unknown>): void {
