@@ -43,6 +43,8 @@ export interface Defaults {
   readonly strictDrills: boolean
   /** Whether a cache keeps to the age limits of its values although its loads stay late. */
   readonly strictCacheAge: boolean
+  /** Whether a query to a group's state machine also waits for the writes that its node has asked before it. */
+  readonly ordersQueries: boolean
 }
 
 const ORIGINAL: Defaults = {
@@ -65,6 +67,7 @@ const ORIGINAL: Defaults = {
   memoryInProduction: 'allowed',
   strictDrills: false,
   strictCacheAge: false,
+  ordersQueries: false,
 }
 
 const OF_0_3: Defaults = {
@@ -87,6 +90,7 @@ const OF_0_3: Defaults = {
   memoryInProduction: 'refused',
   strictDrills: false,
   strictCacheAge: false,
+  ordersQueries: false,
 }
 
 // A bundler could not leave a spread out of a page.
@@ -105,6 +109,7 @@ const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   release: '0.5',
   strictDrills: true,
   strictCacheAge: true,
+  ordersQueries: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4, '0.5': OF_0_5 }

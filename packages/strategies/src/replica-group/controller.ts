@@ -24,6 +24,8 @@ const SNAPSHOT_MS = 600_000
 const FORMING_MS = 3_000
 /** A replica moves to a node with a lower load after up to three times this delay. */
 const MOVE_MS = 3_000
+/** That node must have offered a replica for this long, or for half of the primary's term, because it may come and go. */
+const STEADY_MS = 30_000
 
 /** Runs on the primary for one term. It publishes the view, and changes the members one step at a time. */
 export class Controller {
@@ -44,6 +46,9 @@ export class Controller {
   #step: PlacementStep | null = null
   /** The loads under which a move is planned, and its time. */
   #move: { readonly loads: string; readonly atMs: number } | null = null
+  readonly #startedMs: number
+  /** Since when each spare has been on offer, by id. */
+  #offeredMs: ReadonlyMap<string, number> = new Map()
   /** Since when a group that is forming has had a majority. */
   #majoritySinceMs: number | null = null
 
@@ -53,6 +58,7 @@ export class Controller {
     this.#settings = settings
     this.#member = member
     this.#ref = ref
+    this.#startedMs = ctx.clock.now()
     this.#commits = { earlier: 0, later: member.core.log.committed, atMs: ctx.clock.now() }
   }
 
@@ -64,6 +70,7 @@ export class Controller {
     this.#compareResults()
     const placed = [...this.leadership.progress.keys()].map((id) => this.#placed(id, view, reports))
     const spares = this.#spares(view, reports)
+    this.#offeredMs = new Map(spares.map(({ id }) => [id, this.#offeredMs.get(id) ?? this.#ctx.clock.now()]))
     const phase: View['phase'] =
       view.phase === 'forming' && !this.#hasFormed(placed, view, reports) ? 'forming' : 'serving'
     if (this.#step === null) this.#place(placed, spares, reports)
@@ -182,9 +189,12 @@ export class Controller {
 
   /** Groups do not coordinate. A move changes the loads, which restarts the random delays of the others, so they take turns. */
   #dueMove(placed: readonly Placed[], spares: readonly Candidate[]): PlacementStep | null {
-    const move = nextMove(placed, spares, this.#settings)
-    const loads = [...placed, ...spares].map(({ load }) => load).join()
     const nowMs = this.#ctx.clock.now()
+    const steadyMs = Math.min(STEADY_MS, (nowMs - this.#startedMs) / 2)
+    const isSteady = ({ id }: Candidate): boolean => nowMs - this.#offeredMs.get(id)! >= steadyMs
+    const candidates = spares.map((spare) => (isSteady(spare) ? spare : { ...spare, load: null }))
+    const move = nextMove(placed, candidates, this.#settings)
+    const loads = [...placed, ...spares].map(({ load }) => load).join()
     if (move === null) this.#move = null
     else if (this.#move?.loads !== loads)
       this.#move = { loads, atMs: nowMs + MOVE_MS + this.#ctx.random.below(2 * MOVE_MS) }

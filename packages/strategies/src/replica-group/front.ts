@@ -1,5 +1,5 @@
 import { type Actor, type AnyRef, actor, type Context, protocol, type Ref } from '@troupe/core'
-import { type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
+import { defaultsAround, type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'
@@ -29,6 +29,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
     protocol<Front>(facade.id),
     (ctx) => {
       const client = new Client(ctx, `replica group "${name}"`, true)
+      const mayOvertake = program.isStateMachine && defaultsAround(ctx.self)?.ordersQueries !== true
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
       let route: Pick<Route, 'history' | 'conflict'> = { history: null, conflict: null }
       let followed: { readonly history: string; readonly lister: AnyRef; refs: readonly MemberRef[] } | null = null
@@ -53,6 +54,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
           if (route.history === null) return ctx.stash()
           const wrapped = facade.wrap(message, payload)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)
+          if (kind === 'read' && mayOvertake) return client.addOvertaking(wrapped)
           return isTold ? client.addTold(wrapped, told) : client.add(wrapped, kind)
         }
       }

@@ -59,13 +59,27 @@ test('groups spread evenly over the nodes, also over new ones, and then stay (O4
     }
     for (const name of 'def') cluster.add(name)
     await cluster.boot(...'def')
-    await cluster.world.advance(90_000)
+    await cluster.world.advance(120_000)
     const settled = await placement()
     await cluster.world.advance(30_000)
 
     const counts = [...'abcdef'].map((name) => settled.flat().filter((holder) => holder === name).length)
     t.true(Math.max(...counts) - Math.min(...counts) <= 1, `${counts}`)
     t.deepEqual(await placement(), settled)
+  }
+})
+
+test('nodes that come and go get no replicas of healthy groups (O4)', async (t) => {
+  const groups = ['list', 'g1', 'g2', 'g3']
+  const cluster = await GroupCluster.started('abc', { groups, hasDisks: true })
+  await cluster.world.advance(60_000)
+  for (const name of 'de') cluster.add(name)
+  for (let round = 0; round < 3; round++) {
+    await cluster.boot(...'de')
+    await cluster.world.advance(20_000)
+    for (const group of groups) t.deepEqual((await cluster.holders('a', group)).toSorted(), [...'abc'])
+    for (const name of 'de') cluster.world.crash(name)
+    await cluster.world.advance(10_000)
   }
 })
 

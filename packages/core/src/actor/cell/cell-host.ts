@@ -38,6 +38,7 @@ export interface CellHost {
     readonly throwFailsReply: boolean
     readonly sharesDeadline: boolean
     readonly strictCacheAge: boolean
+    readonly ordersQueries: boolean
   }
   /** Supervises actors that are spawned without a supervision; undefined: their first failure ends them. */
   readonly supervise: Supervision | undefined

@@ -47,7 +47,7 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
       const fields = Object.entries(state)
       return fields.length > MAX_FIELDS ? [['state', state]] : fields.map(([name, value]) => [`field "${name}"`, value])
     },
-    toleratesDifferences: false,
+    isStateMachine: false,
   }
 }
 

@@ -179,6 +179,20 @@ for (const [kind, code] of [
   })
 }
 
+test('the queries of a state machine are answered while the writes that its node asks wait for a backup', async (t) => {
+  const join = ({ system, disk }) =>
+    replicaGroup(system, 'list', listMachine, { strategy: new PrimaryBackup({ acks: 2 }), disk })
+  const site = await new GroupSite('abc', join).start()
+  const [primary, backup] = await site.roles()
+  const ref = site.refs[primary]
+  await site.world.during(ref.ask('write', 'first'))
+  site.world.crash(backup)
+  const write = t.throwsAsync(ref.ask('write', 'second'))
+
+  t.is((await site.world.during(ref.ask('query', null, { timeoutMs: 500 })))[0], 'first')
+  await site.world.during(write)
+})
+
 test('a write that cannot be sent holds up no later message', async (t) => {
   const site = await new GroupSite('abc', ({ system }) => replicaGroup(system, list)).start()
   const ref = site.refs[(await site.roles())[1]]
@@ -196,7 +210,7 @@ async function disorderUnderFaults(code, seed) {
   const strategy = [new Majority(), new PrimaryBackup(), new Synchronous()][seed % 3]
   const join = ({ system, name, disk }) =>
     replicaGroup(system, 'list', code, { strategy, disk, holdsCopies: name !== 'd' })
-  const site = await new GroupSite('abcd', join, seed).start()
+  const site = await new GroupSite('abcd', join, seed, code === list ? '0.4' : '0.5').start()
   const { world, refs } = site
   const patient = { timeoutMs: 60_000 }
   const checks = []

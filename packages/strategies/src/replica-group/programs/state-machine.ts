@@ -42,7 +42,7 @@ export function machineProgram(make: () => UserMachine, options: VersionOptions<
     prepare: (operation) => operation,
     describe,
     partsOf: (machine) => (machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null),
-    toleratesDifferences: true,
+    isStateMachine: true,
   }
 }
 
