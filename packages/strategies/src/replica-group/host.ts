@@ -2,7 +2,7 @@ import { type ActorSystem, type Context, type Handlers, type Protocol, protocol 
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import type { RecentReads } from '../consensus/raft/recent-reads.ts'
-import { StateVersionError } from '../consensus/raft/state-version.ts'
+import { ConversionError, StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
 import { Comparison } from './comparison/comparison.ts'
 import { Controller } from './controller.ts'
@@ -251,6 +251,8 @@ export class Host {
 }
 
 function failureOf(name: string, error: Error): string {
+  if (error instanceof ConversionError)
+    return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise fix the conversion`
   if (error instanceof StateVersionError)
     return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise run that version`
   // The rest of the message is advice for other users of the storage.

@@ -147,7 +147,10 @@ export class SessionMachine {
     this.#index = index
     this.#checksum = null
     if ('part' in command) return this.#upload(command)
-    if ('to' in command) return changeVersion(this.#machine[VERSIONS], command)
+    if ('to' in command) {
+      changeVersion(this.#machine[VERSIONS], command)
+      return { result: null }
+    }
     if (command[0] === PLAIN) return this.#do(() => this.#operate(command[1]))
     if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command

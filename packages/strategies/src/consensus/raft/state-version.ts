@@ -1,4 +1,5 @@
 import { NewerFormatError } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
 
 /** The key of a machine's {@link StateVersions}. It is a symbol, because the machines of users may have any named member. */
 export const VERSIONS: unique symbol = /* @__PURE__ */ Symbol('troupe.stateVersions')
@@ -9,7 +10,9 @@ export interface StateVersions {
   readonly code: number
   /** The version of the state. A new machine has that of its code. It is set before a snapshot is restored. */
   current: number
-  /** Converts the state to another version, and sets `current`. It changes nothing if it throws. */
+  /** Whether `change` runs code of the user, which may throw. */
+  mayFail(to: number): boolean
+  /** Converts the state to another version, and sets `current`. The machine is unusable if it throws. */
   change(to: number): void
 }
 
@@ -27,6 +30,15 @@ export class StateVersionError extends NewerFormatError {
   }
 }
 
+/** The code of a member has failed at a change of the version. The member stops. */
+export class ConversionError extends StateVersionError {
+  constructor({ from, to }: VersionChange, cause: unknown) {
+    super(to, from)
+    this.message = `its code cannot convert the state from version ${from} to ${to} (${toError(cause).message})`
+    this.cause = cause
+  }
+}
+
 /** @param versions undefined for a machine without versions, which has version 1 @throws {StateVersionError} */
 export function adoptVersion(versions: StateVersions | undefined, saved: number): void {
   const code = versions?.code ?? 1
@@ -35,20 +47,18 @@ export function adoptVersion(versions: StateVersions | undefined, saved: number)
 }
 
 /**
- * Only the higher of the two versions has the conversion. Any other code could give another state.
+ * Only the higher of the two versions has the conversion. Any other code could give another state. A member whose conversion fails
+ * must not continue with the old version, because a member with fixed code would apply the later writes under the new one.
  *
- * @returns the error of the conversion, which all members get alike @throws {StateVersionError}
+ * @throws {StateVersionError | ConversionError}
  */
-export function changeVersion(
-  versions: StateVersions | undefined,
-  { from, to }: VersionChange,
-): { readonly result: null } | { readonly error: unknown } {
-  if ((versions?.current ?? 1) !== from) return { result: null }
+export function changeVersion(versions: StateVersions | undefined, change: VersionChange): void {
+  const { from, to } = change
+  if ((versions?.current ?? 1) !== from) return
   if (versions?.code !== Math.max(from, to)) throw new StateVersionError(Math.max(from, to), versions?.code ?? 1)
   try {
     versions.change(to)
-    return { result: null }
   } catch (error) {
-    return { error }
+    throw new ConversionError(change, error)
   }
 }

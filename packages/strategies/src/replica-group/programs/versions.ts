@@ -42,27 +42,28 @@ export class Versions implements StateVersions {
     this.#state = state
   }
 
+  mayFail(to: number): boolean {
+    return this.#conversionTo(to) !== undefined || this.#state.relabel !== undefined
+  }
+
   change(to: number): void {
     const from = this.current
-    const { migrate, downgrade } = this.#state.options()
-    const convert = to > from ? migrate : downgrade
+    const convert = this.#conversionTo(to)
     if (convert === undefined) {
       this.current = to
       return void this.#state.relabel?.()
     }
-    const before = copyOf(this.#state.read())
-    const after = convert(copyOf(before), Math.min(from, to))
-    if (after === undefined || after instanceof Promise) {
+    const converted = convert(copyOf(this.#state.read()), Math.min(from, to))
+    if (converted === undefined || converted instanceof Promise) {
       const expected = 'a synchronous function that returns the converted state'
       throw new InvalidOptionError('replicaGroup', to > from ? 'migrate' : 'downgrade', expected, convert)
     }
-    try {
-      this.current = to
-      this.#state.write(copyOf(after))
-    } catch (error) {
-      this.current = from
-      this.#state.write(before)
-      throw error
-    }
+    this.current = to
+    this.#state.write(copyOf(converted))
+  }
+
+  #conversionTo(to: number): VersionOptions<unknown>['migrate'] {
+    const { migrate, downgrade } = this.#state.options()
+    return to > this.current ? migrate : downgrade
   }
 }

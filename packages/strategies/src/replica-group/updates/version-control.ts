@@ -4,14 +4,18 @@
  * The version is part of the replicated state, and changes by an entry in the log. So each write is applied under the same version on
  * all replicas, also when newer code replays it. The primary publishes the version in the view, and a node with older code stands aside.
  *
+ * The primary first converts a copy of the state. A change that fails never enters the log, where fixed code would replay it with success.
+ *
  * @see Ra, "State machine versioning"
  */
-import { AskError, type Context, ReplyError } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import type { Context } from '@troupe/core'
+import { logRetry, toError } from '@troupe/core/internal'
 import type { MemberRef } from '../../consensus/raft/group.ts'
 import type { RunningMember } from '../../consensus/raft/raft.ts'
-import type { VersionChange } from '../../consensus/raft/state-version.ts'
+import type { AnyMachine } from '../../consensus/raft/sessions.ts'
+import { adoptVersion, VERSIONS, type VersionChange } from '../../consensus/raft/state-version.ts'
 import type { Settings } from '../options.ts'
+import { copyOf } from '../programs/program.ts'
 import type { HostMessages } from '../roster.ts'
 import type { Report, View } from '../view.ts'
 
@@ -25,6 +29,8 @@ export class VersionControl {
   #isChanging = false
   /** The versions to which the user's code has failed to convert the state. Only other code can do better. */
   readonly #failed = new Set<number>()
+  /** The last trial that has passed. It counts for a while, because each trial of a large state may cost this node its leadership. */
+  #passed: (VersionChange & { readonly untilMs: number }) | null = null
 
   constructor(ctx: Context<HostMessages>, settings: Settings) {
     this.#ctx = ctx
@@ -35,7 +41,7 @@ export class VersionControl {
   tick(view: View, reports: readonly Report[], { member, ref }: { member: RunningMember; ref: MemberRef }): View {
     const from = member.machine.version
     const to = this.#targetOf(from, view, reports)
-    if (to !== from && !this.#isChanging && !this.#failed.has(to)) {
+    if (to !== from && !this.#isChanging && !this.#failed.has(to) && this.#tryOut(member, { from, to })) {
       this.#isChanging = true
       this.#ctx.task(() => this.#change(ref, { from, to }))
     }
@@ -71,30 +77,46 @@ export class VersionControl {
     return backups >= this.#settings.acknowledgements(backups)
   }
 
+  /** @returns whether the user's code can convert a copy of the state */
+  #tryOut({ machine }: RunningMember, { from, to }: VersionChange): boolean {
+    const { name, program } = this.#settings
+    const passed = this.#passed
+    if (passed?.from === from && passed.to === to && this.#ctx.clock.now() < passed.untilMs) return true
+    if (machine.userMachine[VERSIONS]?.mayFail(to) !== true) return true
+    try {
+      convertCopy(machine.userMachine, program.machine(), { from, to })
+      this.#passed = { from, to, untilMs: this.#ctx.clock.now() + CHANGE_MS }
+      return true
+    } catch (error) {
+      this.#failed.add(to)
+      const cause = `${to > from ? 'migrate' : 'downgrade'} has failed: ${toError(error).message}`
+      this.#ctx.log.error(
+        `replica group "${name}" stays at version ${from}, because ${cause}; fix it, and update all nodes`,
+        error,
+      )
+      return false
+    }
+  }
+
   async #change(primary: MemberRef, change: VersionChange): Promise<void> {
     const { from, to } = change
-    const title = `replica group "${this.#settings.name}"`
     try {
       await primary.ask('$version', change, { timeoutMs: CHANGE_MS })
-      this.#ctx.log.info(`${title} has changed from version ${from} to ${to}`)
+      this.#passed = null
+      this.#ctx.log.info(`replica group "${this.#settings.name}" has changed from version ${from} to ${to}`)
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
-      if (!isOfConversion(error)) return void logRetry(this.#ctx, error, { what: 'cannot change the version' })
-      this.#failed.add(to)
-      const which = to > from ? 'migrate' : 'downgrade'
-      this.#ctx.log.error(
-        `${title} stays at version ${from}, because ${which} has failed: ${error.cause.message}; fix it, and update all nodes`,
-      )
+      logRetry(this.#ctx, error, { what: 'cannot change the version' })
     } finally {
       this.#isChanging = false
     }
   }
 }
 
-function isOfConversion(error: unknown): error is AskError & { readonly cause: ReplyError } {
-  return (
-    error instanceof AskError && error.reason === 'refused' && !error.retryable && error.cause instanceof ReplyError
-  )
+function convertCopy(original: AnyMachine, copy: AnyMachine, { from, to }: VersionChange): void {
+  adoptVersion(copy[VERSIONS], from)
+  copy.restore(copyOf(original.snapshot()))
+  copy[VERSIONS]?.change(to)
 }
 
 /** Whether the code of a node is older than the state of its group. It then neither runs a replica nor gets one. */

@@ -223,3 +223,32 @@ test('the version does not begin to rise while the group has too few backups, so
   t.is(await site.ask('c', 'write', 1), 5)
   t.deepEqual(await site.ask('c', 'query'), { version: 1, euros: eurosOf(5, 5) })
 })
+
+for (const kind of Object.keys(KINDS))
+  for (const end of ['stop', 'crash'])
+    test(`a fix of the migrate of ${kind} changes no acknowledged write, if each node gets it after a ${end} (R10)`, async (t) => {
+      const migrations = { 2: () => JSON.parse('{'), fixed: toCents }
+      const join = ({ system, version, disk }) =>
+        version === '1'
+          ? KINDS[kind](system, 1, {}, { disk })
+          : KINDS[kind](system, 2, { version: 2, migrate: migrations[version] }, { disk })
+      const site = await new GroupSite('abc', join).start()
+      const answers = []
+      const write = async () => answers.push(await site.ask('a', 'write', answers.length))
+      await site.deploy('2')
+      await write()
+
+      const [primary, first, last] = await site.roles()
+      for (const name of [first, primary, last]) {
+        await site.world.during(Promise.resolve(site.world[end](name)))
+        await site.world.during(site.world.boot(name, 'fixed'))
+        await site.world.advance(3_000)
+        await write()
+      }
+
+      for (const name of 'abc') {
+        await site.deploy('fixed', name)
+        t.deepEqual(await site.ask(name, 'query'), { version: 2, euros: eurosOf(...answers) })
+      }
+      t.notRegex(site.logs.join('\n'), /different results|other results/)
+    })
