@@ -210,3 +210,23 @@ test('a node that is cut off from the quorum deletes nothing (O8)', async (t) =>
   await cluster.world.advance(20_000)
   t.deepEqual(await cluster.read('b'), ['x'])
 })
+
+test('a call whose signal is aborted deletes and restores nothing, and a backup stops waiting', async (t) => {
+  const chunks = await backupWith('old')
+  const cluster = await GroupCluster.started('abc')
+  await cluster.write('a', 'x')
+  const signal = AbortSignal.abort(new Error('cancelled'))
+  const cancelled = { message: 'cancelled' }
+
+  await t.throwsAsync(restore(cluster, 'a', chunks, { force: true, signal }), cancelled)
+  await t.throwsAsync(
+    cluster.operate('a', (groups) => groups.delete('list', { signal })),
+    cancelled,
+  )
+  await cluster.world.advance(3_000)
+  t.deepEqual(await cluster.read('a'), ['x'])
+  await t.throwsAsync(
+    cluster.operate('a', (groups) => groups.backup('list', { signal }).next()),
+    cancelled,
+  )
+})

@@ -172,6 +172,7 @@ export class GroupOperator {
     let cause: unknown
     for (let round = 0; round === 0 || this.#system.clock.now() < deadline.untilMs; round++) {
       const { hosts, view } = await this.#survey(round === 0 ? 0 : POLL_MS)
+      deadline.signal?.throwIfAborted()
       const holders = ['backup', 'primary'].flatMap((phase) =>
         hosts.filter(({ report }) => report.replica.phase === phase && report.view?.history === view?.history),
       )
@@ -250,8 +251,8 @@ export class GroupOperator {
   /** @returns null at the deadline */
   async #until({ untilMs, signal }: Deadline, isDone: (survey: Survey) => boolean): Promise<Survey | null> {
     for (let survey = await this.#survey(0); ; survey = await this.#survey(POLL_MS)) {
-      if (isDone(survey)) return survey
       signal?.throwIfAborted()
+      if (isDone(survey)) return survey
       if (this.#system.clock.now() >= untilMs) return null
     }
   }
