@@ -1,4 +1,4 @@
-import { type Actor, type AnyRef, actor, type Context, protocol, type Ref } from '@troupe/core'
+import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
 import { defaultsAround, type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
@@ -19,6 +19,8 @@ export interface ReplicaGroup<O, R, Q, A> {
 
 interface Front extends ClientMessages {
   $routed: () => void
+  /** Answers when the told writes have ended. */
+  $flush: () => void
   $replicas: (listed: { readonly history: string; readonly refs: readonly MemberRef[] }) => void
 }
 
@@ -30,6 +32,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
     (ctx) => {
       const client = new Client(ctx, `replica group "${name}"`, true)
       const mayOvertake = program.isStateMachine && defaultsAround(ctx.self)?.ordersQueries !== true
+      const told = new ToldWrites(ctx, `replica group "${name}"`)
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
       let route: Pick<Route, 'history' | 'conflict'> = { history: null, conflict: null }
       let followed: { readonly history: string; readonly lister: AnyRef; refs: readonly MemberRef[] } | null = null
@@ -44,18 +47,17 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
         }
       }
       const handlerOf = (message: string, kind: 'write' | 'read'): Handler => {
-        const told = toldReply(ctx, `replica group "${name}"`, message)
         return (payload) => {
           const isTold = kind === 'write' && ctx.remainingMs === null
           if (route.conflict !== null) {
             const error = new GroupConflictError(route.conflict)
-            return isTold ? told.reject(error) : ctx.replyError(error)
+            return isTold ? told.add(message).reject(error) : ctx.replyError(error)
           }
           if (route.history === null) return ctx.stash()
           const wrapped = facade.wrap(message, payload)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)
           if (kind === 'read' && mayOvertake) return client.addOvertaking(wrapped)
-          return isTold ? client.addTold(wrapped, told) : client.add(wrapped, kind)
+          return isTold ? client.addTold(wrapped, told.add(message)) : client.add(wrapped, kind)
         }
       }
       const status = (): ReplicaGroupStatus => routeNow().status
@@ -75,6 +77,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
           }
           ctx.unstash()
         },
+        $flush: () => told.flush(),
         $replicas: ({ history, refs }) => {
           if (history !== followed?.history) return
           followed.refs = refs
@@ -93,17 +96,54 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
   return withReads(definition, queries)
 }
 
-/** Logs the failure of a told write, which no caller learns of. */
-function toldReply(ctx: Context<Front>, title: string, message: string): Reply {
-  const rejected = `${title} has rejected a told "${message}"`
-  return {
-    resolve() {},
-    reject: (error) => warnLimited(ctx, `${rejected}: ${toError(error).message}`, undefined, rejected),
-    expire: () =>
-      warnLimited(
-        ctx,
-        `${title} has not confirmed a told "${message}", which may be lost; use ask to learn the outcome`,
-      ),
+/** The told writes in flight. It logs their failures, which no caller learns of. */
+class ToldWrites {
+  readonly #ctx: Context<Front>
+  readonly #title: string
+  readonly #flushes: Deferred<void>[] = []
+  #count = 0
+
+  constructor(ctx: Context<Front>, title: string) {
+    this.#ctx = ctx
+    this.#title = title
+    ctx.onStop(() => {
+      if (this.#count > 0) this.#warnUnconfirmed(`${this.#count} told writes before this node stopped`)
+    })
+  }
+
+  add(message: string): Reply {
+    this.#count++
+    return {
+      resolve: () => this.#ended(),
+      reject: (error) => {
+        const rejected = `${this.#title} has rejected a told "${message}"`
+        warnLimited(this.#ctx, `${rejected}: ${toError(error).message}`, undefined, rejected)
+        this.#ended()
+      },
+      expire: () => {
+        this.#warnUnconfirmed(`a told "${message}"`)
+        this.#ended()
+      },
+    }
+  }
+
+  flush(): Deferred<void> | undefined {
+    if (this.#count === 0) return undefined
+    const reply = this.#ctx.reply<void>()
+    this.#flushes.push(reply)
+    return reply
+  }
+
+  #ended(): void {
+    this.#count--
+    if (this.#count === 0) for (const reply of this.#flushes.splice(0)) reply.resolve()
+  }
+
+  #warnUnconfirmed(writes: string): void {
+    warnLimited(
+      this.#ctx,
+      `${this.#title} has not confirmed ${writes}, which may be lost; use ask to learn the outcome`,
+    )
   }
 }
 

@@ -134,6 +134,9 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
   // A member that is marked as down then rejoins with its replica, instead of stopping.
   if (holdsCopies) internals.declareStore(true)
   const timeoutMs = Number.POSITIVE_INFINITY
+  internals.stopPhases.addOwn('tells', `tells to replica group ${name}`, () =>
+    front.ask('$flush', undefined, { timeoutMs }),
+  )
   internals.stopPhases.addOwn(
     'shards',
     `replica group ${name}`,

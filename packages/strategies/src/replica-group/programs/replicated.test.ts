@@ -109,6 +109,25 @@ test('a replicated actor gives a handler’s error to the asker, and logs that o
   t.regex(site.logs.join(), /not confirmed a told "discard"/)
 })
 
+for (const stopping of ['c', 'w'])
+  test(`a graceful stop of a node ${stopping === 'w' ? 'without' : 'with'} a replica waits for the told writes`, async (t) => {
+    const join = ({ system, disk, name }) => replicaGroup(system, office, { disk, holdsCopies: name !== 'w' })
+    const site = await new GroupSite('abcw', join).start()
+    site.refs[stopping].tell('sell', { seat: 'a1', guest: 'ada' })
+    await site.deploy('1', stopping)
+
+    t.like(await site.ask('a', 'ticketOf', 'a1'), { guest: 'ada' })
+  })
+
+test('a stop without a primary ends, and logs the told writes that may be lost', async (t) => {
+  const site = await officeSite()
+  site.isolate('b')
+  site.refs.b.tell('discard')
+  await site.world.during(site.world.stop('b'))
+
+  t.regex(site.logs.join(), /not confirmed a told "discard"/)
+})
+
 test('a primary rejects a message that only newer nodes know, and no replica applies it', async (t) => {
   const definition = (version) => replicated(Office, () => (version === '1' ? { old() {} } : { old() {}, fresh() {} }))
   const site = await new GroupSite('abc', (node) => replicaGroup(node.system, definition(node.version))).start()
