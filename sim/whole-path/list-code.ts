@@ -96,7 +96,7 @@ export function replayerOf(
   const program =
     code.kind === 'actor'
       ? actorProgram(listActor(code), 'list', clock)
-      : machineProgram(() => listMachine(code), machineVersionsOf(code))
+      : machineProgram(() => listMachine(code), 'list', machineVersionsOf(code))
   let last: AnyMachine
   return {
     machine() {

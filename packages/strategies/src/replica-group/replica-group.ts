@@ -88,7 +88,7 @@ type Code = Replicated<unknown> | (() => UserMachine)
 type AnyOptions = ReplicaGroupOptions & VersionOptions<unknown>
 
 function programOf(system: ActorSystem, name: string, code: Code, options: AnyOptions): Program {
-  if (!isReplicated(code)) return machineProgram(code, options)
+  if (!isReplicated(code)) return machineProgram(code, name, options)
   const misplaced = Object.entries(options).find(([option, value]) => option in VERSION_CHECKS && value !== undefined)
   if (misplaced === undefined) return actorProgram(code, name, system.clock)
   throw new InvalidOptionError(

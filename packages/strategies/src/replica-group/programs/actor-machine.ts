@@ -2,7 +2,7 @@ import { type Clock, checkOptions, hash32, InvalidOptionError, type Random, Seed
 import { type Handler, handlerOf, lostClassIn, roleOf } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'
-import { copyOf, type Program } from './program.ts'
+import { type ActorSnapshot, copyOf, isActorSnapshot, type Program } from './program.ts'
 import type { Replicated, ReplicatedContext } from './replicated.ts'
 import { VERSION_CHECKS, type VersionOptions, Versions } from './versions.ts'
 
@@ -10,15 +10,6 @@ type Message = readonly [name: string, payload: unknown]
 /** A write in the log. */
 type Stamped = readonly [name: string, payload: unknown, wallMs: number]
 type Fields = Record<string, unknown>
-
-/** The snapshot of a replicated actor. */
-interface Saved {
-  readonly state: Fields
-  /** The fields of the initial state that a handler has deleted. */
-  readonly deleted: readonly string[]
-  readonly wallMs: number
-  readonly seed: number
-}
 
 /** A state with more fields is a dictionary, and is compared as a whole. */
 const MAX_FIELDS = 64
@@ -43,7 +34,7 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
     },
     describe: (operation) => `the message "${(operation as Stamped)[0]}"`,
     partsOf(machine) {
-      const { state } = machine.snapshot() as Saved
+      const { state } = machine.snapshot() as ActorSnapshot
       const fields = Object.entries(state)
       return fields.length > MAX_FIELDS ? [['state', state]] : fields.map(([name, value]) => [`field "${name}"`, value])
     },
@@ -116,21 +107,21 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
   }
 
   /** Raft encodes it before the next write, so it needs no copy. */
-  snapshot(): Saved {
+  snapshot(): ActorSnapshot {
     const state = this.#state
     const deleted = this.#initialFields.filter((field) => !Object.hasOwn(state, field))
     return { state, deleted, wallMs: this.#wallMs, seed: this.#seed }
   }
 
   restore(snapshot: unknown): void {
-    const { state, deleted, wallMs, seed } = Object(snapshot) as Saved
-    if (typeof seed !== 'number' || !Array.isArray(deleted))
+    if (!isActorSnapshot(snapshot))
       throw new InvalidOptionError(
         'replicaGroup',
         'name',
         'new, because a state machine has stored this group',
         this.#group,
       )
+    const { state, deleted, wallMs, seed } = snapshot
     try {
       this.#setUp(state, deleted)
     } finally {

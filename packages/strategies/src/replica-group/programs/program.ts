@@ -29,6 +29,20 @@ export interface Facade {
   wrap(message: string, payload: unknown): unknown
 }
 
+/** The snapshot of a replicated actor. */
+export interface ActorSnapshot {
+  readonly state: Record<string, unknown>
+  /** The fields of the initial state that a handler has deleted. */
+  readonly deleted: readonly string[]
+  readonly wallMs: number
+  readonly seed: number
+}
+
+export function isActorSnapshot(snapshot: unknown): snapshot is ActorSnapshot {
+  const { state, deleted, wallMs, seed } = Object(snapshot) as Partial<ActorSnapshot>
+  return typeof state === 'object' && Array.isArray(deleted) && typeof wallMs === 'number' && typeof seed === 'number'
+}
+
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
 
 /**

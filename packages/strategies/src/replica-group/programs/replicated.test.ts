@@ -256,3 +256,19 @@ async function disorderUnderFaults(code, seed) {
   }
   return (await world.during(Promise.all(checks))).flat()
 }
+
+for (const [first, second] of [
+  [list, listMachine],
+  [listMachine, list],
+])
+  test(`the group of ${first === list ? 'an actor' : 'a state machine'} refuses the other kind of code, and keeps its state`, async (t) => {
+    const join = ({ system, version, disk }) =>
+      replicaGroup(system, 'list', version === '1' ? first : second, { disk, copies: 1 })
+    const site = await new GroupSite('a', join).start()
+    await site.ask('a', 'write', 'x')
+    await site.deploy('2')
+    t.regex(site.logs.join(), /"name".*has stored this group/)
+
+    await site.deploy('1')
+    t.deepEqual(await site.ask('a', 'query'), ['x'])
+  })

@@ -2,7 +2,7 @@ import { InvalidOptionError, is } from '@troupe/core'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'
-import { codec, copyOf, type Facade, type Program } from './program.ts'
+import { codec, copyOf, type Facade, isActorSnapshot, type Program } from './program.ts'
 import { type VersionOptions, Versions } from './versions.ts'
 
 /** The state machine of a group. Without `query`, the group takes only writes. */
@@ -31,14 +31,14 @@ const MACHINE_FACADE: Facade = {
   wrap: (_message, payload) => payload,
 }
 
-/** @throws {InvalidOptionError | NotSerializableError} */
-export function machineProgram(make: () => UserMachine, options: VersionOptions<unknown>): Program {
+/** @param group the name of the group @throws {InvalidOptionError | NotSerializableError} */
+export function machineProgram(make: () => UserMachine, group: string, options: VersionOptions<unknown>): Program {
   checkMachine(make, options)
   return {
     facade: MACHINE_FACADE,
     version: options.version ?? 1,
     canDowngrade: options.downgrade !== undefined,
-    machine: () => toRaftMachine(make(), options),
+    machine: () => toRaftMachine(make(), group, options),
     prepare: (operation) => operation,
     describe,
     partsOf: (machine) => (machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null),
@@ -70,12 +70,21 @@ function checkMachine(make: () => UserMachine, { migrate, downgrade }: VersionOp
 }
 
 /** Adds the methods that Raft requires, and a user may omit. */
-function toRaftMachine(machine: UserMachine, options: VersionOptions<unknown>): AnyMachine {
+function toRaftMachine(machine: UserMachine, group: string, options: VersionOptions<unknown>): AnyMachine {
   const { rows, restoreRows, sizeBytes } = machine
   /** Without the option, a method's second parameter may have a default of another meaning. */
   const call = (method: (value: unknown, version: number) => unknown, value: unknown): unknown =>
     Reflect.apply(method, machine, options.version === undefined ? [value] : [value, versions.current])
-  const restore = (snapshot: unknown): void => void call(machine.restore, snapshot)
+  const restore = (snapshot: unknown): void => {
+    if (isActorSnapshot(snapshot))
+      throw new InvalidOptionError(
+        'replicaGroup',
+        'name',
+        'new, because a replicated actor has stored this group',
+        group,
+      )
+    call(machine.restore, snapshot)
+  }
   const snapshot = (): unknown => machine.snapshot()
   const versions: Versions = new Versions({ options: () => options, read: snapshot, write: restore })
   return {
