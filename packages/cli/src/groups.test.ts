@@ -54,6 +54,7 @@ test('the command backs up, deletes and restores a replica group', async (t) => 
   const file = join(folder, 'sum.backup')
   t.regex((await troupe('backup', '--group', 'sum', file)).out, /^Backed up replica group sum \(\d+ bytes\), as of 20/)
   t.regex((await troupe('restore', '--group', 'sum', '--check', file)).out, /^The backup is intact/)
+  t.regex((await troupe('restore', '--check', file)).err, /pass --group NAME/)
   t.regex((await troupe('backup', '--group', 'other', file)).err, /has joined: sum/)
   await group.ask('write', 1)
   t.regex((await troupe('restore', '--group', 'sum', file)).err, /already has writes; pass --force/)

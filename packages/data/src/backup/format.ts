@@ -123,7 +123,10 @@ export class BackupReader {
     try {
       const signature = await this.#read(SIGNATURE.length)
       if (signature.some((byte, i) => byte !== SIGNATURE[i]))
-        throw new BackupError('corrupt', 'this is not a Troupe backup; create one with `troupe backup`')
+        throw new BackupError(
+          'corrupt',
+          'this is not a Troupe backup of a store; create one with `troupe backup`, or pass --group NAME for that of a replica group',
+        )
       const format = viewOf(await this.#readAll(4)).getUint32(0)
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
       const head = (await this.#record()) as BackupHead
