@@ -2,6 +2,7 @@
  * The code of the replicated list, as a state machine and as an actor, in two releases. Each id gets an amount. The second release adds
  * a fee, and stores tenths, so a wrong replay, `migrate` or `downgrade` changes a sum that a caller has seen.
  */
+import assert from 'node:assert'
 import { type ActorSystem, type Clock, protocol, type Ref } from '@troupe/core'
 import {
   query,
@@ -95,7 +96,7 @@ export function replayerOf(
   const code: ListCode = { ...releaseOf(terms, '2'), kind: terms.groupCode, options: {}, onApply() {} }
   const program =
     code.kind === 'actor'
-      ? actorProgram(listActor(code), 'list', clock)
+      ? actorProgram(listActor(code), 'list', clock, assert.fail)
       : machineProgram(() => listMachine(code), 'list', machineVersionsOf(code))
   let last: AnyMachine
   return {

@@ -111,7 +111,7 @@ export class Comparison {
     const { name, program } = this.#settings
     const text =
       `replica group "${name}" has ${difference} on ${this.#system.name} and ${node}, so a failover may change acknowledged writes; ` +
-      'make the code deterministic, keep the whole state in its snapshot, and raise its version when a rule changes'
+      'make the code deterministic, change nothing in a query, keep the whole state in its snapshot, and raise its version when a rule changes'
     this.#ctx.log.warn(text)
     this.#system.extension(defects).report?.({ text, isTolerated: program.isStateMachine })
   }

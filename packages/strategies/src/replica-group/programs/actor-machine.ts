@@ -17,11 +17,19 @@ const SYNCHRONOUS =
   'synchronous, because each replica runs it; do I/O in the actor that asks the group, and send the result in the payload'
 
 /** @param group the name of the group @throws {InvalidOptionError | NotSerializableError} and what the setup throws */
-export function actorProgram(definition: Replicated<unknown>, group: string, clock: Clock): Program {
+export function actorProgram(
+  definition: Replicated<unknown>,
+  group: string,
+  clock: Clock,
+  warn: (text: string) => void,
+): Program {
   const machine = (): ActorMachine => new ActorMachine(definition, group, clock)
   const probe = machine()
   const kinds = new Map<string, 'write' | 'read' | 'status'>([['$status', 'status']])
   for (const [name, handler] of probe.handlers) kinds.set(name, roleOf(handler) === 'query' ? 'read' : 'write')
+  if (!probe.hasState && [...kinds.values()].includes('write'))
+    warn(`replica group "${group}" does not call ctx.state, so a restart loses its writes; keep the state in ctx.state`)
+  const warnOfClass = classWarningOf(group, warn)
   return {
     facade: { id: definition.id, kinds, wrap: (name, payload): Message => [name, payload] },
     version: probe.options.version ?? 1,
@@ -35,6 +43,8 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
     describe: (operation) => `the message "${(operation as Stamped)[0]}"`,
     partsOf(machine) {
       const { state } = machine.snapshot() as ActorSnapshot
+      // The comparison reads only small states, and within a budget, which also bounds the cost of this check.
+      warnOfClass(state)
       const fields = Object.entries(state)
       return fields.length > MAX_FIELDS ? [['state', state]] : fields.map(([name, value]) => [`field "${name}"`, value])
     },
@@ -42,10 +52,25 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
   }
 }
 
+/** Makes a function that warns of the first instance of a class that it finds in a state. */
+function classWarningOf(group: string, warn: (text: string) => void): (state: Fields) => void {
+  let hasWarned = false
+  return (state) => {
+    const name = hasWarned ? null : lostClassIn(state)
+    if (name === null) return
+    hasWarned = true
+    warn(
+      `the state of replica group "${group}" contains an instance of ${name}, which loses its methods in a restart or on a new replica; store plain data only`,
+    )
+  }
+}
+
 /** Runs the handlers of a replicated actor as a state machine. */
 class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
   handlers: ReadonlyMap<string, Handler> = new Map()
   options: VersionOptions<unknown> = {}
+  /** Whether the setup calls `ctx.state`. */
+  hasState = false
   readonly #versions: Versions | null = null
   readonly #definition: Replicated<unknown>
   readonly #title: string
@@ -165,6 +190,7 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
     const state = <S extends object>(initial: S, options: VersionOptions<S> = {}): S => {
       if (!mayDeclare) throw new InvalidOptionError(this.#title, 'ctx.state', 'called once, in the setup', initial)
       mayDeclare = false
+      this.hasState = true
       checkOptions(`ctx.state of ${this.#title}`, options, VERSION_CHECKS)
       this.options = options as VersionOptions<unknown>
       const defaults = copyOf(this.#fieldsOf(initial, 'initial')) as Fields
@@ -181,8 +207,9 @@ class ActorMachine implements RaftMachine<Stamped, unknown, Message, unknown> {
 
   #fieldsOf(state: unknown, option: string): Fields {
     const isPlain = typeof state === 'object' && state !== null && !(Symbol.iterator in state)
-    if (isPlain && lostClassIn(state) === null) return state as Fields
-    const expected = 'an object of plain data, without instances of your classes, such as { items: [] }'
+    const name = lostClassIn(state)
+    if (isPlain && name === null) return state as Fields
+    const expected = `an object of plain data, ${name === null ? 'such as { items: [] }' : `without an instance of ${name}`}`
     throw new InvalidOptionError(`ctx.state of ${this.#title}`, option, expected, state)
   }
 

@@ -146,13 +146,45 @@ test('replicaGroup rejects a definition that cannot be replicated, with a way ou
 
   rejects(() => ({ async save() {} }), /"save".*synchronous/)
   rejects(async () => ({}), /a synchronous function that returns the handlers/)
-  rejects((ctx) => ctx.state({ at: new (class Seat {})() }), /plain data/)
+  rejects((ctx) => ctx.state({ at: new (class Seat {})() }), /plain data, without an instance of Seat/)
   rejects((ctx) => ctx.state([]), /plain data/)
   rejects((ctx) => ({ ...ctx.state({}), ...ctx.state({}) }), /called once/)
   rejects(() => ({ $check() {} }), /without a leading/)
   rejects(() => ({}), /passed before the definition/, 'shop/office')
   t.throws(() => replicated('office', () => ({})), { message: /protocol\(/ })
   t.notThrows(() => replicaGroup(system, 'second', office))
+})
+
+test('each replica warns once of an instance of a class that a handler has stored', async (t) => {
+  const carts = replicated(protocol('carts'), (ctx) => {
+    const { all } = ctx.state({ all: new Map() })
+    return { open: (key) => void all.set(key, key === 'plain' ? {} : new (class Cart {})()) }
+  })
+  const site = await new GroupSite('abc', ({ system }) => replicaGroup(system, carts)).start()
+  const counts = []
+  for (const key of ['plain', 'ada', 'bob']) {
+    await site.ask('a', 'open', key)
+    await site.world.advance(2_000)
+    counts.push(site.logs.filter((line) => /"carts" contains an instance of Cart.*plain data/.test(line)).length)
+  }
+  t.deepEqual(counts, [0, 3, 3])
+})
+
+test('replicaGroup warns of an actor that has writes and no ctx.state', async (t) => {
+  const site = await officeSite('a')
+  const { system } = site.world.nodes.get('a')
+  replicaGroup(
+    system,
+    'reader',
+    replicated(Office, () => ({ time: query(() => 0) })),
+  )
+  t.notRegex(site.logs.join(), /does not call ctx.state/)
+  replicaGroup(
+    system,
+    'writer',
+    replicated(Office, () => ({ sell() {} })),
+  )
+  t.regex(site.logs.join(), /"writer" does not call ctx.state/)
 })
 
 // Order
