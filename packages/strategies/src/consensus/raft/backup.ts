@@ -100,7 +100,7 @@ export async function checkRaftBackup(
 ): Promise<{ readonly notes: unknown; readonly stateBytes: number }> {
   let head: Head | undefined
   let stateBytes = 0
-  for await (const { row, data } of rowsIn(backup)) {
+  for await (const { row, data } of rowsIn(backup, 'refused')) {
     head ??= row as Head
     if (head.format > FORMAT) throw new NewerFormatError('the backup', head.format, FORMAT)
     stateBytes += data.length
@@ -186,7 +186,7 @@ export async function restoreRaft(storage: RaftStorage, backup: StateChunks, id:
     const stored = await storage.load()
     if (stored !== null && !isUnfinished(stored))
       throw new InvalidOptionError('restoreRaft', 'storage', 'empty, but it contains the log of a member', storage)
-    const rows = rowsIn(backup)
+    const rows = rowsIn(backup, 'ignored')
     const { format, snapshot: old } = (await rows.next()).value!.row as Head
     if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
     const entries: Entry[] = []
@@ -279,7 +279,7 @@ async function* stateIn(first: IteratorResult<RowAndData, undefined>, rows: Rows
 }
 
 /** @param backup in pieces of any size */
-async function* rowsIn(backup: StateChunks): Rows {
+async function* rowsIn(backup: StateChunks, afterEnd: 'ignored' | 'refused'): Rows {
   const codec = new DataCodec()
   /** The parts of the record that is not complete yet. */
   let parts: Uint8Array[] = []
@@ -305,6 +305,7 @@ async function* rowsIn(backup: StateChunks): Rows {
       if (record === null) throw damaged()
       yield { row: record.value as Row, data: record.data }
       hasEnded = record.value === 'end'
+      if (hasEnded && afterEnd === 'ignored') return
       rest = rest.subarray(record.end)
       place += record.end
       neededBytes = HEAD_BYTES

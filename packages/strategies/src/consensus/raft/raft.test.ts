@@ -390,7 +390,8 @@ test.serial(
     await t.throwsAsync(restoreRaft(restored, [bytes], 'a'), { message: /the old group \(a/ })
     t.is(await restored.load(), null)
 
-    await restoreRaft(restored, [bytes], 'b')
+    // An archive or a block device pads a file.
+    await restoreRaft(restored, [bytes, new Uint8Array(512)], 'b')
     await t.throwsAsync(restoreRaft(restored, [bytes], 'c'), { message: /must be empty/ })
   },
 )
