@@ -1,4 +1,11 @@
-import { type ActorSystem, type Context, type Handlers, type Protocol, protocol } from '@troupe/core'
+import {
+  type ActorSystem,
+  type Context,
+  type Handlers,
+  InvalidOptionError,
+  type Protocol,
+  protocol,
+} from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import type { RecentReads } from '../consensus/raft/recent-reads.ts'
@@ -255,6 +262,9 @@ function failureOf(name: string, error: Error): string {
     return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise fix the conversion`
   if (error instanceof StateVersionError)
     return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise run that version`
+  // The files are intact, so no advice may delete them.
+  if (error instanceof InvalidOptionError)
+    return `replica group "${name}" cannot use this node's replica: ${error.message}; run the code that has stored it`
   // The rest of the message is advice for other users of the storage.
   const [cause] = error.message.split(/; |\. /)
   const wayOut =

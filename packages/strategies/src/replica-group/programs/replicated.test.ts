@@ -299,7 +299,8 @@ for (const [first, second] of [
     const site = await new GroupSite('a', join).start()
     await site.ask('a', 'write', 'x')
     await site.deploy('2')
-    t.regex(site.logs.join(), /"name".*has stored this group/)
+    t.regex(site.logs.join(), /"name".*has stored this group.*run the code that has stored it/)
+    t.notRegex(site.logs.join(), /delete/)
 
     await site.deploy('1')
     t.deepEqual(await site.ask('a', 'query'), ['x'])
