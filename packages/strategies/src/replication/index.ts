@@ -23,7 +23,12 @@ export {
   replicaGroups,
 } from '../replica-group/operations/replica-groups.ts'
 export type { ReplicaGroupOptions } from '../replica-group/options.ts'
-export { type Replicated, type ReplicatedContext, replicated } from '../replica-group/programs/replicated.ts'
+export {
+  type Replicated,
+  type ReplicatedContext,
+  type ReplicatedStatus,
+  replicated,
+} from '../replica-group/programs/replicated.ts'
 export type { VersionedMachine } from '../replica-group/programs/state-machine.ts'
 export type { VersionOptions } from '../replica-group/programs/versions.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'
