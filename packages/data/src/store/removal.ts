@@ -1,5 +1,5 @@
-import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { type ActorSystem, type AskOptions, InvalidOptionError, TroupeError } from '@troupe/core'
+import { type GroupActions, nodeOf, storeActions } from '@troupe/core/internal'
 import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import type { JoinedKeyspace } from '../local/local-data.ts'
@@ -149,4 +149,40 @@ async function checkUnjoined(system: ActorSystem, name: string, [removal]: reado
     'not joined'
   const advice = 'deploy a program that joins them, or set "force" to discard them'
   throw new InvalidOptionError('remove', 'node', `a node that is safe to remove, but ${what}; ${advice}`, name)
+}
+
+interface NodeAction {
+  /** The name or id that the caller has passed. */
+  readonly node: string
+  /** Finds its name. @returns null if the store does not know the node */
+  nameInStore(): Promise<string | null>
+  inStore(): Promise<void>
+  inGroups(groups: GroupActions, name: string): Promise<void>
+  /** Lets the groups give up a lost node even if the store has no quorum either. */
+  readonly areGroupsFirst?: boolean
+}
+
+/**
+ * Extends the store's drain or removal of a node to the replica groups of this node. A group that refuses is only logged if the store
+ * knows the node, because such a call has succeeded in 0.4.0.
+ */
+export async function withGroups(system: ActorSystem, action: NodeAction): Promise<void> {
+  const { groups } = system.extension(storeActions)
+  if (groups === null) return action.inStore()
+  const nameInStore = await action.nameInStore()
+  const name = nameInStore ?? action.node
+  if (!(await groups.nodes()).includes(name)) return action.inStore()
+  if (nameInStore === null) return action.inGroups(groups, name)
+
+  const inGroups = async (): Promise<void> => {
+    try {
+      await action.inGroups(groups, name)
+    } catch (error) {
+      if (!(error instanceof TroupeError)) throw error
+      system.log.warn(`the replica groups have not followed the store for ${name}: ${error.message}`)
+    }
+  }
+  if (action.areGroupsFirst === true) await inGroups()
+  await action.inStore()
+  if (action.areGroupsFirst !== true) await inGroups()
 }

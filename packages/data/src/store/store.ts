@@ -25,8 +25,7 @@ import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
-import { withGroups } from './groups.ts'
-import { departedFrom, type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
+import { departedFrom, type RemoveOptions, removeEngineNode, removeNode, withGroups } from './removal.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
 export interface StoreStatus extends KeyspaceStatus {
