@@ -52,7 +52,7 @@ disk: second run finds v
 distributed: 3 users get c3, c3, c3`,
   replication: `
 primary-backup: 70 left; The primary and one backup have it in memory.
-synchronous: 70 left; Every current replica has it. In a replica group that is at least a majority, without backups that are silent or lag.
+synchronous: 70 left; Every replica of the view has it in memory.
 asynchronous: some left; The primary has it in memory, nobody else need have it yet.
 voting: red, with one replica of three gone
 failover: used by first

@@ -89,7 +89,7 @@ test('synchronous: every replica of the view has an acknowledged write', async (
 
   await group.write(0, 'a')
 
-  t.regex(new Synchronous().guarantee.acknowledged, /^Every current replica has it/)
+  t.regex(new Synchronous().guarantee.losesWhen, /a survivor that was cut off may lack/)
   for (const i of [0, 1, 2]) t.deepEqual(await group.read(i), ['a'])
 })
 
@@ -102,7 +102,7 @@ test('synchronous: an acknowledged write survives the loss of all replicas but o
   group.lose(1)
   await group.appoint(2)
 
-  t.regex(new Synchronous().guarantee.losesWhen, /^All replicas that were current at the time of the write are lost/)
+  t.regex(new Synchronous().guarantee.losesWhen, /^All replicas of the view that had the write are lost/)
   t.deepEqual(await group.read(2), ['a'])
 })
 

@@ -53,11 +53,10 @@ export class PrimaryBackup implements ReplicationStrategy {
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
   readonly guarantee: Guarantee = {
-    acknowledged:
-      'Every current replica has it. In a replica group that is at least a majority, without backups that are silent or lag.',
+    acknowledged: 'Every replica of the view has it in memory.',
     reads: READS,
     losesWhen:
-      'All replicas that were current at the time of the write are lost. A survivor that was cut off may lack it.',
+      'All replicas of the view that had the write are lost. A replica group leaves silent or lagging backups out of the view, so a survivor that was cut off may lack it.',
   }
 
   acknowledgements(backups: number): number {
