@@ -50,5 +50,44 @@ export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
  * could change the state.
  */
 export function copyOf(result: unknown): unknown {
-  return typeof result === 'object' && result !== null ? codec.decode(codec.encode(result).slice()) : result
+  if (typeof result !== 'object' || result === null) return result
+  const copy = plainCopy(result, { objects: MAX_PLAIN_OBJECTS })
+  return copy === NOT_PLAIN ? codec.decode(codec.encode(result).slice()) : copy
+}
+
+const NOT_PLAIN = Symbol('not plain')
+/** The codec copies values with more objects or levels, so that it alone enforces its limits. */
+const MAX_PLAIN_OBJECTS = 1_000
+const MAX_PLAIN_DEPTH = 16
+
+/**
+ * Makes the same copy as the codec, several times faster: see `read64` of `npm run bench -- path --setups=colocated`.
+ *
+ * @param left counts down the objects that may still be copied
+ * @returns {@link NOT_PLAIN} unless the value has only plain objects, arrays, strings, numbers, booleans, null and undefined
+ */
+function plainCopy(value: unknown, left: { objects: number }, depth = 0): unknown {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null || value === undefined) return value
+  // The codec turns -0 into 0.
+  if (typeof value === 'number') return value === 0 ? 0 : value
+  if (typeof value !== 'object' || depth > MAX_PLAIN_DEPTH || --left.objects < 0) return NOT_PLAIN
+  if (Array.isArray(value)) {
+    const items: unknown[] = []
+    for (let i = 0; i < value.length; i++) {
+      const item = plainCopy(value[i], left, depth + 1)
+      if (item === NOT_PLAIN) return NOT_PLAIN
+      items.push(item)
+    }
+    return items
+  }
+  const original = value as Record<string, unknown>
+  if (Object.getPrototypeOf(original) !== Object.prototype || original.toJSON !== undefined) return NOT_PLAIN
+  const fields: Record<string, unknown> = {}
+  for (const key of Object.keys(original)) {
+    const field = plainCopy(original[key], left, depth + 1)
+    // An assignment to `__proto__` would change the prototype of the copy.
+    if (field === NOT_PLAIN || key === '__proto__') return NOT_PLAIN
+    fields[key] = field
+  }
+  return fields
 }
