@@ -106,7 +106,7 @@ export class GroupList {
     const id = node === this.readOnlyNode ? null : wanted
     const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
     const requests = ids.map((each) => this.#request(node, each))
-    void this.#checkOrder(member, ids, requests)
+    void this.#checkOrder(node, ids, requests)
     await requests[0]
     // A query right after an answer finds the backups at their most outdated.
     if (id !== null && id % 3 === 1) await this.#request(node, null)
@@ -125,14 +125,13 @@ export class GroupList {
   }
 
   /** Each request sees the acknowledged writes that its ref has sent before it. */
-  async #checkOrder(
-    { ref }: Member,
-    ids: readonly (number | null)[],
-    requests: readonly Promise<Seen>[],
-  ): Promise<void> {
+  async #checkOrder(node: string, ids: readonly (number | null)[], requests: readonly Promise<Seen>[]): Promise<void> {
+    const { ref } = this.#groups.get(node)!
+    // Before the defaults of 0.5, the primary answers the query of a state machine without waiting for asked writes (R8).
+    const mayOvertake = this.#terms.groupCode === 'machine' && !this.#terms.backupReaders.includes(node)
     let length = 0
     for (const [i, outcome] of (await Promise.allSettled(requests)).entries()) {
-      if (outcome.status === 'rejected') continue
+      if (outcome.status === 'rejected' || (mayOvertake && ids[i] === null)) continue
       if (length > 0) this.#answers.add(ref, outcome.value, { 'group-reorders': length + (ids[i] === null ? 0 : 1) })
       length = outcome.value.length
     }
