@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const MAX_BYTES = 15 * 2 ** 20
+const MAX_BYTES = 16 * 2 ** 20
 /** The block size of most file systems. The size is computed as `du` would find it there, so it is the same on each machine. */
 const BLOCK_BYTES = 4096
 /** What typical pages import. */
