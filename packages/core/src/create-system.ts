@@ -119,6 +119,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     },
     stats: () => remoting.stats(),
     stakeChanged: () => (members instanceof MembershipService ? members.stakeChanged() : undefined),
+    census: () => (members instanceof MembershipService ? members.census() : null),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
     close() {

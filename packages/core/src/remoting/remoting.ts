@@ -102,6 +102,11 @@ export class Remoting implements RemotingContext {
     this.#seeds.followFormer(addresses.filter((address) => address !== '' && address !== this.node.address))
   }
 
+  /** The addresses that are listed or were found, except that of this node. */
+  get seeds(): readonly string[] {
+    return this.#seeds.configured
+  }
+
   /** The seeds that are connected, or whose first dial has not ended. */
   get unfailedSeeds(): readonly string[] {
     return this.#seeds.unfailed

@@ -7,6 +7,7 @@ export type SystemInternals = Pick<
   LocalSystem,
   | 'actorAt'
   | 'askTimeoutMs'
+  | 'census'
   | 'certificateRefusals'
   | 'declareDown'
   | 'declareStore'

@@ -47,7 +47,7 @@ import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
-import type { Member } from './members.ts'
+import type { Census, Member } from './members.ts'
 import { type HookSettings, systemHooks } from './message-hooks.ts'
 import { type ReadyOptions, ready } from './ready.ts'
 import { Receptionist, type Surroundings } from './receptionist.ts'
@@ -97,6 +97,7 @@ interface Remote {
   lacksRoomReports(uid: string): boolean
   stats(): RemoteStats
   stakeChanged(): void
+  census(): Census | null
   refTo(parts: RefParts): AnyRef
   connect(address: string, timeoutMs: number): Promise<Peer>
   /** Says goodbye to every peer and closes the transport. */
@@ -280,6 +281,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.hasStore = true
     this.holdsData = holdsData
     this.#remote?.stakeChanged()
+  }
+
+  /** Null until this node is up, and unless the members gossip. */
+  census(): Census | null {
+    return this.#remote?.census() ?? null
   }
 
   /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */

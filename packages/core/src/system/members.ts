@@ -39,6 +39,18 @@ export interface Member extends MemberInfo {
   readonly suspected: boolean
 }
 
+/** The parts that the members play for the store, as sets of uids. Internal. */
+export interface Census {
+  /** The members without a store. */
+  readonly plain: ReadonlySet<string>
+  /** The members with a store that hold no data so far. */
+  readonly workers: ReadonlySet<string>
+  /** The connected nodes to which a seed of this node leads. */
+  readonly seeds: ReadonlySet<string>
+  /** Whether more than half of the seeds are absent. This node counts as a seed. */
+  readonly missesMostSeeds: boolean
+}
+
 /** A change of a member, as a system event. Events about the node itself are included. */
 export type MemberEvent = {
   readonly type: MemberEventType

@@ -175,6 +175,7 @@ export function joinKeyspace<V>(
     listener.refuse(error)
   }
   system.extension(nodeWitness).add(disk, name)
+  if (!settings.holdsCopies) system.extension(nodeWitness).declareWorker()
   const release = system.extension(clusterRelease)
   release.report(name, { stored: null, waitingFor: [], isLoading: true })
   const admit = (): void => watches.open()

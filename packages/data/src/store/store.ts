@@ -42,10 +42,9 @@ export interface StoreStatus extends KeyspaceStatus {
 /**
  * Configures where this node stores its data. The keyspaces and entity types that it joins afterwards use these options.
  *
- * Call it early during startup, and pass `{}` on a node that stores no data. A keyspace is created only after all members have
- * reported that they have no files for it. A member that has not called `store`, `keyspace` or `entities` cannot report, so the
- * other nodes wait 12 s for it (3 s in a rolling update). If a member stops before it has reported, the other nodes wait 12 s for
- * it to return.
+ * Call it right after `createSystem`. A keyspace is created only after all members with a store have reported that they have no files
+ * for it. A seed counts as a member without a store if it has not called `store`, `keyspace` or `entities` after 12 s, and any other
+ * member after 3 s. If a member with a store stops before it has reported, the other nodes wait 12 s for it to return.
  *
  * ```ts
  * const data = store(system, { disk: nodeDisk('/var/lib/shop') })
@@ -114,6 +113,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   }
   system.extension(rowStores).memoryBytes ??= options.memoryBytes
   system.extension(nodeWitness).add(options.disk ?? null)
+  if (options.disk === undefined && options.inMemory !== true) system.extension(nodeWitness).declareWorker()
   // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)
   if (options.disk !== undefined) offerStore(system)

@@ -7,7 +7,7 @@ import { Downing } from './downing.ts'
 import { fromWire, type Gossip, PAGE_RECORDS, SIDE_STOPS, toWire, type WireRecord } from './gossip.ts'
 import { ALIVE, DOWN, isNominated, JOINING, LEAVING, type MemberRecord, UNREACHABLE, UP } from './member.ts'
 import { bootstrapSize, type MembershipSettings } from './options.ts'
-import { majorityOf, mayHoldData, OwnStake, type Quorum, type Stake } from './stake.ts'
+import { majorityOf, mayHoldData, OwnStake, type Quorum, type Stake, stakeOf } from './stake.ts'
 import { Votes } from './votes.ts'
 
 /**
@@ -71,6 +71,12 @@ export class Membership {
   /** Undefined for a node that is not known, or was removed. */
   member(uid: string): Member | undefined {
     return this.#view.members.member(uid)
+  }
+
+  /** The uids of the members that have declared this stake. */
+  withStake(stake: Stake): ReadonlySet<string> {
+    const records = this.#view.members.listed().filter((record) => stakeOf(record) === stake)
+    return new Set(records.map(({ info }) => info.uid))
   }
 
   /** Whether this node is down. Then it ignores all inputs. */

@@ -7,7 +7,7 @@ import { Quarantine } from '../../remoting/peers/runs.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
-import type { Member, MemberEvent } from '../../system/members.ts'
+import type { Census, Member, MemberEvent } from '../../system/members.ts'
 import { LeaseKeeper } from '../split-brain/lease-keeper.ts'
 import { isDefaultStrategy } from '../split-brain/split-brain.ts'
 import type { SelfDownReason } from './cluster-view.ts'
@@ -17,7 +17,7 @@ import { Membership } from './membership.ts'
 import { bootstrapSize, type MembershipSettings } from './options.ts'
 import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
 import { Rejoining } from './rejoining.ts'
-import { type Quorum, stakeFor } from './stake.ts'
+import { PLAIN, type Quorum, stakeFor, WORKER } from './stake.ts'
 
 /** The protocol between the memberships of all nodes. Each is reached by its path. */
 interface MembershipGossip extends Pledging {
@@ -170,6 +170,19 @@ export class MembershipService {
   /** Whether this node belongs to a cluster. */
   get isUp(): boolean {
     return this.#machine.self.state !== 'joining'
+  }
+
+  /** Null until this node is up. */
+  census(): Census | null {
+    if (!this.isUp) return null
+    const others = this.#remoting.seeds.filter((seed) => !this.#remoting.isSelf(seed))
+    const reached = others.flatMap((seed) => this.#remoting.peerAt(seed)?.uid ?? [])
+    return {
+      plain: this.#machine.withStake(PLAIN),
+      workers: this.#machine.withStake(WORKER),
+      seeds: new Set(reached),
+      missesMostSeeds: 2 * (reached.length + 1) < others.length + 1,
+    }
   }
 
   /** Whether `uid` is an unreachable member. */

@@ -29,7 +29,7 @@ export function stakeFor({ hasStore, holdsData }: { readonly hasStore: boolean; 
 
 const INCARNATIONS_PER_STAKE = 2 ** 28
 
-function stakeOf({ incarnation }: MemberRecord): number {
+export function stakeOf({ incarnation }: MemberRecord): number {
   return Math.floor(incarnation / INCARNATIONS_PER_STAKE)
 }
 

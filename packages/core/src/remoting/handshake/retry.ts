@@ -254,6 +254,10 @@ export class Seeds {
     }
   }
 
+  get configured(): readonly string[] {
+    return this.#configured
+  }
+
   get unfailed(): readonly string[] {
     return this.#configured.filter((address) => this.#seeds.get(address)?.hasFailed === false)
   }

@@ -4,6 +4,7 @@ import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
+import { creators, SEED_WAIT_MS } from './creators.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlReplicas } from './placement.ts'
 import { Rollout } from './rollout.ts'
@@ -12,7 +13,7 @@ import { Rollout } from './rollout.ts'
  * A keyspace is bootstrapped exactly once, even if messages are lost and nodes crash:
  *
  * 1. The oldest member proposes a map without shards. Each node without a map adopts it, and keeps it.
- * 2. The first shards are created when a majority of the members has the same map, so no second map gets that far. In a rolling
+ * 2. The first shards are created when a majority of the `Creators` has the same map, so no second map gets that far. In a rolling
  *    update, members that lack the keyspace count if they have promised that map: through their witness, or through a pledge for an
  *    in-memory keyspace.
  * 3. A map with shards replaces one without, in which nothing can have been stored.
@@ -23,7 +24,7 @@ import { Rollout } from './rollout.ts'
 /** How long to wait for members that have not joined the keyspace yet. */
 const JOIN_WAIT_MS = 2_000
 /** How long to wait for a member without a witness, which cannot be asked about its folders. */
-const SILENT_MS = 12_000
+const SILENT_MS = SEED_WAIT_MS
 /** After this time the log names the members that the bootstrap is waiting for. */
 const LATE_MS = 15_000
 const WITNESS_TIMEOUT = { timeoutMs: 2_000 } as const
@@ -96,10 +97,21 @@ export class Bootstrap {
       else if (host === undefined ? isAsked : host.standing !== 'loading') this.#suspects.delete(name)
       else this.#suspects.set(name, Math.max(this.#suspects.get(name) ?? 0, nowMs + SILENT_MS))
     }
+    const { plain, workers } = this.#system.extension(creators).bystanders()
+    for (const { uid, name } of members)
+      if ((plain.has(uid) || workers.has(uid)) && !this.#hadData(name)) this.#suspects.delete(name)
   }
 
+  #hadData(name: string): boolean {
+    return this.#suspects.get(name) === Number.POSITIVE_INFINITY
+  }
+
+  /** The members without the keyspace, except those that are known to have no store. */
   #lacking(hosts: readonly HostView[]): readonly Member[] {
-    return liveMembers(this.#system.members).filter(({ uid }) => hosts.every((host) => host.uid !== uid))
+    const { plain } = this.#system.extension(creators).bystanders()
+    return liveMembers(this.#system.members).filter(
+      ({ uid, name }) => hosts.every((host) => host.uid !== uid) && (!plain.has(uid) || this.#hadData(name)),
+    )
   }
 
   /** A witness stores only the first map. Its node cannot use the keyspace until it meets one of the initial members. */
@@ -113,7 +125,8 @@ export class Bootstrap {
   }
 
   #lateMembers(lacking: readonly Member[]): string | null {
-    const names = lacking.filter(({ state }) => state === 'up').map(({ name }) => name)
+    const { workers } = this.#system.extension(creators).bystanders()
+    const names = lacking.filter(({ uid, state }) => state === 'up' && !workers.has(uid)).map(({ name }) => name)
     if (names.length === 0 || this.rollout.isDeferred) return null
     return `${titleOf(this.#keyspace)} is not initialized: also call ${this.#keyspace.kind}(...) on ${names.sort().join(', ')}`
   }
@@ -211,7 +224,7 @@ export class Bootstrap {
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
     if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
     const witnesses = this.rollout.isDeferred ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
-    if (!this.#areEnough(joined.length + witnesses.length, counted.length)) return null
+    if (!this.#areEnough([...joined, ...witnesses], counted)) return null
     return firstMap(
       uid,
       terms,
@@ -224,12 +237,17 @@ export class Bootstrap {
     if (shards.length > 0 || !this.#isNew(hosts)) return false
     const following = hosts.filter(({ version }) => version?.id === id)
     const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#reports.get(uid)?.promised === id)
-    return this.#areEnough(following.length + witnesses.length, liveMembers(this.#system.members).length)
+    return this.#areEnough([...following, ...witnesses], this.#system.members)
   }
 
-  #areEnough(nodes: number, all: number): boolean {
-    const { members, clock } = this.#system
-    return nodes >= all || (clock.now() - this.#startedMs > JOIN_WAIT_MS && isMajority(nodes, members))
+  /** @param expected the members without which the bootstrap first waits for `JOIN_WAIT_MS` */
+  #areEnough(supporters: readonly { readonly uid: string }[], expected: readonly Member[]): boolean {
+    const uids = new Set(supporters.map(({ uid }) => uid))
+    const awaited = new Set(expected.map(({ uid }) => uid))
+    const voters = this.#system.extension(creators).members
+    if (voters.every((member) => uids.has(member.uid) || !awaited.has(member.uid))) return true
+    const votes = voters.filter(({ uid }) => uids.has(uid)).length
+    return this.#system.clock.now() - this.#startedMs > JOIN_WAIT_MS && isMajority(votes, voters)
   }
 
   /** Whether most initial members of an in-memory keyspace stopped before they created its first shards. */

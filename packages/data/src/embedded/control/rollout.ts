@@ -1,5 +1,6 @@
 import { type ActorSystem, type Extension, extension, type Member } from '@troupe/core'
 import type { ShardMap } from '../../shards/shard-map.ts'
+import { creators } from './creators.ts'
 import { type HostView, isMajority } from './hosts.ts'
 
 /*
@@ -32,6 +33,13 @@ export class Rollout {
 
   constructor(system: ActorSystem) {
     this.#system = system
+  }
+
+  /** The `pending` members for the status: no update is expected to give the keyspace to a bystander. */
+  get awaited(): readonly string[] {
+    if (this.pending.length === 0) return []
+    const names = new Set(this.#system.extension(creators).members.map(({ name }) => name))
+    return this.pending.filter((name) => names.has(name))
   }
 
   /** Whether a member that lacks the keyspace is about to count as `pending`. */
@@ -68,7 +76,10 @@ export class Rollout {
 
     if (isBootstrapped || pending.length === 0) return
     const hasHolder = hosts.some(({ holdsCopies }) => holdsCopies)
-    this.isDeferred ||= isHeldUp || !hasHolder || !isMajority(up.length - pending.length, members)
+    const voters = this.#system.extension(creators).members
+    const expected = new Set(up.filter((member) => !pending.includes(member)).map(({ uid }) => uid))
+    const updated = voters.filter(({ uid }) => expected.has(uid))
+    this.isDeferred ||= isHeldUp || !hasHolder || !isMajority(updated.length, voters)
   }
 }
 

@@ -43,6 +43,9 @@ export interface WitnessReport {
 
 export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
 
+/** A witness also registers under this protocol if its program has chosen to hold no data. The node may still change that choice. */
+export const WorkerWitness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness/worker')
+
 /** A witness also registers under this protocol if its node accepts that release. */
 function acceptingProtocol(release: number): Protocol<Witness> {
   return protocol<Witness>(`troupe/store-witness/${release}`)
@@ -69,6 +72,8 @@ export class NodeWitness {
   readonly #promised = new Map<string, string>()
   readonly #serial = new Serial()
   #joinedMs = 0
+  #isWorker = false
+  #registerAsWorker: (() => void) | null = null
 
   constructor(system: ActorSystem) {
     this.#system = system
@@ -77,6 +82,8 @@ export class NodeWitness {
     const behaviour = actor(Witness, (ctx) => {
       for (let release = UNNAMED + 1; release <= kept; release++) ctx.register(acceptingProtocol(release))
       ctx.register(Witness)
+      this.#registerAsWorker = () => void ctx.register(WorkerWitness)
+      if (this.#isWorker) this.#registerAsWorker()
       return {
         unjoined: () => {
           const reply = ctx.reply<readonly string[]>()
@@ -102,6 +109,12 @@ export class NodeWitness {
     this.#joinedMs = this.#system.clock.now()
     if (disk !== null) this.#disks.add(disk)
     if (keyspace !== undefined) this.#joined.add(keyspace)
+  }
+
+  /** Call it for a store without a place for data, and for a keyspace of which the node holds no replicas. */
+  declareWorker(): void {
+    if (!this.#isWorker) this.#registerAsWorker?.()
+    this.#isWorker = true
   }
 
   /**

@@ -98,8 +98,8 @@ export class HostReport {
       // Its folder is a copy. It is listed under its uid, so that a `drain` or `remove` cannot hit the original.
       else if (host.standing === 'refused' && host.isConnected) present.set(host.uid, live)
     }
-    const { pending, isDeferred } = bootstrap.rollout
-    const waitingFor = hasShards || isDeferred ? pending : []
+    const { awaited, isDeferred } = bootstrap.rollout
+    const waitingFor = hasShards || isDeferred ? awaited : []
     const map = latest ?? stored
     const { neededCopies, copies } = this.#options.replicate
     const replicate = { ...(neededCopies !== undefined && { neededCopies }), copies: map?.terms.copies ?? copies }
