@@ -11,8 +11,8 @@
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { neverRefused, retry } from '@troupe/core/internal'
-import { isGettingShards } from '../embedded/control/first-shards.ts'
 import type { Growth } from '../embedded/host/growth.ts'
+import { isGettingShards } from '../embedded/placement/first-shards.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'

@@ -12,9 +12,10 @@ import { manualRuntime, within } from '@troupe/testkit'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import Keyv from 'keyv'
-import { type LedShard, togetherMoves } from '../embedded/control/leader-placement.ts'
-import { type PlanOptions, placed } from '../embedded/control/placement.ts'
 import { statusOf } from '../embedded/control/status.ts'
+import { togetherMoves } from '../embedded/placement/rules/leaders.ts'
+import { type PlanOptions, placed } from '../embedded/placement/rules/replicas.ts'
+import type { LedShard } from '../embedded/placement/snapshot.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import {
   byRange,

@@ -31,6 +31,8 @@ export class StoreCluster {
   readonly world: World
   /** The warnings and errors, each as `NODE: MESSAGE`. */
   readonly log: string[] = []
+  /** The lines of the level `info`, in the same form. */
+  readonly infos: string[] = []
   readonly #programs = new Map<string, Program>()
   readonly #keyspaces = new Map<string, Keyspace<number>>()
   readonly #disks = new Map<string, Disk>()
@@ -64,8 +66,9 @@ export class StoreCluster {
           disk,
           systemName = name,
         } = this.#programs.get(name)!
-        const log: LogSink = (level, _path, text) =>
-          void (/warn|error/.test(level) && this.log.push(`${name}: ${text}`))
+        const log: LogSink = (level, _path, text) => {
+          if (level !== 'debug') this[level === 'info' ? 'infos' : 'log'].push(`${name}: ${text}`)
+        }
         const dialled = node.others.filter((address) => seeds?.some((seed) => address.includes(`//${seed}`)) ?? true)
         const membership = { minMembers, foundAfterMs: 100 }
         const memory = this.#programs.get(name)!.memory?.(name)

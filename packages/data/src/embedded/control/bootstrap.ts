@@ -4,9 +4,9 @@ import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
+import { controlReplicas } from '../placement/rules/replicas.ts'
 import { creators, SEED_WAIT_MS } from './creators.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
-import { controlReplicas } from './placement.ts'
 import { Rollout } from './rollout.ts'
 
 /*

@@ -4,6 +4,7 @@ import test from 'ava'
 import { firstMap, leaving, type ShardMap } from '../../shards/shard-map.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
+import { consensus } from '../replication/consensus.ts'
 import { Controller, type ControllerOptions } from './controller.ts'
 import type { HostView } from './hosts.ts'
 
@@ -26,6 +27,7 @@ test('a leaving replica stays until its group confirms, although the group once 
   const control = {
     async ask(_name, write) {
       map = write.map
+      return { isDone: true }
     },
   }
   const replicasAfterSteps = async () => {
@@ -118,4 +120,59 @@ test('the number of replicas changes without a lost node', async (t) => {
 
   await cluster.during(cluster.store('b').remove('c', { timeoutMs: 30_000 }))
   t.is(await cluster.count('b'), 20)
+})
+
+test('the controller logs each move of a replica with its reason', async (t) => {
+  const program = { keyspaces: { rows: { shards: 4 } } }
+  const cluster = await StoreCluster.start('abc', program)
+
+  await cluster.start('d', program)
+  await cluster.settle()
+  await cluster.during(cluster.store('b').drain('d'))
+  await cluster.settle()
+
+  const logged = (line: RegExp) => cluster.infos.filter((text) => line.test(text)).length
+  t.is(
+    logged(/keyspace "rows": moving a replica of shard \d+ from [abc] to d, because the nodes have unequal numbers/),
+    3,
+  )
+  t.is(logged(/moving a replica of shard \d+ from d to [abc], because its node is being drained/), 3)
+})
+
+test('the controller logs a split and a transfer of leadership with their reasons', async (t) => {
+  const cluster = await StoreCluster.start('abc', { keyspaces: { rows: { shards: 4, maxShardBytes: 100 } } })
+
+  await cluster.fill('a', 100)
+  await cluster.settle()
+  cluster.world.crash('b')
+  await cluster.world.advance(20_000)
+
+  t.regex(cluster.infos.join('\n'), /splitting shard \d+, because it exceeds maxShardBytes/)
+  t.regex(cluster.infos.join('\n'), /moving the leader of shard \d+ from \w to \w, because one node batches/)
+})
+
+test('a step of the controller that keeps failing is a problem of its node, until it succeeds', async (t) => {
+  let isBroken = false
+  const replicate = Object.defineProperty(consensus(), 'hasFixedShards', {
+    get() {
+      if (isBroken) throw new TypeError('planted')
+      return false
+    },
+  })
+  const cluster = await StoreCluster.start('abc', { keyspaces: { rows: { replicate } } })
+  const problems = async () =>
+    (await cluster.during(cluster.on('b').status())).nodes.flatMap(({ problem }) => problem ?? [])
+
+  isBroken = true
+  await cluster.fill('a', 20)
+  await cluster.world.advance(20_000)
+  t.deepEqual(await problems(), [])
+  await cluster.world.advance(30_000)
+  t.deepEqual(await problems(), ['the controller cannot balance shards: planted'])
+  t.regex(cluster.log.join(), /the controller of keyspace "rows" cannot balance shards/)
+  for (const name of 'abc') t.true((await cluster.health(name)).isReady)
+
+  isBroken = false
+  await cluster.world.advance(10_000)
+  t.deepEqual(await problems(), [])
 })

@@ -1,6 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
-import type { Named } from '../../rows/errors.ts'
+import { internalsOf, logRetry } from '@troupe/core/internal'
+import { type Named, titleOf } from '../../rows/errors.ts'
 import type { RowStore } from '../../rows/table.ts'
 import type { BusyNode } from '../../shards/relief.ts'
 import {
@@ -8,30 +8,38 @@ import {
   groupName,
   groupsOf,
   isMoving,
+  type MapResult,
   nodesOf,
   type Replica,
   type Shard,
   type ShardMap,
 } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
+import { isGettingShards, lacksShards } from '../placement/first-shards.ts'
+import type { Move } from '../placement/move.ts'
+import { movesWork, PLAN } from '../placement/rules/plan.ts'
+import { type PlanOptions, placed, replicas } from '../placement/rules/replicas.ts'
+import { whyOtherCount } from '../placement/rules/size.ts'
+import { type LedShard, pinnedShards, type ShardLoad, type SizeLimits, type Snapshot } from '../placement/snapshot.ts'
+import { SpreadNeed, type TypeLoad } from '../placement/spread-need.ts'
+import { withLocations } from '../placement/topology.ts'
+import type { Replication } from '../replication/replication.ts'
 import { Absences, presentHosts } from './absences.ts'
 import { Checksums } from './checksums.ts'
 import { type ClusterView, CONTROL, type ControlClient, changeMap } from './control-group.ts'
 import { drainShards, runsJobs } from './drains.ts'
-import { isGettingShards, lacksShards } from './first-shards.ts'
+import { Executor } from './execute.ts'
 import { type HostView, successorsOf } from './hosts.ts'
-import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
+import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
+import { withDeparted, withNames, withReplicaCount } from './map-notes.ts'
 import { Moves } from './moves.ts'
 import type { Reserve, Usage, UsageRequest } from './node-usage.ts'
-import { type PlanOptions, placed } from './placement.ts'
 import { ReleaseRaise } from './release-raise.ts'
-import { type ShardLoad, SplitMerge, type SplitMergeOptions } from './split-merge.ts'
-import { SpreadNeed, type TypeLoad } from './spread-need.ts'
-import { withLocations } from './topology.ts'
-import { startFirst, weighedMoves } from './weight-balance.ts'
+import { Steps } from './steps.ts'
 import { WorkBalance } from './work-balance.ts'
 
-export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
+export interface ControllerOptions extends Named, LeaderOptions, SizeLimits {
+  readonly replicate: Replication
   /** Null if the rows are in memory. */
   readonly rows: RowStore | null
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
@@ -57,8 +65,8 @@ export interface Nodes {
 }
 
 /**
- * Computes the target placement, and reconfigures each group until it matches. It also splits and merges shards, and places their
- * leaders. It runs on the leader of the control group. A deposed leader that still acts does no harm: a map is replaced only if its
+ * Measures the nodes, asks the rules of `placement/rules/plan.ts` for moves, and executes them. It reconfigures each group until it
+ * matches the map. It runs on the leader of the control group. A deposed leader that still acts does no harm: a map is replaced only if its
  * epoch matches, and groups change their members one step at a time.
  */
 export class Controller {
@@ -66,35 +74,34 @@ export class Controller {
   readonly release: ReleaseRaise
   readonly #system: ActorSystem
   readonly #options: ControllerOptions
-  readonly #log: Logger
   readonly #absences: Absences
   readonly #leaders: LeaderPlacement
   readonly #need = new SpreadNeed()
   readonly #work: WorkBalance
   readonly #moves: Moves
-  readonly #splitMerge: SplitMerge
+  readonly #executor: Executor
+  readonly #steps: Steps
   /** The replicas that each group last confirmed to this node, by group number. They may have changed since. */
   readonly #settled = new Map<number, string>()
   /** The shards and their leaders; null until this node has measured them as the controller. */
   #loads: readonly LedShard[] | null = null
   /** Whether a replica or work should move to an emptier node. */
   #isUneven = false
-  #isPlacing = false
-  #isResizing = false
+  #hasWarnedOfCount = false
 
   constructor(system: ActorSystem, options: ControllerOptions, log: Logger) {
     this.#system = system
     this.#options = options
-    this.#log = log
     this.#absences = new Absences(system, options.replaceAfterMs)
     this.#leaders = new LeaderPlacement(system, options)
-    this.#work = new WorkBalance(system, this.#leaders)
+    this.#work = new WorkBalance(system.clock)
     this.checksums = new Checksums(system, options, log)
     this.release = new ReleaseRaise(system, options.name)
     this.#moves = new Moves(options, log)
-    this.#splitMerge = new SplitMerge(system, options, (source, error) => {
+    this.#steps = new Steps(system, options)
+    this.#executor = new Executor(system, options, log, (source, error) => {
       this.#moves.failed(source, error)
-      log.debug('retrying a shard split or merge', error)
+      logRetry(system, error, { what: `cannot split or merge a shard of ${titleOf(options)}` })
     })
   }
 
@@ -106,36 +113,26 @@ export class Controller {
   place({ map, hosts, control }: ClusterView, mayBootstrap: boolean): void {
     this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
     this.#absences.observe(map, hosts)
-    if (control === null || this.#isPlacing) return
-    this.#isPlacing = true
-    this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
-    this.#place(control, map, hosts, mayBootstrap)
-      .catch((error) => this.#log.debug('retrying a step of the controller', error))
-      .finally(() => {
-        this.#isPlacing = false
-      })
+    if (control === null) return void this.#steps.skip('place replicas')
+    this.#steps.run('place replicas', () => {
+      this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
+      return this.#place(control, map, hosts, mayBootstrap)
+    })
   }
 
   /**
    * Takes the next step of splits, merges and the placement of leaders. Call it every second on every node.
    *
-   * @param leaderOf see `LeaderPlacement.takeOver`
+   * @param leaderOf see `takeovers`
    */
   balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
     for (const { needsSpread } of hosts.slice(1)) if (typeof needsSpread === 'boolean') this.#need.follow(needsSpread)
-    this.#leaders.takeOver(map, leaderOf).catch((error) => this.#log.debug('retrying a leadership transfer', error))
-    if (control === null) {
-      this.#isUneven = false
-      this.#loads = null
-    }
-    if (control === null || this.#isResizing) return
-    this.#isResizing = true
-    this.#balance(control, map, hosts, nodes)
-      .catch((error) => this.#log.debug('retrying a step of splits, merges and leader placement', error))
-      .finally(() => {
-        this.#isResizing = false
-      })
+    this.#steps.watch('take over leadership', () => this.#executor.lead(map, this.#leaders.takeovers(map, leaderOf)))
+    if (control !== null) return void this.#steps.run('balance shards', () => this.#balance(control, map, hosts, nodes))
+    this.#steps.skip('balance shards')
+    this.#isUneven = false
+    this.#loads = null
   }
 
   async #balance(control: ControlClient, map: ShardMap, hosts: readonly HostView[], nodes: Nodes): Promise<void> {
@@ -144,25 +141,72 @@ export class Controller {
     const loads = answers.flatMap(ledShardsOf)
     const usages = new Map(answers.flatMap(({ node, usage }) => (usage === null ? [] : [[node, usage] as const])))
     const typeLoads = typeLoadsOf(this.#work.observe(usages), usages, loads, hosts)
-    const { isPlacedByLoad, needsSpread } = leaders
+    const { mode, needsSpread } = leaders
     this.#loads = loads
     this.#isUneven = false
     const maySpread = !needsSpread && this.#options.leaders !== 'together'
     if (maySpread && this.#need.observe(typeLoads, this.#system.clock.now()))
       return changeMap(control, (latest) => (latest.isSpread === true ? latest : { ...latest, isSpread: true }))
     const needsMoreShards = this.#needsMoreShards(map, hosts)
-    await this.#splitMerge.step(control, map, loads, needsMoreShards, needsSpread ? this.#work.surplus(map) : null)
-    // A move before the last split would restart entities for nothing. And if all nodes are stopping, it would interrupt their jobs.
-    const awaitsSplits = needsMoreShards && !loads.some(({ isPinned }) => isPinned)
-    if (awaitsSplits || internalsOf(this.#system).stopPhases.isFinishing) return
-    if (isPlacedByLoad) await this.#work.step(control, map, loads, nodes.reserve)
-    else await leaders.rebalance(map, loads)
-    const targets = new Set(leaders.targets(map))
+    const measured = { map, loads, needsMoreShards, own: hosts[0]!.node, leaders: mode }
+    const snapshotNow = (): Snapshot => this.#snapshot(measured, usages, needsSpread)
+    await this.#runPlan(control, snapshotNow, nodes.reserve)
+  }
+
+  /** @param snapshotNow is called again after each move, which may take long */
+  async #runPlan(control: ControlClient, snapshotNow: () => Snapshot, reserve: Reserve): Promise<void> {
+    let snapshot = snapshotNow()
+    this.#warnOfCount(snapshot)
+    this.#executor.resume(control, snapshot)
+    if (movesWork(snapshot)) {
+      this.#work.advance(snapshot, this.#executor.isDraining)
+      snapshot = snapshotNow()
+    }
+    for (const { rules, isDue } of PLAN) {
+      if (!isDue(snapshot)) continue
+      const granted: Move[] = []
+      for (const rule of rules) {
+        const moves = rule(snapshot)
+        if (moves.length === 0) continue
+        this.#isUneven ||= moves.some(({ kind }) => kind === 'replica')
+        granted.push(...(await this.#executor.reserve(moves, reserve)))
+        if (snapshot.leaders === 'by-load')
+          this.#work.open(granted.filter((move) => move.kind === 'lead' || move.kind === 'span'))
+        snapshot = snapshotNow()
+      }
+      if (granted.length === 0) continue
+      await this.#executor.start(control, snapshot, granted)
+      snapshot = snapshotNow()
+    }
+    this.#isUneven ||= movesWork(snapshot) && this.#work.isMoving
+  }
+
+  #snapshot(
+    measured: Pick<Snapshot, 'map' | 'loads' | 'needsMoreShards' | 'own' | 'leaders'>,
+    usages: ReadonlyMap<string, Usage>,
+    needsSpread: boolean,
+  ): Snapshot {
+    const targets = this.#leaders.targets(measured.map)
     const weights = new Map<string, number>()
-    for (const [node, { weight }] of usages) if (weight !== null && targets.has(node)) weights.set(node, weight)
-    const moves = weighedMoves(map, loads, weights, needsSpread || this.#pinned(map).size > 0)
-    this.#isUneven = moves.length > 0 || (isPlacedByLoad && this.#work.isMoving)
-    await startFirst(control, map, moves, nodes.reserve)
+    for (const [node, { weight }] of usages) if (weight !== null && targets.includes(node)) weights.set(node, weight)
+    return {
+      limits: this.#options,
+      indivisible: this.#executor.indivisible,
+      isFinishing: internalsOf(this.#system).stopPhases.isFinishing,
+      targets,
+      work: needsSpread ? this.#work.loads : null,
+      weights,
+      keepsLeaders: needsSpread || this.#pinned(measured.map).size > 0,
+      ...measured,
+    }
+  }
+
+  #warnOfCount(snapshot: Snapshot): void {
+    const why = this.#hasWarnedOfCount ? null : whyOtherCount(snapshot)
+    if (why === null) return
+    this.#hasWarnedOfCount = true
+    const count = `${snapshot.map.shards.length} shards although "shards" is ${this.#options.shards}`
+    this.#system.log.warn(`${titleOf(this.#options)} has ${count}: ${why}`)
   }
 
   #needsMoreShards(map: ShardMap, hosts: readonly HostView[]): boolean {
@@ -172,9 +216,10 @@ export class Controller {
 
   /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
   get isBusy(): boolean {
-    if (this.#isUneven) return true
+    if (this.#isUneven || this.#steps.isFailing) return true
+    const isWaiting = this.#leaders.isWaiting || this.#executor.isDraining
     // A single node counts as recovering after its start, but has no leaders to move.
-    return this.hasAbsentNodes || (this.#leaders.isWaiting && this.#system.members.length > 1)
+    return this.hasAbsentNodes || (isWaiting && this.#system.members.length > 1)
   }
 
   /** Whether a node of the map is offline. */
@@ -184,6 +229,11 @@ export class Controller {
 
   get needsSpread(): boolean {
     return this.#leaders.needsSpread
+  }
+
+  /** Describes a step that keeps failing; null if there is none. */
+  get problem(): string | null {
+    return this.#steps.problem
   }
 
   get slowMoves(): readonly SlowMove[] {
@@ -214,7 +264,7 @@ export class Controller {
   #pinned(map: ShardMap): ReadonlyMap<number, string> {
     const loads = new Map(this.#loads?.map((load) => [load.shard, load]))
     const keepsLeaders =
-      this.#leaders.isPlacedByLoad || (map.terms.copies > 1 && runsJobs(this.#system, this.#options.name))
+      this.#leaders.mode === 'by-load' || (map.terms.copies > 1 && runsJobs(this.#system, this.#options.name))
     const staying = map.shards.filter(({ number }) => keepsLeaders || loads.get(number)?.isPinned === true)
     // A new shard has not reported its leader yet.
     return new Map(staying.map(({ number, copies }) => [number, loads.get(number)?.leader ?? copies[0]!.node]))
@@ -223,13 +273,17 @@ export class Controller {
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
     const options = this.#planOptions(map, hosts)
     const located = withLocations(map, hosts)
+    const moves = mayBootstrap ? [] : replicas(located, options)
     const planned = mayBootstrap
       ? this.#leaders.withFirstLeaders(this.#withShards(located, hosts, options))
-      : placed(located, options)
+      : placed(located, options, moves)
     const awaited = [...nodesOf(planned)].filter((node) => !options.lost.has(node))
     const named = withNames(withDeparted(withReplicaCount(planned, hosts, awaited), hosts, options), hosts)
     const next = this.release.step(named, hosts, mayBootstrap)
-    if (next !== map) return replace(client, map, next)
+    if (next !== map) {
+      if (await replace(client, map, next)) this.#executor.log(moves, next)
+      return
+    }
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group, options)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
     const cleared = <G extends Group>(group: G): G =>
@@ -245,7 +299,7 @@ export class Controller {
     const nodes = new Set(
       hosts.filter((host) => host.isAvailable && !draining.includes(host.node)).map(({ node }) => node),
     )
-    return nodes.size > terms.copies || (nodes.size > 1 && this.#leaders.wantsEvenLeaders)
+    return nodes.size > terms.copies || (nodes.size > 1 && ['even', 'by-load'].includes(this.#leaders.mode))
   }
 
   /** The first shards, spread over the live nodes. */
@@ -293,8 +347,9 @@ export class Controller {
   }
 }
 
-async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<void> {
-  await client.ask('write', { epoch: map.epoch, map: next })
+/** @returns false if the map has changed meanwhile */
+async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<boolean> {
+  return ((await client.ask('write', { epoch: map.epoch, map: next })) as MapResult).isDone
 }
 
 function ledShardsOf({ node, loads, usage }: Measurement): readonly LedShard[] {
@@ -309,7 +364,7 @@ function typeLoadsOf(
   loads: readonly LedShard[],
   hosts: readonly HostView[],
 ): readonly TypeLoad[] {
-  const pinned = new Set(loads.filter(({ isPinned }) => isPinned).map(({ shard }) => shard))
+  const pinned = pinnedShards(loads)
   return [...usages].map(([node, { work }]) => {
     const { busy = 0, shards = [] } = nodes.find((one) => one.node === node) ?? {}
     const isCostly = work.some((shard) => shard.isCostly)
@@ -331,46 +386,6 @@ function rotated<T>(items: readonly T[], by: number): readonly T[] {
 /** The entry of a replica once its group has been reconfigured; none if it was leaving. */
 function joined({ node, id, isLeaving }: Replica): readonly Replica[] {
   return isLeaving ? [] : [{ node, id }]
-}
-
-/** Changes the number of replicas when all `awaited` nodes are online, and all nodes request the same new number. */
-function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
-  const following = hosts.filter(({ version }) => version?.id === map.id)
-  const copies = hosts[0]!.copies
-  if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
-  const areAll = awaited.every((node) => following.some((host) => host.node === node))
-  return areAll ? { ...map, terms: { ...map.terms, copies } } : map
-}
-
-/** Remembers the nodes that are replaced while they are offline, because a compaction misses their folders. */
-function withDeparted(map: ShardMap, hosts: readonly HostView[], { mayReturn = new Set() }: PlanOptions): ShardMap {
-  const before = map.departed ?? []
-  const running = hosts.filter(({ isConnected, standing }) => isConnected && standing === 'admitted')
-  const added = (map.names ?? []).filter(([node]) => mayReturn.has(node) && before.every(([one]) => one !== node))
-  const names = [...before, ...added]
-  // A node that is back under its name with an empty folder has no rows either.
-  const successors = successorsOf({ ...map, names }, running)
-  const departed = names.filter(([node]) => !successors.has(node) && running.every((host) => host.node !== node))
-  return departed.join() === before.join() ? map : { ...map, departed }
-}
-
-/** @returns the same map if it already has the names of its nodes */
-function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
-  const stored = new Map(map.names)
-  const names = [...new Set([...nodesOf(map), ...map.draining, ...(map.unreplaced ?? [])])].flatMap((node) => {
-    // A node with a copy of another node's folder is about to be refused.
-    const [host, duplicate] = hosts.filter((host) => host.node === node && host.version !== null)
-    const name = (duplicate === undefined ? host?.name : undefined) ?? stored.get(node)
-    return name === undefined ? [] : [[node, name] as const]
-  })
-  const connected = new Set(hosts.filter(({ isConnected }) => isConnected).map(({ node }) => node))
-  const running = names.filter(([node]) => connected.has(node)).map(([, name]) => name)
-  const wasShared = (name: string): boolean => map.sharedNames?.includes(name) === true
-  const sharedNames = [...new Set(names.map(([, name]) => name))].filter(
-    (name) => wasShared(name) || running.indexOf(name) !== running.lastIndexOf(name),
-  )
-  if (sharedNames.every(wasShared) && names.every(([node, name]) => stored.get(node) === name)) return map
-  return { ...map, names, sharedNames }
 }
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {

@@ -1,9 +1,9 @@
 import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import type { Replica, ShardMap } from '../../shards/shard-map.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
 import type { SetAsideStatus, SlowMove } from '../../shards/status.ts'
 import type { Shortage } from '../capacity/capacity.ts'
-import type { CpuLoad } from './spread-need.ts'
+import type { CpuLoad } from '../placement/spread-need.ts'
 
 export interface MapVersion {
   readonly id: string
@@ -79,6 +79,8 @@ export interface HostFacts {
   readonly shortage: Shortage | null
   /** The same for the disk of the keyspace. */
   readonly diskShortage: Shortage | null
+  /** Describes a step of its controller that keeps failing. Unlike `problem`, it does not affect its replicas. Absent in 0.4.0. */
+  readonly controllerProblem?: string | null
   /** Empty unless it is the controller. */
   readonly moves: readonly SlowMove[]
   /** Null if its runtime does not measure the load. */
@@ -123,20 +125,6 @@ export function successorsOf(
     if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
   }
   return successors
-}
-
-/**
- * Omits the nodes that have had one of these replicas under an earlier id. Such a node must replace that replica and no other, or its
- * disk would account for two members of one quorum.
- *
- * @param successors see {@link successorsOf}
- */
-export function withoutSuccessors(
-  nodes: readonly string[],
-  replicas: readonly Replica[],
-  successors: ReadonlyMap<string, string>,
-): string[] {
-  return nodes.filter((node) => replicas.every((replica) => successors.get(replica.node) !== node))
 }
 
 /** The members that are neither down nor removed. */

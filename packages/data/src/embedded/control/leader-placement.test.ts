@@ -7,8 +7,9 @@ import { type EntitiesOptions, entity } from '../../index.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import { firstMap, type ShardMap } from '../../shards/shard-map.ts'
 import { simulatedEntities } from '../../testing/simulated-entities.ts'
+import { spreadMoves } from '../placement/rules/leaders.ts'
+import type { LedShard } from '../placement/snapshot.ts'
 import type { LeaderOptions } from './leader-placement.ts'
-import { type LedShard, spreadMoves } from './leader-placement.ts'
 
 const NODES = ['a', 'b', 'c']
 

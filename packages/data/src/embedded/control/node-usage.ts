@@ -4,6 +4,7 @@
  */
 import { type ActorSystem, type Clock, type Extension, extension } from '@troupe/core'
 import type { ShardWork } from '../../shards/busy-time.ts'
+import { weightOf } from '../placement/snapshot.ts'
 
 export interface UsageRequest {
   readonly withCuts: boolean
@@ -43,16 +44,10 @@ export interface HeldReplica {
   readonly isJoining: boolean
 }
 
-/** An empty replica still has a log, timers and a start. */
-const REPLICA_BYTES = 64 * 1024
 /** A reserved move shows in the measurements after this time, or it was abandoned. */
 const RESERVED_MS = 3_000
 /** Fewer cheap calls in a second leave a host quiescent. */
 const WAKING_CALLS = 5
-
-export function weightOf(bytes: number): number {
-  return REPLICA_BYTES + bytes
-}
 
 /** The part of one keyspace in the usage of its node. */
 export class KeyspaceUsage {

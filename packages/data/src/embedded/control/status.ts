@@ -1,9 +1,9 @@
 import { type Group, groupsOf, isVoter, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus, SetAsideStatus, SlowMove, ZoneStatus } from '../../shards/status.ts'
+import { controlReplicas } from '../placement/rules/replicas.ts'
+import { Topology } from '../placement/topology.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, type LaggingReplica, type Standing, successorsOf } from './hosts.ts'
-import { controlReplicas } from './placement.ts'
-import { Topology } from './topology.ts'
 
 export interface LiveNode {
   readonly uid?: string

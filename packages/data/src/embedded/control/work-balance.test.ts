@@ -6,6 +6,7 @@ import test from 'ava'
 import { entities, entity, store } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { evenStarts } from '../../rows/partition.ts'
+import { busyNodes, openTransfers, shares } from '../placement/rules/load.ts'
 import { WorkBalance } from './work-balance.ts'
 
 const COST_MS = 50
@@ -132,8 +133,7 @@ async function movesWhenCMayMoveFrom(fromMs) {
   const loads = shards.map(({ number, copies }) => ({ shard: number, leader: copies[0].node }))
   let atMs = 0
   const requested = []
-  const leaders = { targets: () => nodes, isDraining: true, move: (_, moves) => requested.push(moves) }
-  const balance = new WorkBalance({ clock: { now: () => atMs } }, leaders)
+  const balance = new WorkBalance({ now: () => atMs })
   const usageOf = (node) => {
     const work = loads
       .filter(({ leader }) => leader === node)
@@ -143,7 +143,10 @@ async function movesWhenCMayMoveFrom(fromMs) {
   for (; atMs < fromMs + 60_000; atMs += 1_000) {
     balance.observe(new Map(nodes.map(usageOf)))
     const current = loads.map((load) => ({ ...load, isPinned: load.leader === 'c' && atMs < fromMs }))
-    await balance.step(null, map, current, async () => true)
+    const snapshot = () => ({ map, loads: current, targets: nodes, work: balance.loads })
+    balance.advance(snapshot(), true)
+    for (const rule of [busyNodes, shares]) balance.open(rule(snapshot()))
+    requested.push(openTransfers(snapshot()))
   }
   return requested.map((moves) => moves.map(({ copy }) => copy))
 }

@@ -6,7 +6,7 @@ import { isOutdatedHost } from '../../shards/versions.ts'
 import type { Measurement } from '../control/controller.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { Reservation, Usage, UsageRequest } from '../control/node-usage.ts'
-import type { ShardLoad } from '../control/split-merge.ts'
+import type { ShardLoad } from '../placement/snapshot.ts'
 import type { FeedMessages } from '../replicas/feeds.ts'
 
 /** Requests between hosts. They are retried, because messages may be lost, and nodes may start at any time. */

@@ -1,8 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
 import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type HostView, liveMembers, successorsOf } from '../control/hosts.ts'
-import { controlReplicas } from '../control/placement.ts'
 import { hasTooFew } from '../control/status.ts'
+import { controlReplicas } from '../placement/rules/replicas.ts'
 
 /** A member that has the keyspace introduces itself within this time. */
 const INTRODUCTION_MS = 3_000

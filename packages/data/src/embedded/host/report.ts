@@ -5,10 +5,10 @@ import type { KeyspaceStatus } from '../../shards/status.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
 import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
-import { isGettingShards } from '../control/first-shards.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
-import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
+import { isGettingShards } from '../placement/first-shards.ts'
+import { cpuLoadOf } from '../placement/spread-need.ts'
 import type { HostNode } from './host-node.ts'
 import type { HostHealth, HostOptions } from './protocol.ts'
 import { Readiness } from './readiness.ts'
@@ -68,6 +68,7 @@ export class HostReport {
       setAside: identity.section?.folder.asides.status ?? null,
       shortage: this.#capacity.shortage,
       diskShortage: this.#diskSpace?.shortage ?? null,
+      controllerProblem: controller.problem,
       moves: controller.slowMoves,
       cpu: cpuLoadOf(this.#system),
       reportsUsage: true,
@@ -93,7 +94,11 @@ export class HostReport {
       !host.isConnected || !host.isReachable || host.standing === 'refused'
     const present = new Map<string, LiveNode>()
     for (const host of known.toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))) {
-      const live = { ...host, isDisconnected: isDisconnected(host) }
+      const live = {
+        ...host,
+        problem: host.problem ?? host.controllerProblem ?? null,
+        isDisconnected: isDisconnected(host),
+      }
       if (!present.has(host.node)) present.set(host.node, live)
       // Its folder is a copy. It is listed under its uid, so that a `drain` or `remove` cannot hit the original.
       else if (host.standing === 'refused' && host.isConnected) present.set(host.uid, live)
@@ -134,7 +139,7 @@ export class HostReport {
       isReady: isWhole && (map.hasShards || isDeferred) && waiting === null,
       waiting,
       lag,
-      problem: this.#problem,
+      problem: this.#problem ?? this.#parts.controller.problem,
     }
   }
 

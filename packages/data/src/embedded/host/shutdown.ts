@@ -11,8 +11,9 @@ import {
   withLeaving,
 } from '../../shards/shard-map.ts'
 import type { MapEditor } from '../control/control-group.ts'
-import { type HostView, successorsOf, withoutSuccessors } from '../control/hosts.ts'
+import { type HostView, successorsOf } from '../control/hosts.ts'
 import { hasTooFew } from '../control/status.ts'
+import { withoutSuccessors } from '../placement/topology.ts'
 import type { Peers } from './peers.ts'
 import type { HostOptions } from './protocol.ts'
 

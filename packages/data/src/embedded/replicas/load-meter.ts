@@ -1,6 +1,6 @@
 import { power } from '@troupe/core/internal'
 import type { Load } from '../../rows/operations.ts'
-import type { ShardLoad } from '../control/split-merge.ts'
+import type { ShardLoad } from '../placement/snapshot.ts'
 
 /** The weight of one second in the moving average, so that a short burst changes little. */
 const SMOOTHING = 0.1

@@ -1,7 +1,13 @@
 /** Tells which nodes fail together, so that the replicas of a group can be kept apart. */
 import { overlapOf } from '@troupe/strategies/internal'
-import { type Location, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
-import type { HostView } from './hosts.ts'
+import { type Location, nodesOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
+
+/** The facts of a host that `withLocations` reads. See `HostView`. */
+interface LocatedHost extends Location {
+  readonly isAvailable: boolean
+  readonly isConnected: boolean
+  readonly version: { readonly id: string } | null
+}
 
 /** The zones and machines of the nodes of a map. */
 export class Topology {
@@ -32,7 +38,7 @@ export class Topology {
  *
  * @returns the same map if no location has changed
  */
-export function withLocations(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+export function withLocations(map: ShardMap, hosts: readonly LocatedHost[]): ShardMap {
   const stored = map.locations ?? []
   const locations = new Map(stored.map((location) => [location.node, location]))
   const holders = nodesOf(map)
@@ -46,4 +52,18 @@ export function withLocations(map: ShardMap, hosts: readonly HostView[]): ShardM
     stored.some((old) => old.node === node && old.zone === zone && old.machine === machine)
   const next = [...locations.values()]
   return next.length === stored.length && next.every(isStored) ? map : { ...map, locations: next }
+}
+
+/**
+ * Omits the nodes that have had one of these replicas under an earlier id. Such a node must replace that replica and no other, or its
+ * disk would account for two members of one quorum.
+ *
+ * @param successors see `successorsOf`
+ */
+export function withoutSuccessors(
+  nodes: readonly string[],
+  replicas: readonly Replica[],
+  successors: ReadonlyMap<string, string>,
+): string[] {
+  return nodes.filter((node) => replicas.every((replica) => successors.get(replica.node) !== node))
 }

@@ -1,5 +1,6 @@
 import {
   type Group,
+  groupsOf,
   isVoter,
   leaving,
   nodesOf,
@@ -7,9 +8,9 @@ import {
   replicaId,
   type Shard,
   type ShardMap,
-} from '../../shards/shard-map.ts'
-import { withoutSuccessors } from './hosts.ts'
-import { Topology } from './topology.ts'
+} from '../../../shards/shard-map.ts'
+import type { Reason, ReplicaMove } from '../move.ts'
+import { Topology, withoutSuccessors } from '../topology.ts'
 
 /** The maximum number of groups that get a new replica only for a better placement. Lost replicas are replaced immediately. */
 const MAX_MOVES = 4
@@ -38,30 +39,22 @@ export interface PlanOptions {
   readonly mayImprove?: boolean
 }
 
-export interface ReplicaMove {
-  readonly shard: number
-  readonly from: string
-  readonly to: string
-}
-
 /**
  * Places the wanted number of replicas of each group on different nodes: first in different zones, then on different machines, then
  * evenly. Replicas on lost or draining nodes are replaced, and are removed when the others have caught up.
- *
- * @returns the same map if nothing has to change
  */
-export function placed(map: ShardMap, options: PlanOptions): ShardMap {
+export function replicas(map: ShardMap, options: PlanOptions): readonly ReplicaMove[] {
   const { copies, present, lost, successors = new Map(), mayReturn = NO_NODES, needsMajority = true } = options
-  const usable = (options.order ?? present.toSorted()).filter((node) => !map.draining.includes(node))
-  if (usable.length === 0) return map
+  const usable = usableNodes(map, options)
+  if (usable.length === 0) return []
   const placement = new Placement(map, usable, lost, successors)
-  let control = placement.repaired(map.control, controlReplicas(placement.nodes), mayReturn)
+  const control = placement.repaired(map.control, controlReplicas(placement.nodes), mayReturn)
   let shards: readonly Shard[] = map.shards.map((shard) =>
     placement.repaired(shard, copies, needsMajority ? mayReturn : NO_NODES),
   )
   // A new node is about to get the replicas of an absent one, and needs none of the others.
   const isRefilling = [...nodesOf(map)].some((node) => !present.includes(node))
-  if (!isRefilling) control = placement.separated(control)
+  if (!isRefilling) placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling && options.mayImprove !== false; moves++) {
     const next =
@@ -70,9 +63,22 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
     if (next === null) break
     shards = next
   }
-  const isSame = control === map.control && shards.every((shard, i) => shard === map.shards[i])
+  return placement.moves
+}
+
+/** Applies the moves of `replicas`, and records the lost nodes. @returns the same map if nothing has to change */
+export function placed(
+  map: ShardMap,
+  options: PlanOptions,
+  moves: readonly ReplicaMove[] = replicas(map, options),
+): ShardMap {
+  const { copies, lost, successors } = options
+  const usable = usableNodes(map, options)
+  if (usable.length === 0) return map
+  const moved = withReplicaMoves(map, moves)
+  const { nodes } = new Placement(map, usable, lost, successors)
   // A lost node without replicas is fully drained. If it comes back, it counts as a new node.
-  const holders = new Set([control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node)))
+  const holders = nodesOf(moved)
   const draining = map.draining.filter((node) => holders.has(node) || !lost.has(node))
   const before = map.unreplaced ?? []
   const earlier = nodesOf(map)
@@ -81,9 +87,9 @@ export function placed(map: ShardMap, options: PlanOptions): ShardMap {
   const unreplaced = [...new Set([...before, ...newlyLost])]
     .filter((node) => !usable.includes(node))
     .slice([...holders].filter((node) => !earlier.has(node) && !before.includes(node)).length)
-    .slice(0, Math.max(0, Math.max(copies, controlReplicas(0)) - placement.nodes))
-  if (isSame && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
-  const next = { ...map, control, shards, draining, lastNumber: placement.lastNumber }
+    .slice(0, Math.max(0, Math.max(copies, controlReplicas(0)) - nodes))
+  if (moved === map && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
+  const next = { ...moved, draining }
   return unreplaced.length + before.length === 0 ? next : { ...next, unreplaced }
 }
 
@@ -109,8 +115,11 @@ export function nodesBeside(
   return copies.length < before.length || overlapOf(copies) > overlapOf(before) ? null : copies.map(({ node }) => node)
 }
 
-/** The moves of single replicas that `placed` would not undo. */
-export function replicaMoves(map: ShardMap, usable: readonly string[]): readonly ReplicaMove[] {
+/** The moves of single replicas that `replicas` would not undo. */
+export function evenMoves(
+  map: ShardMap,
+  usable: readonly string[],
+): readonly { readonly shard: number; readonly from: string; readonly to: string }[] {
   const placement = new Placement(map, usable)
   return map.shards.flatMap(({ number: shard, copies }) =>
     copies.flatMap(({ node: from }) =>
@@ -119,10 +128,27 @@ export function replicaMoves(map: ShardMap, usable: readonly string[]): readonly
   )
 }
 
-export function withMove(map: ShardMap, { shard: number, from, to }: ReplicaMove): ShardMap {
-  const placement = new Placement(map, [])
-  const shards = map.shards.map((shard) => (shard.number === number ? placement.moved(shard, from, to) : shard))
-  return { ...map, shards, lastNumber: placement.lastNumber }
+/** @returns the same map if there are no moves */
+export function withReplicaMoves(map: ShardMap, moves: readonly ReplicaMove[]): ShardMap {
+  if (moves.length === 0) return map
+  const groups = new Map<number, readonly Replica[]>(groupsOf(map).map(({ number, copies }) => [number, copies]))
+  let { lastNumber } = map
+  for (const move of moves) {
+    if (move.to !== null) lastNumber++
+    groups.set(move.shard, afterMove(groups.get(move.shard)!, move, lastNumber))
+  }
+  const changed = <G extends Group>(group: G): G => ({ ...group, copies: groups.get(group.number)! })
+  return { ...map, control: changed(map.control), shards: map.shards.map(changed), lastNumber }
+}
+
+/** @param number that of the new replica */
+function afterMove(copies: readonly Replica[], { from, to }: ReplicaMove, number: number): readonly Replica[] {
+  const old = copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
+  return to === null ? old : [...old, { node: to, id: replicaId(to, number), isJoining: true }]
+}
+
+function usableNodes({ draining }: ShardMap, { order, present }: PlanOptions): readonly string[] {
+  return (order ?? present.toSorted()).filter((node) => !draining.includes(node))
 }
 
 /** The number of replicas of the shard map. */
@@ -143,8 +169,10 @@ function withFirstChanged(shards: readonly Shard[], change: (shard: Shard) => Sh
   return null
 }
 
+/** Tries out moves on the groups of a map, and records them. */
 class Placement {
-  lastNumber: number
+  readonly moves: ReplicaMove[] = []
+  readonly #draining: readonly string[]
   readonly #topology: Topology
   readonly #usable: readonly string[]
   /** Nodes that are lost or draining. */
@@ -160,8 +188,8 @@ class Placement {
     lost: ReadonlySet<string> = NO_NODES,
     successors: ReadonlyMap<string, string> = new Map(),
   ) {
-    const { control, shards, lastNumber, draining } = map
-    this.lastNumber = lastNumber
+    const { control, shards, draining } = map
+    this.#draining = draining
     this.#topology = new Topology(map)
     this.#usable = usable
     this.#over = new Set([...draining, ...lost])
@@ -195,7 +223,7 @@ class Placement {
     for (let i = good.length; i < wanted; i++) {
       const node = this.#best([...good, ...added], [...group.copies, ...added])
       if (node === undefined) break
-      added.push(this.#newReplica(node))
+      added.push({ node, id: '' })
       this.#count(node, 1)
     }
     const bad = staying.filter((replica) => !good.includes(replica))
@@ -209,11 +237,19 @@ class Placement {
       going.add(surplus)
       this.#count(surplus.node, -1)
     }
-    if (added.length === 0 && going.size === 0) return group
-    return {
-      ...group,
-      copies: [...group.copies.map((replica) => (going.has(replica) ? leaving(replica) : replica)), ...added],
+    const removed = [...going]
+    let repaired = group
+    for (let i = 0; i < Math.max(added.length, removed.length); i++) {
+      const from = removed[i]?.node ?? null
+      repaired = this.#recorded(repaired, from, added[i]?.node ?? null, this.#repairReason(from))
     }
+    return repaired
+  }
+
+  #repairReason(from: string | null): Reason {
+    if (from === null) return 'missing'
+    if (this.#draining.includes(from)) return 'drained'
+    return this.#over.has(from) ? 'lost' : 'surplus'
   }
 
   /** Moves one replica of a settled group to a zone or machine in which the group has fewer. @returns the same group if there is none */
@@ -224,7 +260,8 @@ class Placement {
     for (const { node: from } of this.#worstFirst(copies)) {
       if (from === pinned) continue
       const to = this.#best(without(copies, from), copies)
-      if (to !== undefined && this.#overlapChange(copies, from, to) < 0) return this.moved(group, from, to)
+      if (to !== undefined && this.#overlapChange(copies, from, to) < 0)
+        return this.#moved(group, from, to, 'separation')
     }
     return group
   }
@@ -242,7 +279,7 @@ class Placement {
         const at = shards.findIndex(
           ({ number, copies }) => pinned?.get(number) !== from && this.#canMove(copies, from, to),
         )
-        if (at !== -1) return shards.with(at, this.moved(shards[at]!, from, to))
+        if (at !== -1) return shards.with(at, this.#moved(shards[at]!, from, to, 'count'))
       }
     return null
   }
@@ -264,15 +301,17 @@ class Placement {
     return this.#topology.overlap(to, others) - this.#topology.overlap(from, others)
   }
 
-  moved<G extends Group>(group: G, from: string, to: string): G {
+  #moved<G extends Group>(group: G, from: string, to: string, reason: Reason): G {
     this.#count(from, -1)
     this.#count(to, 1)
-    const copies = group.copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
-    return { ...group, copies: [...copies, this.#newReplica(to)] }
+    return this.#recorded(group, from, to, reason)
   }
 
-  #newReplica(node: string): Replica {
-    return { node, id: replicaId(node, ++this.lastNumber), isJoining: true }
+  /** @returns the group after the move. Its new replica gets an id only when the move is applied to the map */
+  #recorded<G extends Group>(group: G, from: string | null, to: string | null, reason: Reason): G {
+    const move: ReplicaMove = { kind: 'replica', shard: group.number, from, to, reason }
+    this.moves.push(move)
+    return { ...group, copies: afterMove(group.copies, move, 0) }
   }
 
   /** The node for a further replica: the one that shares least with the `staying` replicas, and among those the emptiest. */

@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { store } from '../../index.ts'
 import { firstMap, groupsOf } from '../../shards/shard-map.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
-import { placed } from './placement.ts'
+import { placed } from './rules/replicas.ts'
 
 const SHARDS = 12
 

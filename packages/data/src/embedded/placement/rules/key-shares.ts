@@ -4,9 +4,9 @@
  * A share is a width of key positions, in units of one node's fair part. `reliefs` corrects the shares of busy nodes. A move here
  * never makes a node busy, unless that node is idle, so the two do not undo each other.
  */
-import { fractionOf, positionAt } from '../../rows/partition.ts'
-import type { BusyNode, BusyShard, Relief } from '../../shards/relief.ts'
-import type { Range } from '../../shards/shard-map.ts'
+import { fractionOf, positionAt } from '../../../rows/partition.ts'
+import type { BusyNode, BusyShard, Relief } from '../../../shards/relief.ts'
+import type { Range } from '../../../shards/shard-map.ts'
 
 export interface ShareOptions {
   readonly ranges: readonly Range[]

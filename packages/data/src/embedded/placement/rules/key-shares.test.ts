@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { evenStarts, fractionOf } from '../../rows/partition.ts'
+import { evenStarts, fractionOf } from '../../../rows/partition.ts'
 import { evenShares } from './key-shares.ts'
 
 /** Applies rounds of moves to idle nodes until none is left. @param owners the node of each first shard */
