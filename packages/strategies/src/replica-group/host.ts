@@ -22,7 +22,7 @@ import { type HostMessages, Roster } from './roster.ts'
 import { countReplica, siteOf } from './spread.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
 import { isOutdated, outdatedOf, VersionControl } from './updates/version-control.ts'
-import { chooseView, idOf, primaryOf, type Report } from './view.ts'
+import { chooseView, idOf, mayAllVote, primaryOf, type Report } from './view.ts'
 
 /** The state of a host that requests and probes depend on. */
 export interface Route {
@@ -128,6 +128,7 @@ export class Host {
     replica.view = chooseView(this.#reports)
     const loaded = this.#reports.filter((one) => one.replica.phase !== 'loading')
     if (loaded.length >= this.#settings.majority) replica.isViewConfirmed = true
+    replica.mayAllVote = mayAllVote(this.#reports)
     const hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
     this.#isRefused = hasOtherStrategy || isOutdated(replica.view, this.#settings.program.version)
     this.#bootstrap()

@@ -19,6 +19,8 @@ interface Held {
   hasWrites: boolean
   /** The error that has stopped its member permanently. */
   failure: Error | null
+  /** True from its load until it has caught up. Only the other replicas can tell whether the folder is the latest one. */
+  isUnverified?: boolean
   /** Those of its last member, also after the end of that. */
   digests?: Digests
 }
@@ -46,6 +48,8 @@ export class LocalReplica {
   view: View | null = null
   /** Whether a majority of nodes has reported. Until then, `view` may be as outdated as the disk that it came from. */
   isViewConfirmed = false
+  /** False once a voter is known to be absent or to have failed. */
+  mayAllVote = true
   readonly #ctx: Context<HostMessages>
   readonly #settings: Settings
   readonly #newId: () => string
@@ -285,7 +289,7 @@ export class LocalReplica {
       const hasWrites = record.view.hasWrites || (await mayHaveWrites(storage))
       const failure = record.replica.hasDiverged ? new HistoryLostError(id, {}) : null
       this.id = id
-      this.#held = { history, storage, hasWrites, failure }
+      this.#held = { history, storage, hasWrites, failure, isUnverified: true }
     }
     this.#saved = record
     this.view = record?.view ?? this.view
@@ -334,6 +338,7 @@ export class LocalReplica {
       },
       // A log from the time when it was the only voter would replace the logs of all later replicas.
       mayLeadAlone: (last) => this.isViewConfirmed && isAtLeast(last, this.view!),
+      mayBeOldCopy: () => held.isUnverified === true && this.mayAllVote,
       hasLocalReader: this.#settings.reads === 'any',
       prepare: program.prepare,
       loaded: (member) => {
@@ -368,7 +373,9 @@ export class LocalReplica {
         const index = await started.ref.ask('$readIndex', undefined, { timeoutMs: 5 * ROUND_MS })
         const untilMs = ctx.clock.now() + ROUND_MS
         while (isWaiting() && (this.member?.core.log.applied ?? 0) < index) await ctx.sleep(POLL_MS)
-        if (isWaiting() && ctx.clock.now() <= untilMs) started.phase = 'current'
+        if (!isWaiting() || ctx.clock.now() > untilMs) continue
+        started.phase = 'current'
+        this.#held!.isUnverified = false
       } catch (error) {
         if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot reach the primary' })
       }

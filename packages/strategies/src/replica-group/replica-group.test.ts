@@ -91,6 +91,39 @@ test('a group forms although its first replica restarts from an older copy of it
   }
 })
 
+for (const pauseMs of [500, 1_000, 2_500])
+  test(`an older folder and a lagging replica elect no primary while the third replica pauses for ${pauseMs} ms`, async (t) => {
+    const site = await started('abc', { hasDisk: true })
+    const { world } = site
+    const [primary, restored, lagging] = await site.roles()
+    const olderFolder = world.files(restored)
+    world.network.hold(primary, lagging)
+    await site.write(primary, 'x')
+    world.pause(primary)
+    world.crash(restored)
+    world.setFiles(restored, olderFolder)
+    void world.boot(restored)
+    await world.advance(pauseMs)
+    world.resume(primary)
+    await world.advance(200)
+    world.network.release(primary, lagging)
+    await world.advance(15_000)
+
+    t.deepEqual(await site.read(lagging), ['x'])
+  })
+
+test('a restarted replica waits for no voter that was unreachable before', async (t) => {
+  const site = await started('abc', { hasDisk: true })
+  site.world.crash('c')
+  await site.write('a', 'early')
+  await site.world.advance(2_000)
+  await site.restart('a')
+  const startedMs = site.world.nowMs
+  await site.write('b', 'x')
+
+  t.true(site.world.nowMs - startedMs < 1_500, `${site.world.nowMs - startedMs} ms`)
+})
+
 test('the only replica of a group with writes names its older folder, and continues with the right one', async (t) => {
   const site = newSite('ab', { hasDisk: true, system: { membership: undefined }, optionsOf: () => ({ copies: 1 }) })
   const { world } = site

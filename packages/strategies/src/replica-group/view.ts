@@ -193,6 +193,15 @@ export function isUsable({ isEligible, node }: Report, view: View | null): boole
   return isEligible && drainOf(view, node) === null
 }
 
+/** False if a voter has failed, or is absent and was already unreachable for the last primary. */
+export function mayAllVote(reports: readonly Report[]): boolean {
+  const mayVote = ({ id, state }: ViewMember): boolean => {
+    const report = reports.find((one) => one.id === id)
+    return report === undefined ? state !== 'unreachable' : report.replica.phase !== 'failed'
+  }
+  return (reports[0]!.view?.members ?? []).filter(({ isVoter }) => isVoter).every(mayVote)
+}
+
 export function isSameView(a: View | null, b: View | null): boolean {
   return a === null || b === null ? a === b : a.history === b.history && compareViews(a, b) === 0
 }

@@ -188,7 +188,7 @@ export function raft(
 }
 
 /** A part of this package that runs a member on its own node. */
-export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone'>> {
+export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy'>> {
   readonly rule: AcknowledgementRule
   /** Whether the host answers queries from the member's state. */
   readonly hasLocalReader: boolean
@@ -235,7 +235,11 @@ export function raftMember(
   if (settings.heartbeatMs >= settings.electionMs[0])
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
-  const ofHost = host && { commitsAlone: host.rule.commitsAlone, mayLeadAlone: host.mayLeadAlone }
+  const ofHost = host && {
+    commitsAlone: host.rule.commitsAlone,
+    mayLeadAlone: host.mayLeadAlone,
+    mayBeOldCopy: host.mayBeOldCopy,
+  }
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(

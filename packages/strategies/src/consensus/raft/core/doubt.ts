@@ -13,6 +13,10 @@ export interface Doubt {
  * that also destroys one machine would stop the group, although no file is corrupt.
  */
 const TORN_WAIT_MS = 30_000
+/** How long a storage that may be an old copy waits for the other voters. It is short, because each restart may be such a case. */
+const COPY_WAIT_MS = 3_000
+/** An old copy does not tell which terms have followed it. */
+const ANY_TERM = 2 ** 31 - 1
 
 /**
  * Decides whether a member's vote vouches that the candidate has every entry that this member has acknowledged.
@@ -23,9 +27,11 @@ export class Vouching {
   #doubt: Doubt | undefined
   /** When it first met another member in an election. */
   #sinceMs = Infinity
+  readonly #mayBeOldCopy: (() => boolean) | undefined
 
-  constructor(doubt: Doubt | undefined) {
+  constructor(doubt: Doubt | undefined, mayBeOldCopy?: () => boolean) {
     this.#doubt = doubt
+    this.#mayBeOldCopy = mayBeOldCopy
   }
 
   get doubt(): Doubt | undefined {
@@ -43,6 +49,8 @@ export class Vouching {
 
   /** The vote for a candidate whose log ends at `last`, and covers the intact part of this member's log. */
   voteFor(last: EntryId, nowMs: number): { readonly isGranted: boolean; readonly doubtedTerm?: number } {
+    if (nowMs - this.#sinceMs < COPY_WAIT_MS && this.#mayBeOldCopy?.() === true)
+      return { isGranted: false, doubtedTerm: ANY_TERM }
     const doubt = this.#doubt
     if (doubt === undefined || last.term > doubt.term) return { isGranted: true }
     if (doubt.looksTorn && nowMs - this.#sinceMs >= TORN_WAIT_MS) return { isGranted: true }

@@ -24,7 +24,7 @@ export class Voter {
 
   constructor(core: RaftCore, options: RaftCoreOptions, { term, vote, doubt }: HardState, nowMs: number) {
     // The leader of a lossy group may lack committed entries anyway.
-    this.vouching = new Vouching(options.arbiter === 'lossy' ? undefined : doubt)
+    this.vouching = new Vouching(options.arbiter === 'lossy' ? undefined : doubt, options.mayBeOldCopy)
     this.#core = core
     this.#options = options
     this.#term = term

@@ -67,6 +67,8 @@ export interface RaftCoreOptions {
   readonly commitsAlone?: boolean
   /** Asked before the only voter elects itself. No other member could tell that its storage is an old copy. Default: it may. */
   readonly mayLeadAlone?: (last: EntryId) => boolean
+  /** While this holds, its vote briefly counts only if all voters agree, because one of them may have later entries. Default: never. */
+  readonly mayBeOldCopy?: () => boolean
   /** The links to the other members. Default: all are fast. */
   readonly links?: Links
 }
