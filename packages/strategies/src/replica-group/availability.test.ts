@@ -90,10 +90,10 @@ test('a query that blocks its primary costs the writes no more than its own time
     const optionsOf = ({ name }) => ({ holdsCopies: name !== 'w' })
     const cluster = await GroupCluster.started('abcw', { hasDisks: true, optionsOf })
     const group = cluster.ref('w')
-    const query = group.ask('query', blockMs, { timeoutMs: 90_000 }).catch(() => null)
+    const query = group.ask('query', blockMs, { timeoutMs: 90_000 }).catch(({ reason }) => reason)
     const request = () => group.ask('write', 1)
     const { offered, answered } = await cluster.world.offer({ perSecond: 2, forMs: 90_000, request })
-    await cluster.during(query)
+    t.deepEqual(await cluster.during(query), blockMs > 5_000 ? 'timeout' : [])
 
     const outcome = `${offered - answered} writes failed; a query of ${blockMs} ms ran at ${cluster.blockedAtMs}`
     t.true(offered - answered <= (2 * blockMs) / 1_000, outcome)
