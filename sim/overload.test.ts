@@ -235,6 +235,33 @@ test.serial('a batch that fits is served whole again soon after a rush (law 20)'
   t.true(failedAtMs > 0 && failedAtMs < calmFromMs + 3 * TIMEOUT_MS, `${failedAtMs - calmFromMs} ms`)
 })
 
+for (const [target, refsOf] of [
+  ['a local actor', (scene, work) => local(scene, serviceOf(work))],
+  ['a remote actor', (scene, work) => remote(scene, serviceOf(work))],
+  [
+    'remote actors with maxInFlight',
+    (scene, work) =>
+      remote(
+        scene,
+        actor(Work, () => ({ work }), { maxInFlight: 1 }),
+        900,
+      ),
+  ],
+])
+  test.serial(`a batch that needs 98 % of its timeout is served whole by ${target} (law 20)`, async (t) => {
+    const scene = await start()
+    const refOf = await refsOf(scene, scene.handlerOf('awaits'))
+    let [rows, failed] = [0, 0]
+    const sendRows = async () => {
+      while (rows < 900)
+        await refOf(rows++)
+          .ask('work', { ms: 10 })
+          .catch(() => failed++)
+    }
+    await scene.world.during(Promise.all(Array.from({ length: 196 }, sendRows)), 200_000)
+    t.is(failed, 0)
+  })
+
 test.serial('least connections before separate services leaves callers time at each of them (law 20)', async (t) => {
   const { world, a, handlerOf } = await start({ askTimeoutMs: 5_000 })
   const targets = ['x', 'y', 'z'].map((id) => a.system.spawn(actor(id, () => ({ work: handlerOf('awaits') }))))
@@ -439,7 +466,7 @@ test.serial('callers that retry immediately do not occupy an overloaded node', a
       )
   }
   await world.during(Promise.all(Array.from({ length: 60 }, call)))
-  t.true(answers >= 150)
+  t.true(answers >= 150, `${answers} answers`)
 })
 
 test.serial('a lasting overload has Retry-After, a metric, and a fault until it ends', async (t) => {

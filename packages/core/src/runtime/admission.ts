@@ -1,7 +1,7 @@
 import type { Clock } from './runtime.ts'
 import { Shedding, SheddingPeriod } from './shedding.ts'
 
-/** The last share of an ask's timeout, which is left for the way back. An answer within it is late. */
+/** The last share of an ask's timeout, which is left for the way back. An answer within it is late, except in a batch. */
 export const MARGIN = 0.05
 /** A caller may have up to this share of its timeout of work left after the answer. */
 export const LATER_WORK = 0.25
@@ -89,7 +89,10 @@ export class Admission {
     const nowMs = this.#clock.now()
     const tookMs = nowMs - sinceMs
     const followsLate = this.#wasLate
-    const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs > spareMs(ask)
+    // A growing queue is about to use up the margin, but a batch may stay within it.
+    const mayUseMargin = this.#shedding.mayFit && !this.isOverloaded
+    const allowedMs = mayUseMargin ? ask.remainingMs - ask.roundTripMs : spareMs(ask)
+    const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs >= allowedMs
     this.#usualMs = Math.min(this.#tookMs, tookMs)
     this.#tookMs = tookMs
     this.#wasLate = isLate

@@ -49,6 +49,15 @@ export class Shedding {
     this.#period = period
   }
 
+  /** Whether the queue may hold a batch that fits: it has not repeatedly been late, and its backlog has not grown. */
+  get mayFit(): boolean {
+    return this.#congestion?.wasLate === false && this.#baseline < Number.POSITIVE_INFINITY && !this.#hasGrown
+  }
+
+  get #hasGrown(): boolean {
+    return this.#backlog > GROWTH * this.#baseline + 1
+  }
+
   /** Call it at the turn of each ask. @param leftMs the time that its caller would have left after the answer */
   sheds(timeoutMs: number, leftMs: number, behind: number, nowMs: number): boolean {
     if (leftMs >= OLD_SHARE * timeoutMs) {
@@ -60,11 +69,11 @@ export class Shedding {
     }
     this.#backlog = behind
     this.#oldFromMs = (1 - OLD_SHARE) * timeoutMs
-    this.#congestion ??= { sinceMs: nowMs, answers: 0 }
+    this.#congestion ??= { sinceMs: nowMs, answers: 0, wasLate: false }
     const alert = this.#alert
     if (alert === null || nowMs >= alert.untilMs) return false
     if (nowMs < this.#period.untilMs) return true
-    if (behind <= GROWTH * this.#baseline + 1) return false
+    if (!this.#hasGrown) return false
     this.#period.untilMs = nowMs + alert.period * timeoutMs
     alert.period = Math.min(MAX_PERIOD, 2 * alert.period)
     return true
@@ -78,6 +87,7 @@ export class Shedding {
   /** Call it when the queue has repeatedly failed to answer in time. */
   wasLate(timeoutMs: number, nowMs: number): void {
     const congestion = this.#congestion
+    if (congestion !== null) congestion.wasLate = true
     const isLasting = congestion !== null && nowMs - congestion.sinceMs >= LASTING * timeoutMs
     if (this.#alert === null && !isLasting) return
     this.#alert ??= { untilMs: nowMs, length: 0, period: FIRST_PERIOD }
@@ -102,6 +112,7 @@ export class Shedding {
 interface Congestion {
   readonly sinceMs: number
   answers: number
+  wasLate: boolean
 }
 
 /** The state of one lasting overload. The lengths are in timeouts. */

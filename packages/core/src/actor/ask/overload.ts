@@ -92,9 +92,13 @@ export class Overload {
    * Calls `refuse` when the margin of an ask begins. Use it in a lane, whose actors take turns. An ask's turn may come long after its
    * timeout there, and its caller could not tell that it has had no effect.
    */
-  limitWait(ask: DueAsk, refuse: () => void): Cancellable | null {
+  limitWait(kind: Kind, ask: DueAsk, refuse: () => void): Cancellable | null {
     const waitMs = spareMs(ask)
-    return waitMs > 0 ? this.#timers.after(waitMs, refuse) : null
+    if (waitMs <= 0) return null
+    return this.#timers.after(waitMs, () => {
+      this.#admissionOf(kind)?.expired(ask.timeoutMs)
+      refuse()
+    })
   }
 
   #periodOf({ id }: Kind): SheddingPeriod {

@@ -42,7 +42,7 @@ export function limitWait(cell: Cell, origin: Origin): void {
   const { overload } = cell.host
   const remote = askIn(origin)
   const ask = remote.waitLimit === null && overload.hasLane(cell.actor) ? refusableAsk(cell, origin) : null
-  if (ask !== null) remote.waitLimit = overload.limitWait(ask, () => overload.refuse(cell.actor.id, origin))
+  if (ask !== null) remote.waitLimit = overload.limitWait(cell.actor, ask, () => overload.refuse(cell.actor.id, origin))
 }
 
 /** Counts an ask that has run out of time while its handler awaited something. */

@@ -1,3 +1,4 @@
+import { isMarker } from '../../runtime/lane.ts'
 import { Ring } from '../../runtime/ring.ts'
 import { runInScope } from '../../runtime/scope.ts'
 import type { InFlightLimit, Sender, Slot } from '../ask/in-flight-limit.ts'
@@ -33,6 +34,8 @@ export class Slots {
   /** Call it before a message joins the mailbox. */
   arrived(origin: Origin | null): void {
     this.#dropTaken()
+    // A marker takes no time. At the end of the limit's queue, it would count as backlog.
+    if (isMarker(origin)) return void this.#arrivals.push(0)
     const ask = origin && askIn(origin)
     const arrival = ask?.arrival ?? this.#limit.nextArrival()
     this.#arrivals.push(arrival)

@@ -122,7 +122,9 @@ export class Request extends Inbound implements RequestReceipt {
     const { overload, definition } = this.activation.type
     const { origin } = this
     if (origin !== null && overload.hasLane(definition))
-      this.#waitLimit = overload.limitWait(dueAskOf(origin, this.name, this.remainingMs())!, () => this.#endWait())
+      this.#waitLimit = overload.limitWait(definition, dueAskOf(origin, this.name, this.remainingMs())!, () =>
+        this.#endWait(),
+      )
     this.activation.runner.enqueue(this)
   }
 
