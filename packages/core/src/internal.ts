@@ -76,7 +76,7 @@ export { Carrier, spawnedActor } from './system/carrier.ts'
 export { defaultsReleases, isDefaultsRelease } from './system/defaults.ts'
 export { copyState } from './system/inspector.ts'
 export { internalsOf } from './system/internals.ts'
-export { type CheckResult, type ReadinessCheck, readinessOf } from './system/readiness.ts'
+export { type CheckResult, type ReadinessCheck, readinessOf, readinessState } from './system/readiness.ts'
 export { logRetry, type RetryOptions, retry } from './system/retry.ts'
 export { isShared, joinOnce } from './system/shared-system.ts'
 export {

@@ -307,11 +307,14 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   if (token !== undefined && options.role !== 'client')
     throw new InvalidOptionError('createSystem', 'token', "used together with role: 'client'", '...')
   if (clientRate) requireOptions('clientRate', clientRate, { perSecond: is.number(0.001), burst: is.integer(1) })
-  const { supervise, clientErrors, minMembers, countsOnlySeeds } = defaultsOf(options.defaults)
+  const { supervise, clientErrors, minMembers, countsOnlySeeds, mayBeSeed } = defaultsOf(options.defaults)
   const listed = 'lookup' in seeds ? [] : seeds
   const needsMajority = minMembers === 'majority-of-seeds' || BY_MAJORITY_OF_SEEDS in Object(membership)
   const seedMajority = needsMajority && listed.length > 0 ? majorityOfSeeds(listed) : null
   const foundingSeeds = countsOnlySeeds && HAS_STATED_SEEDS in options ? [...new Set(listed)] : undefined
+  // Without `SEEDS`, `startNode` guesses a seed.
+  const hasStatedSeeds =
+    listed.length > 0 && (HAS_STATED_SEEDS in options || !(BY_MAJORITY_OF_SEEDS in Object(membership)))
   return {
     ...(supervise !== undefined && { supervise }),
     ...(clientErrors !== undefined && { clientErrors }),
@@ -344,7 +347,13 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
     ...secretsOf(options),
     name: options.name,
     runtime,
-    membership: membership === false ? null : checkMembershipOptions(membership, seedMajority, foundingSeeds),
+    membership:
+      membership === false
+        ? null
+        : {
+            ...checkMembershipOptions(membership, seedMajority, foundingSeeds),
+            mayBeSeed: mayBeSeed || hasStatedSeeds,
+          },
     exitWhenDown,
     stopOnSignals: stopOnSignals === true ? STOP_SIGNALS : stopOnSignals === false ? [] : stopOnSignals,
   }

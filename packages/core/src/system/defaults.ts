@@ -45,6 +45,8 @@ export interface Defaults {
   readonly strictCacheAge: boolean
   /** Whether a query to a group's state machine also waits for the writes that its node has asked before it. */
   readonly ordersQueries: boolean
+  /** Whether a member without stated seeds assumes that it may be the seed of a running cluster. */
+  readonly mayBeSeed: boolean
 }
 
 const ORIGINAL: Defaults = {
@@ -68,6 +70,7 @@ const ORIGINAL: Defaults = {
   strictDrills: false,
   strictCacheAge: false,
   ordersQueries: false,
+  mayBeSeed: false,
 }
 
 const OF_0_3: Defaults = {
@@ -91,6 +94,7 @@ const OF_0_3: Defaults = {
   strictDrills: false,
   strictCacheAge: false,
   ordersQueries: false,
+  mayBeSeed: false,
 }
 
 // A bundler could not leave a spread out of a page.
@@ -110,6 +114,7 @@ const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   strictDrills: true,
   strictCacheAge: true,
   ordersQueries: true,
+  mayBeSeed: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4, '0.5': OF_0_5 }

@@ -49,6 +49,8 @@ export interface Census {
   readonly seeds: ReadonlySet<string>
   /** Whether more than half of the seeds are absent. This node counts as a seed. */
   readonly missesMostSeeds: boolean
+  /** Whether this node may be the replaced seed of a running cluster, whose members have not dialled it yet. */
+  readonly awaitsDialers: boolean
 }
 
 /** A change of a member, as a system event. Events about the node itself are included. */

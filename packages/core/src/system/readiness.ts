@@ -1,5 +1,6 @@
 // Decides whether a node can take requests. `/readyz` and the platform of a drill both ask here.
-import type { ActorSystem } from './actor-system.ts'
+import type { ActorSystem, Extension } from './actor-system.ts'
+import { extension } from './extensions.ts'
 import { internalsOf } from './internals.ts'
 import { statusParts } from './status-parts.ts'
 import { within } from './time-limit.ts'
@@ -18,11 +19,23 @@ export interface CheckResult {
 /** Rewrites the reason of a failed check. `kind` is `member`, or that of the status part whose `view` has failed. */
 type Explain = (reason: string, kind: string, view?: unknown) => string
 
+interface ReadinessState {
+  /** Whether a probe has found this node ready. */
+  hasPassed: boolean
+  /** The checks that apply only until then, by name. They are listed only while they fail. */
+  readonly startChecks: Map<string, ReadinessCheck>
+}
+
+export const readinessState: Extension<ReadinessState> = /* @__PURE__ */ extension(
+  'readiness',
+  (): ReadinessState => ({ hasPassed: false, startChecks: new Map() }),
+)
+
 /** How long a check may take, in ms. Kubernetes waits for 1 s by default. */
 const CHECK_MS = 800
 
 /** Runs the checks of the node, of its status parts, and of the program. The node is ready if all pass. */
-export function readinessOf(
+export async function readinessOf(
   system: ActorSystem,
   checks: Readonly<Record<string, ReadinessCheck>>,
   explain: Explain = (reason) => reason,
@@ -42,7 +55,16 @@ export function readinessOf(
       const reason = part.whyNotReady(view)
       return reason === null || explain(reason, part.kind, view)
     }
-  return Promise.all(Object.entries({ ...own, ...checks }).map(([name, check]) => run(system, name, check)))
+  const state = system.extension(readinessState)
+  const runAll = (all: readonly (readonly [string, ReadinessCheck])[]): Promise<readonly CheckResult[]> =>
+    Promise.all(all.map(([name, check]) => run(system, name, check)))
+  const [lasting, starting] = await Promise.all([
+    runAll(Object.entries({ ...own, ...checks })),
+    runAll(state.hasPassed ? [] : [...state.startChecks]),
+  ])
+  const results = [...lasting, ...starting.filter(({ isReady }) => !isReady)]
+  state.hasPassed ||= results.every(({ isReady }) => isReady)
+  return results
 }
 
 async function run(system: ActorSystem, name: string, check: ReadinessCheck): Promise<CheckResult> {

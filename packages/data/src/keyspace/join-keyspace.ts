@@ -17,6 +17,7 @@ import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-no
 import { backupNode } from '../local/backup-agent.ts'
 import { chooseDisk } from '../local/disk-choice.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
+import { nodeReadiness } from '../local/node-readiness.ts'
 import { KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
 import type { KeyspaceMessages } from '../rows/keyspace-messages.ts'
 import type { FrozenRows } from '../rows/operations.ts'
@@ -191,10 +192,13 @@ export function joinKeyspace<V>(
       `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
         `create a node with "membership", or use the entities of a server through troupe/data/client`,
     )
+  const readiness = system.extension(nodeReadiness)
+  readiness.answerOthers()
+  const { isInService } = readiness
   const part = {
     kind: 'keyspace',
     name,
-    whyNotReady,
+    whyNotReady: (view: KeyspaceView) => (isInService && view.problem === null ? null : whyNotReady(view)),
     read: async (): Promise<KeyspaceView> => ({
       ...(await ref.ask('status', undefined)),
       // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.

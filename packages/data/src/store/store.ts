@@ -18,6 +18,7 @@ import { backlogOf } from '../engine/node/outbox-monitor.ts'
 import { backupNode } from '../local/backup-agent.ts'
 import { checkChoice } from '../local/disk-choice.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
+import { nodeReadiness } from '../local/node-readiness.ts'
 import { mapChanged } from '../rows/errors.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
 import type { KeyspaceStatus, NodeStatus, ReleaseStatus, ZoneStatus } from '../shards/status.ts'
@@ -114,6 +115,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   system.extension(rowStores).memoryBytes ??= options.memoryBytes
   system.extension(nodeWitness).add(options.disk ?? null)
   if (options.disk === undefined && options.inMemory !== true) system.extension(nodeWitness).declareWorker()
+  else system.extension(nodeReadiness).awaitTypes()
   // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)
   if (options.disk !== undefined) offerStore(system)

@@ -67,6 +67,8 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
   readonly seedMajority: number | null
   /** If set, `seedMajority` of these addresses must lead to the nodes that bootstrap the cluster. */
   readonly foundingSeeds?: readonly string[]
+  /** Whether a running cluster may have this node as its seed. */
+  readonly mayBeSeed?: boolean
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
   /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */

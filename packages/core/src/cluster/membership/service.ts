@@ -32,6 +32,9 @@ export const MEMBERSHIP_PATH: string = `/system/${NAME}`
 /** How long a node may wait for `minMembers` before its log has a warning, in ms. */
 const WARN_AFTER_MS = 10_000
 
+/** Members dial a missing seed every second. A first request, with its default timeout of 5 s, must outlast this time. */
+const DIAL_WAIT_MS = 3_000
+
 /** For the log of a node that is down. */
 const SELF_DOWN: Readonly<Record<SelfDownReason, string>> = {
   partition: 'it is on the losing side of a network partition',
@@ -175,6 +178,8 @@ export class MembershipService {
   /** Null until this node is up. */
   census(): Census | null {
     if (!this.isUp) return null
+    const { mayBeSeed = false, aloneAfterMs } = this.#settings
+    const runningMs = this.#nowMs - this.#system.startedMs
     const others = this.#remoting.seeds.filter((seed) => !this.#remoting.isSelf(seed))
     const reached = others.flatMap((seed) => this.#remoting.peerAt(seed)?.uid ?? [])
     return {
@@ -182,6 +187,7 @@ export class MembershipService {
       workers: this.#machine.withStake(WORKER),
       seeds: new Set(reached),
       missesMostSeeds: 2 * (reached.length + 1) < others.length + 1,
+      awaitsDialers: mayBeSeed && others.length === 0 && runningMs < Math.min(DIAL_WAIT_MS, aloneAfterMs),
     }
   }
 

@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
-import { nodeOf, pledges } from '@troupe/core/internal'
+import { internalsOf, nodeOf, pledges } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
@@ -223,6 +223,7 @@ export class Bootstrap {
     const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
     if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
+    if (holders.length === 1 && internalsOf(this.#system).census()?.awaitsDialers) return null
     const witnesses = this.rollout.isDeferred ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
     if (!this.#areEnough([...joined, ...witnesses], counted)) return null
     return firstMap(

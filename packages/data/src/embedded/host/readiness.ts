@@ -6,12 +6,15 @@ import { controlReplicas } from '../placement/rules/replicas.ts'
 
 /** A member that has the keyspace introduces itself within this time. */
 const INTRODUCTION_MS = 3_000
+/** A platform starts the next node as soon as it has decided to stop an old one. That one gets its signal within this time. */
+export const SURGE_MS = 15_000
 
 /**
  * Decides when a started node can cover for another one, so that a rolling update may continue. The node then stays ready, whatever
  * happens to other nodes.
  *
- * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready.
+ * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready. But
+ * a node with an empty folder waits for a quorum of the shard map, because it can neither serve nor cover for any node until then.
  */
 export class Readiness {
   readonly #system: ActorSystem
@@ -57,7 +60,7 @@ export class Readiness {
       map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const isNew = this.#hasDisk && (wasEmpty || [...successors.values()].includes(hosts[0]!.node))
+    const isNew = wasEmpty || (this.#hasDisk && [...successors.values()].includes(hosts[0]!.node))
     // A leader's report follows the replica by up to a poll, and the status counts that replica as missing until then.
     const reported = new Set(hosts.flatMap(({ node, lagging }) => (isPresent(node) ? lagging.map(([, id]) => id) : [])))
     const isReported = ({ copies }: Group): boolean =>
@@ -68,7 +71,9 @@ export class Readiness {
         isReported(group) || vacanciesOf(group).length > 0 || this.#lacksReplica(map, group, hosts[0]!, isPresent),
     )
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
-    this.#hasCaughtUp = lacking.length === 0 && knowsAll
+    const isEarly = isNew && clock.now() - (this.#upMs ?? clock.now()) < SURGE_MS && isSurging(map, hosts)
+    const isStranded = isNew && this.#hasDisk && hosts[0]!.holdsCopies && hasTooFew(map.control, undefined, isPresent)
+    this.#hasCaughtUp = lacking.length === 0 && knowsAll && !isEarly && !isStranded
     const lacksQuorum = (group: Group): boolean =>
       hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)
     // New replicas, and the leaders of some strategies, depend on the control group.
@@ -81,7 +86,9 @@ export class Readiness {
     const count = awaited.length
     if (count > 0)
       return `${count} ${count === 1 ? 'replica on this node is' : 'replicas on this node are'} catching up`
-    return knowsAll ? null : 'this node has not heard from all members yet'
+    if (!knowsAll) return 'this node has not heard from all members yet'
+    if (isStranded) return 'this node has no data yet, and the shard map has no quorum; start the nodes that have it'
+    return isEarly ? 'another new node has no data yet, so an old one may be about to stop' : null
   }
 
   /** Whether a group waits for a replica on this node: a restarted or demoted one, or a new one that it needs to be complete. */
@@ -99,6 +106,20 @@ export class Readiness {
     const enough = mine === undefined ? others : others.filter(({ isJoining }) => isJoining !== true)
     return enough.length < (group === map.control ? controlReplicas(0) : map.terms.copies)
   }
+}
+
+/**
+ * Whether another node beyond `copies` still lacks its data. The stop of an old node may then be under way, although no node shows it yet.
+ *
+ * @param hosts this node first
+ */
+function isSurging(map: ShardMap, [own, ...others]: readonly HostView[]): boolean {
+  const running = others.filter(
+    ({ node, isConnected, isAvailable }) => isConnected && isAvailable && !map.draining.includes(node),
+  )
+  if (!own!.holdsCopies || running.length <= map.terms.copies) return false
+  const joining = groupsOf(map).flatMap(({ copies }) => copies.filter(({ isJoining }) => isJoining))
+  return running.some(({ node }) => joining.some((replica) => replica.node === node))
 }
 
 /**

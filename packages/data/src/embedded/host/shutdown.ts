@@ -100,12 +100,15 @@ export class Shutdown {
     })
   }
 
-  #isStuck({ control, epoch }: ShardMap, hosts: readonly HostView[]): boolean {
+  #isStuck({ control, shards, epoch }: ShardMap, hosts: readonly HostView[]): boolean {
     const isOnline = (node: string): boolean =>
       hosts.some((host) => host.node === node && host.isConnected && host.isReachable)
     const nowMs = this.#clock.now()
     if (!hasTooFew(control, undefined, isOnline)) this.#quorumMs = nowMs
-    if (epoch !== this.#lastChange.epoch) this.#lastChange = { epoch, atMs: nowMs }
+    // The map does not change during a copy, and a node without a disk takes its data with it.
+    const isCopying =
+      !this.#hasDisk && shards.some(({ copies }) => copies.some(({ node, isJoining }) => isJoining && isOnline(node)))
+    if (epoch !== this.#lastChange.epoch || isCopying) this.#lastChange = { epoch, atMs: nowMs }
     return nowMs - this.#quorumMs >= MIN_MS || nowMs - this.#lastChange.atMs >= STUCK_MS
   }
 
