@@ -79,7 +79,7 @@ export class NodeReadiness {
     if (!hasTypes && census.awaitsDialers) return 'this node waits for a cluster that may have it as its seed'
     this.#upMs ??= system.clock.now()
     const waitedMs = system.clock.now() - this.#upMs
-    const others = system.findAll(Needy, { reachable: true }).filter((ref) => nodeOf(ref) !== system.uid)
+    const others = system.findAll(Needy).filter((ref) => nodeOf(ref) !== system.uid)
     const ask = async (ref: (typeof others)[number]): Promise<void> => {
       this.#answers.set(nodeOf(ref), await ref.ask('$needs', undefined, { timeoutMs: withLag(ref, ASK_MS) }))
     }

@@ -29,6 +29,8 @@ export interface ShardMap {
   readonly sharedNames?: readonly string[]
   /** Lost or stopped nodes whose replicas no other node could take. They count as missing until a node joins, or they are drained. */
   readonly unreplaced?: readonly string[]
+  /** Stopped nodes of a small cluster whose place a new node has taken. 0.4.0 ignores it. See `Succession`. */
+  readonly relieved?: readonly string[]
   /** Offline nodes whose replicas were replaced, and whose folders still have rows, until they return or are removed. 0.2.0 ignores it. */
   readonly departed?: readonly (readonly [node: string, name: string])[]
   /** The locations of the nodes that have replicas or can get them. Absent in preview 3. */
@@ -68,7 +70,7 @@ export interface Replica {
   readonly isJoining?: boolean
   /** Whether it will be removed once the others have caught up. */
   readonly isLeaving?: boolean
-  /** Whether it keeps its data, but has no vote until the joining replicas have caught up. 0.3.0 ignores it. See `Shutdown`. */
+  /** Whether it keeps its data, but has no vote until its node is back and the joining replicas have caught up. See `Shutdown`. */
   readonly isDemoted?: boolean
 }
 
@@ -178,6 +180,13 @@ export function leaving(replica: Replica): Replica {
 
 export function isVoter({ isJoining, isDemoted }: Replica): boolean {
   return !isJoining && !isDemoted
+}
+
+/** The demoted replicas that stay in their group without a vote, because their nodes are stopping or absent. */
+export function restingOf({ copies }: Group, present: readonly string[]): readonly Replica[] {
+  const staying = copies.filter(({ isLeaving }) => !isLeaving)
+  const resting = staying.filter(({ node, isDemoted }) => isDemoted && !present.includes(node))
+  return resting.length < staying.length ? resting : []
 }
 
 /** Marks the replicas of some groups on a node as leaving. @returns the same map if none is left to mark */

@@ -1,5 +1,5 @@
 import type { ActorSystem, Disk, LogSink, Runtime } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { readinessOf, statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import type { HostHealth } from '../embedded/host/protocol.ts'
 import { type Keyspace, type KeyspaceOptions, keyspace, type Store, type StoreOptions, store } from '../index.ts'
@@ -20,6 +20,8 @@ export interface Program {
   readonly seeds?: readonly string[]
   /** The time between the start of the system and the call of `store`. */
   readonly lateMs?: number
+  /** The time between the call of `store` and those of `keyspace`. */
+  readonly opensAfterMs?: number
   readonly disk?: (own: Disk, node: string) => Disk | undefined
   /** Further options of `store`. */
   readonly store?: (node: string, system: ActorSystem) => StoreOptions
@@ -63,6 +65,7 @@ export class StoreCluster {
           seeds,
           zones,
           lateMs = 0,
+          opensAfterMs = 0,
           disk,
           systemName = name,
         } = this.#programs.get(name)!
@@ -75,12 +78,16 @@ export class StoreCluster {
         const runtime = { ...node.runtime, ...(memory !== undefined && { memory }) }
         const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log, runtime })
         this.#disks.set(name, node.disk)
+        const open = (): void => {
+          for (const [one, options] of Object.entries(keyspaces))
+            this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))
+        }
         const join = (): void => {
           const own = disk === undefined ? node.disk : disk(node.disk, name)
           const more = this.#programs.get(name)!.store?.(name, system)
           store(system, { copies, zone: zones?.[name], ...more, ...(own !== undefined && { disk: own }) })
-          for (const [one, options] of Object.entries(keyspaces))
-            this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))
+          if (opensAfterMs === 0) open()
+          else system.after(opensAfterMs, open)
         }
         if (lateMs === 0) join()
         else system.after(lateMs, join)
@@ -143,6 +150,19 @@ export class StoreCluster {
       isReady: all.every(({ isReady }) => isReady),
       problem: all.find(({ problem }) => problem)?.problem ?? null,
     }
+  }
+
+  /** The answer of `/readyz`. */
+  async isReady(node: string): Promise<boolean> {
+    return (await this.during(readinessOf(this.system(node), {}))).every(({ isReady }) => isReady)
+  }
+
+  /** Probes a node as a platform does. @returns the time until it was ready */
+  async untilReady(node: string, withinMs = 200_000): Promise<number> {
+    const startMs = this.world.nowMs
+    for (; !(await this.isReady(node)); await this.world.advance(500))
+      if (this.world.nowMs > startMs + withinMs) throw new Error(`${node} is not ready after ${withinMs} ms`)
+    return this.world.nowMs - startMs
   }
 
   /** Waits until all running nodes are ready, and no replica is rebalancing or catching up. */

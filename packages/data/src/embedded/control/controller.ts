@@ -11,6 +11,7 @@ import {
   type MapResult,
   nodesOf,
   type Replica,
+  restingOf,
   type Shard,
   type ShardMap,
 } from '../../shards/shard-map.ts'
@@ -286,8 +287,7 @@ export class Controller {
     }
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group, options)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
-    const cleared = <G extends Group>(group: G): G =>
-      done.has(group) && isMoving(group) ? { ...group, copies: group.copies.flatMap(joined) } : group
+    const cleared = <G extends Group>(group: G): G => (done.has(group) ? reconfigured(group, options.present) : group)
     const shards = map.shards.map(cleared)
     const control = cleared(map.control)
     if (control !== map.control || shards.some((shard, i) => shard !== map.shards[i]))
@@ -327,7 +327,8 @@ export class Controller {
   /** @returns whether the group consists of exactly its target replicas */
   async #settle(map: ShardMap, group: Group, { present }: PlanOptions): Promise<boolean> {
     const { number, copies } = group
-    const wanted = copies.filter(({ isLeaving }) => isLeaving !== true).map(({ id }) => id)
+    const resting = restingOf(group, present).map(({ id }) => id)
+    const wanted = copies.filter(({ id, isLeaving }) => isLeaving !== true && !resting.includes(id)).map(({ id }) => id)
     const key = wanted.join()
     // The end of a move deletes replicas, so only the group itself can confirm it.
     if (!isMoving(group) && this.#settled.get(number) === key) return true
@@ -338,10 +339,12 @@ export class Controller {
     const demoted = copies.filter(({ isDemoted }) => isDemoted).map(({ id }) => id)
     const mayMove = async (): Promise<boolean> =>
       (await drainShards(this.#system, this.#options.name, [number], isOptionalMove(map, group, present))) === 'granted'
-    const isSettled = await strategy.settle(this.#system, name, wanted, joining, mayMove, demoted).catch((error) => {
-      this.#moves.failed(number, error)
-      return false
-    })
+    const isSettled = await strategy
+      .settle(this.#system, name, wanted, joining, mayMove, demoted, resting)
+      .catch((error) => {
+        this.#moves.failed(number, error)
+        return false
+      })
     if (isSettled) this.#settled.set(number, key)
     return isSettled
   }
@@ -381,6 +384,17 @@ function isOptionalMove({ draining }: ShardMap, { copies }: Group, present: read
 
 function rotated<T>(items: readonly T[], by: number): readonly T[] {
   return items.map((_, i) => items[(by + i) % items.length]!)
+}
+
+/** The entry of a group that has its target replicas. @returns the same group if none has moved */
+function reconfigured<G extends Group>(group: G, present: readonly string[]): G {
+  const resting = restingOf(group, present)
+  const others = group.copies.filter((replica) => !resting.includes(replica))
+  if (!isMoving({ ...group, copies: others })) return group
+  return {
+    ...group,
+    copies: group.copies.flatMap((replica) => (resting.includes(replica) ? replica : joined(replica))),
+  }
 }
 
 /** The entry of a replica once its group has been reconfigured; none if it was leaving. */

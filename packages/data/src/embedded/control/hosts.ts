@@ -42,6 +42,8 @@ export interface HostFacts {
   readonly machine: string | null
   /** Nodes of 0.2.0 take a host without it for outdated, and would give their operator the wrong advice. */
   readonly allowsLargeValues: true
+  /** Whether its controller leaves the replicas of a stopping node demoted. Absent in 0.4.0. */
+  readonly keepsDemotions?: true
   /** See `ClusterRelease.accepted`. */
   readonly release: number
   /** The release that its saved map requires. */

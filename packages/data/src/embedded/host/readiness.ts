@@ -14,7 +14,7 @@ export const SURGE_MS = 15_000
  * happens to other nodes.
  *
  * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready. But
- * a node with an empty folder waits for a quorum of the shard map, because it can neither serve nor cover for any node until then.
+ * a node with a new name waits for a quorum of the shard map, because it can neither serve nor cover for any node until then.
  */
 export class Readiness {
   readonly #system: ActorSystem
@@ -60,7 +60,8 @@ export class Readiness {
       map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const isNew = wasEmpty || (this.#hasDisk && [...successors.values()].includes(hosts[0]!.node))
+    const isEmptied = this.#hasDisk && [...successors.values()].includes(hosts[0]!.node)
+    const isNew = wasEmpty || isEmptied
     // A leader's report follows the replica by up to a poll, and the status counts that replica as missing until then.
     const reported = new Set(hosts.flatMap(({ node, lagging }) => (isPresent(node) ? lagging.map(([, id]) => id) : [])))
     const isReported = ({ copies }: Group): boolean =>
@@ -72,7 +73,8 @@ export class Readiness {
     )
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     const isEarly = isNew && clock.now() - (this.#upMs ?? clock.now()) < SURGE_MS && isSurging(map, hosts)
-    const isStranded = isNew && this.#hasDisk && hosts[0]!.holdsCopies && hasTooFew(map.control, undefined, isPresent)
+    const isStranger = wasEmpty && !isEmptied && this.#hasDisk && hosts[0]!.holdsCopies
+    const isStranded = isStranger && hasTooFew(map.control, undefined, isPresent)
     this.#hasCaughtUp = lacking.length === 0 && knowsAll && !isEarly && !isStranded
     const lacksQuorum = (group: Group): boolean =>
       hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)

@@ -49,6 +49,7 @@ export class HostReport {
       zone,
       machine: machineOf(address),
       allowsLargeValues: true,
+      keepsDemotions: true,
       release: this.#release.accepted,
       savedRelease: map.saved?.release?.required ?? UNNAMED,
       awaitsRelease: this.#awaitsRelease,

@@ -76,6 +76,7 @@ slowTest('a handover without progress ends with a warning [release]', async (t) 
   t.regex(cluster.log.join('\n'), /stopping before other nodes have taken over/)
 })
 
+const UNREPLACED = { isReplaced: () => false, stepDown: () => true }
 const replicaOn = (node) => ({ node, id: `${node}.1` })
 
 /** Stops `a` while `c` rebuilds the third replica of a shard. @returns whether `a` gives up its own replica */
@@ -91,7 +92,14 @@ async function leavesAmong(nodes) {
     },
   }
   const options = { disk: {}, replicate: {} }
-  const shutdown = new Shutdown({ resolve() {} }, { refresh: () => answered }, editor, { now: () => 0 }, options, null)
+  const shutdown = new Shutdown(
+    { resolve() {} },
+    { refresh: () => answered },
+    editor,
+    { now: () => 0 },
+    options,
+    UNREPLACED,
+  )
   shutdown.step(() => ({ map, hosts }))
   await answered
   return map.shards[0].copies[0].isLeaving === true
@@ -113,7 +121,7 @@ test('the last voter of a shard waits for its handover, although the demoted rep
   const reply = { resolve: (isDone) => replies.push(isDone) }
   const options = { disk: {}, replicate: {} }
   const peers = { refresh: () => answered }
-  new Shutdown(reply, peers, { propose() {} }, { now: () => 0 }, options, () => true).step(() => ({ map, hosts }))
+  new Shutdown(reply, peers, { propose() {} }, { now: () => 0 }, options, UNREPLACED).step(() => ({ map, hosts }))
   await answered
   t.deepEqual(replies, [])
 })
@@ -134,7 +142,7 @@ test('a stopping node keeps its vote while the other voters are a quorum, althou
     editor,
     { now: () => nowMs },
     options,
-    null,
+    UNREPLACED,
   )
   nowMs = 4_000
   shutdown.step(() => ({ map, hosts }))

@@ -5,7 +5,6 @@ import {
   isVoter,
   leaving,
   type Replica,
-  type Shard,
   type ShardMap,
   withDraining,
   withLeaving,
@@ -16,6 +15,7 @@ import { hasTooFew } from '../control/status.ts'
 import { withoutSuccessors } from '../placement/topology.ts'
 import type { Peers } from './peers.ts'
 import type { HostOptions } from './protocol.ts'
+import { withRelieved } from './succession.ts'
 
 /** The sum of the default limits of all phases of a stop. A process manager is told to wait longer. */
 const STOP_MS = 64_000
@@ -31,8 +31,15 @@ export function handoverMsAfter(elapsedMs: number): number {
   return Math.max(MIN_MS, STOP_MS - elapsedMs)
 }
 
-/** See `Replicas.stepDown`. */
-type StepDown = (map: ShardMap, staying: readonly string[], isLate: boolean) => boolean
+/** The other parts of the stopping node. */
+export interface Stopping {
+  /** See `Replicas.stepDown`. */
+  readonly stepDown: (map: ShardMap, staying: readonly string[], isLate: boolean) => boolean
+  /** See `Succession.isReplaced`. */
+  readonly isReplaced: (hosts: readonly HostView[]) => boolean
+  /** Whether a group has carried out the demotion of a replica. */
+  readonly hasNoVote: (map: ShardMap, group: number, id: string) => Promise<boolean>
+}
 
 /**
  * The graceful stop of a node. Its replicas first move to other nodes: all in-memory replicas, and those on disk without which a
@@ -40,6 +47,8 @@ type StepDown = (map: ShardMap, staying: readonly string[], isLate: boolean) => 
  *
  * A copy may outlast the stop, and the process may be killed at any time. So after `DEMOTE_MS`, this node and the absent ones give up
  * their votes in such a shard, and its remaining replicas are a quorum. Demoted replicas keep their data until the copy is complete.
+ *
+ * If no copy can give the other nodes a quorum, as in a cluster of two, the votes are given up until their nodes are back.
  *
  * A node announces its stop before it asks the others about theirs. So if two nodes stop together, at least one sees the other.
  */
@@ -51,7 +60,9 @@ export class Shutdown {
   readonly #hasDisk: boolean
   readonly #canDemote: boolean
   readonly #startMs: number
-  readonly #stepDown: StepDown
+  readonly #node: Stopping
+  /** The numbers of the groups that have confirmed the demotion of this node's replica, and of those that are being asked. */
+  readonly #demotions = new Map<number, 'asked' | 'confirmed'>()
   /** The nodes that answered the latest poll; null until the first poll has finished. */
   #answered: ReadonlySet<string> | null = null
   #isAsking = false
@@ -66,7 +77,7 @@ export class Shutdown {
     editor: MapEditor,
     clock: Clock,
     { disk, replicate }: Pick<HostOptions, 'disk' | 'replicate'>,
-    stepDown: StepDown,
+    node: Stopping,
   ) {
     this.#reply = reply
     this.#peers = peers
@@ -76,7 +87,7 @@ export class Shutdown {
     this.#quorumMs = this.#startMs
     this.#hasDisk = disk !== null
     this.#canDemote = replicate.canDemote === true
-    this.#stepDown = stepDown
+    this.#node = node
   }
 
   /**
@@ -116,6 +127,10 @@ export class Shutdown {
     const { node } = own!
     const staying = peers.filter((peer) => mayTakeOver(peer) && !map.draining.includes(peer.node))
     if (staying.length === 0) return true
+    if (!map.relieved?.includes(node) && !map.draining.includes(node) && this.#node.isReplaced([own!, ...peers])) {
+      this.#editor.propose('relieve', (latest) => withRelieved(latest, node))
+      return false
+    }
     if (!this.#hasDisk) {
       if (!map.draining.includes(node)) this.#editor.propose('drain', (latest) => withStopped(latest, node))
       return false
@@ -126,20 +141,48 @@ export class Shutdown {
     const others = staying.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
     const successors = successorsOf(map, [own!, ...peers.filter(({ isConnected }) => isConnected)])
     const othersFor = ({ copies }: Group): readonly string[] => withoutSuccessors(others, copies, successors)
+    const online = [node, ...peers.filter((peer) => peer.isConnected && peer.isReachable).map(({ node }) => node)]
+    const hasQuorum = (group: Group): boolean => !hasTooFew(group, undefined, (one) => online.includes(one))
+    const mayYield = peers.every(({ keepsDemotions, isConnected }) => keepsDemotions === true || !isConnected)
+    const canYield = (group: Group): boolean => mayYield && (this.#canDemote || group.number === 0) && hasQuorum(group)
     const isNeeded = (group: Group): boolean =>
       isMissed(group, node, othersFor(group)) &&
-      canHaveQuorum(group, withoutSuccessors(heirs, group.copies, successors))
+      needsCopy(group, withoutSuccessors(heirs, group.copies, successors), canYield(group))
     const isLate = this.#clock.now() - this.#startMs >= DEMOTE_MS
-    if (!groupsOf(map).some(isNeeded)) return this.#stepDown(map, others, isLate)
-    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
-    const mayDemote = this.#canDemote && isLate
     // A draining node takes no replica, but still votes.
     const running = peers.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
-    const shrunk = (shard: Shard): Shard =>
-      mayDemote && isNeeded(shard) && isMissed(shard, node, running) ? demoted(shard, node, heirs, others) : shard
-    const handedOver = (old: ShardMap): ShardMap => withShards(withLeaving(old, node, mayLeave), shrunk)
+    if (!groupsOf(map).some(isNeeded)) {
+      const mustYield = (group: Group): boolean => canYield(group) && isVoteMissed(group, node, running, heirs)
+      const yielded = <G extends Group>(group: G): G => (mustYield(group) ? withVotesOf(group, running) : group)
+      const changed = (old: ShardMap): ShardMap => withGroups(old, yielded)
+      if (isLate && changed(map) !== map) this.#editor.propose('yield', changed)
+      const waiting = groupsOf(map).filter(
+        (group) => mustYield(group) || (canYield(group) && this.#awaitsDemotion(map, group, node)),
+      )
+      return waiting.length === 0 && this.#node.stepDown(map, others, isLate)
+    }
+    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
+    const mayDemote = this.#canDemote && isLate
+    const shrunk = <G extends Group>(group: G): G =>
+      mayDemote && group.number > 0 && isNeeded(group) && isMissed(group, node, running)
+        ? demoted(group, node, heirs, others)
+        : group
+    const handedOver = (old: ShardMap): ShardMap => withGroups(withLeaving(old, node, mayLeave), shrunk)
     if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
     return false
+  }
+
+  /** The map only requests a demotion, so the group itself has to confirm it. */
+  #awaitsDemotion(map: ShardMap, { number, copies }: Group, node: string): boolean {
+    const own = copies.find((replica) => replica.node === node && replica.isDemoted)
+    if (own === undefined || this.#demotions.get(number) === 'confirmed') return false
+    if (this.#demotions.has(number)) return true
+    this.#demotions.set(number, 'asked')
+    void this.#node.hasNoVote(map, number, own.id).then((isConfirmed) => {
+      if (isConfirmed) this.#demotions.set(number, 'confirmed')
+      else this.#demotions.delete(number)
+    })
+    return true
   }
 }
 
@@ -156,11 +199,33 @@ function isMissed({ copies }: Group, node: string, others: readonly string[]): b
   return isMissedAmong(copies.filter(({ isJoining }) => !isJoining)) || isMissedAmong(copies.filter(isVoter))
 }
 
-/** Whether moves could give these nodes a quorum of a group. */
-function canHaveQuorum({ copies }: Group, nodes: readonly string[]): boolean {
+/**
+ * Whether moves could give these nodes a quorum of a group.
+ *
+ * @param canYield whether a single replica can become that quorum
+ */
+function needsCopy({ copies }: Group, nodes: readonly string[], canYield: boolean): boolean {
   const voting = copies.filter(({ isJoining }) => !isJoining)
   const isSpare = nodes.some((node) => voting.every((replica) => replica.node !== node))
-  return isSpare && 2 * nodes.length > voting.length
+  const hasNone = voting.every((replica) => !nodes.includes(replica.node))
+  return isSpare && (2 * nodes.length > voting.length || (canYield && hasNone))
+}
+
+/** Whether a group needs the vote of a node, and has a replica on the `heirs` that has a vote or will get one. */
+function isVoteMissed({ copies }: Group, own: string, running: readonly string[], heirs: readonly string[]): boolean {
+  const voters = copies.filter(isVoter)
+  const left = voters.filter(({ node }) => running.includes(node)).length
+  const hasHeir = copies.some(({ node, isLeaving }) => heirs.includes(node) && !isLeaving)
+  return hasHeir && 2 * left <= voters.length && voters.some(({ node }) => node === own)
+}
+
+/** Demotes the voters on all other nodes. @returns the same group if no voter would remain */
+function withVotesOf<G extends Group>(group: G, nodes: readonly string[]): G {
+  const { copies } = group
+  if (!copies.some((replica) => isVoter(replica) && !replica.isLeaving && nodes.includes(replica.node))) return group
+  const changed = (replica: Replica): Replica =>
+    isVoter(replica) && !nodes.includes(replica.node) ? { ...replica, isDemoted: true } : replica
+  return { ...group, copies: copies.map(changed) }
 }
 
 /** Whether a node is free to replace one more replica. A group must not shrink, or the loss of one disk could lose its data. */
@@ -178,7 +243,7 @@ function hasReplacement({ copies }: Group, others: readonly string[]): boolean {
  * @param answering the heirs that are known to run
  * @returns the same shard if no voter would remain, or one that may not run
  */
-function demoted(shard: Shard, own: string, heirs: readonly string[], answering: readonly string[]): Shard {
+function demoted<G extends Group>(shard: G, own: string, heirs: readonly string[], answering: readonly string[]): G {
   const voters = shard.copies.filter(isVoter)
   const remaining = voters.filter(({ node }) => heirs.includes(node))
   const isSafe = remaining.length > 0 && remaining.every(({ node }) => answering.includes(node))
@@ -190,10 +255,12 @@ function demoted(shard: Shard, own: string, heirs: readonly string[], answering:
   return { ...shard, copies: shard.copies.map(changed) }
 }
 
-/** @returns the same map if `change` returns each shard as it is */
-function withShards(map: ShardMap, change: (shard: Shard) => Shard): ShardMap {
+/** @returns the same map if `change` returns each group as it is */
+function withGroups(map: ShardMap, change: <G extends Group>(group: G) => G): ShardMap {
+  const control = change(map.control)
   const shards = map.shards.map(change)
-  return shards.every((shard, i) => shard === map.shards[i]) ? map : { ...map, shards }
+  const isSame = control === map.control && shards.every((shard, i) => shard === map.shards[i])
+  return isSame ? map : { ...map, control, shards }
 }
 
 /** A stop is not a removal: the node counts as missing until another node takes its place. */

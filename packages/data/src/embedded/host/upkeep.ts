@@ -1,11 +1,12 @@
 import type { Deferred } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
-import { type Group, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
+import { type Group, groupName, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { POLL_MS } from '../../time/quiescence.ts'
 import type { ClusterView } from '../control/control-group.ts'
 import type { Nodes } from '../control/controller.ts'
 import { type HostView, versionOf } from '../control/hosts.ts'
+import { isDemoted } from '../replication/consensus.ts'
 import { termsOf } from '../replication/replication.ts'
 import type { Admission } from './admission.ts'
 import { Compaction } from './compaction/compaction.ts'
@@ -13,12 +14,14 @@ import { compactor } from './compaction/compactor.ts'
 import type { HostNode } from './host-node.ts'
 import type { MapExchange } from './map-exchange.ts'
 import { Shutdown } from './shutdown.ts'
+import { Succession, withoutRelieved } from './succession.ts'
 
 /** The periodic work of a host. Each tick or poll lets the other parts take their next step. */
 export class Upkeep {
   readonly #node: HostNode
   readonly #admission: Admission
   readonly #maps: MapExchange
+  readonly #succession = new Succession()
   /** The last map in which nothing moved. */
   #calmMap: ShardMap | null = null
   /** Null without a disk. */
@@ -80,8 +83,16 @@ export class Upkeep {
     report.checkReadiness()
     if (map.latest !== null && bootstrap.isAbandoned(map.latest)) this.#maps.forget()
     const { latest } = map
-    if (latest === null) this.#proposeFirstMap(hosts)
-    else controller.place(this.#clusterView(latest, hosts), bootstrap.isAccepted(latest, hosts))
+    if (latest === null) return void this.#proposeFirstMap(hosts)
+    controller.place(this.#clusterView(latest, hosts), bootstrap.isAccepted(latest, hosts))
+    this.#followSuccession(latest, hosts)
+  }
+
+  #followSuccession(map: ShardMap, hosts: readonly HostView[]): void {
+    const { system, replicas, editor } = this.#node
+    this.#succession.observe(map, system.clock.now())
+    if (replicas.leads(0) && withoutRelieved(map, hosts) !== map)
+      editor.propose('succession', (latest) => withoutRelieved(latest, hosts))
   }
 
   #proposeFirstMap(hosts: readonly HostView[]): void {
@@ -178,9 +189,11 @@ export class Upkeep {
   leave(): Deferred<boolean> {
     const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<boolean>()
-    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, (map, staying, isLate) =>
-      replicas.stepDown(system, map, staying, isLate),
-    )
+    this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, {
+      stepDown: (map, staying, isLate) => replicas.stepDown(system, map, staying, isLate),
+      isReplaced: (hosts) => this.#succession.isReplaced(hosts, ctx.clock.now()),
+      hasNoVote: (map, number, id) => isDemoted(system, groupName(options.name, map, number), id),
+    })
     this.#stepShutdown()
     return reply
   }

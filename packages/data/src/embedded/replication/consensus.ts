@@ -92,6 +92,7 @@ export class Consensus implements Replication {
     joining: readonly string[] = [],
     mayMove?: () => Promise<boolean>,
     demoted: readonly string[] = [],
+    resting: readonly string[] = [],
   ): Promise<boolean> {
     const { members, answers } = await statuses(system, group)
     const known = answers.filter((answer) => answer !== null)
@@ -105,13 +106,13 @@ export class Consensus implements Replication {
       voters.length === wanted.length &&
       wanted.every((one) => voters.includes(one))
     // The other replicas are deleted next, so a quorum must be able to elect a leader without their votes.
-    if (isFinal(leader)) {
+    if (isFinal(leader) && leader.configuration.learners.every((id) => resting.includes(id))) {
       // A replica that has applied the last change of the members has every write before it.
       const finished = known.filter(isFinal).map(({ id }) => id)
       return finished.length > wanted.length / 2 && joining.every((id) => finished.includes(id))
     }
     const current = known.filter((member) => isCurrent(system, group, leader, member)).map(({ id }) => id)
-    const step = nextStep(leader, wanted, known, current, demoted)
+    const step = nextStep(leader, wanted, known, current, demoted, resting)
     if (step !== null && deposes(step, leader) && (await mayMove?.()) === false) return false
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)
@@ -147,6 +148,16 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   if (!leader || member === undefined) return false
   const { voters, outgoing } = leader.configuration
   return voters.includes(id) && outgoing.length === 0 && isCurrentNow(system, group, leader, member)
+}
+
+/** Whether a Raft group has a leader that needs no vote of a member. */
+export async function isDemoted(system: ActorSystem, group: string, id: string): Promise<boolean> {
+  const { answers } = await statuses(system, group)
+  const term = Math.max(0, ...answers.map((answer) => answer?.term ?? 0))
+  const leader = answers.find((answer) => answer?.role === 'leader' && answer.term === term)
+  if (!leader || leader.id === id) return false
+  const { voters, outgoing } = leader.configuration
+  return !voters.includes(id) && outgoing.length === 0
 }
 
 /** Asks the member after its leader has answered. A busy member has usually caught up with that answer by then. */
@@ -210,7 +221,7 @@ function deposes(step: ConfigurationChange | string, leader: RaftStatus): boolea
  *
  * @param known the statuses of the members that have answered
  * @param current the ids of those that have the data
- * @param demoted see `Replication.settle`
+ * @param demoted see `Replication.settle`, as for `resting`
  */
 function nextStep(
   { id, configuration: { voters, learners } }: RaftStatus,
@@ -218,6 +229,7 @@ function nextStep(
   known: readonly RaftStatus[],
   current: readonly string[],
   demoted: readonly string[],
+  resting: readonly string[],
 ): ConfigurationChange | string | null {
   const hasAnswered = (one: string): boolean => known.some((answer) => answer.id === one)
   const hasData = (one: string): boolean => current.includes(one)
@@ -232,9 +244,10 @@ function nextStep(
   // Remove the leader last, or the others would have to wait for an election.
   const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && hasData(one))
   if (heir !== undefined) return heir
-  const removed = [...voters, ...learners].filter((one) => !wanted.includes(one))
+  const removed = [...voters, ...learners].filter((one) => !wanted.includes(one) && !resting.includes(one))
   const steps = [
     ...added.map((one): MemberChange => ({ to: 'voter', id: one })),
+    ...voters.filter((one) => resting.includes(one)).map(asLearner),
     ...removed.map((one): MemberChange => ({ to: 'removed', id: one })),
   ]
   return { steps, transition: 'auto' }

@@ -74,6 +74,7 @@ export interface Replication {
    * @param joining those of the wanted replicas that do not count yet
    * @param mayMove see `lead`
    * @param demoted the replicas that must not vote while the joining ones lack the data. See `canDemote`
+   * @param resting the demoted replicas that stay in the group without a vote, although they are not wanted
    * @returns whether the group now has exactly these replicas, and the joining ones have the data
    */
   settle(
@@ -83,6 +84,7 @@ export interface Replication {
     joining?: readonly string[],
     mayMove?: () => Promise<boolean>,
     demoted?: readonly string[],
+    resting?: readonly string[],
   ): Promise<boolean>
   /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
   hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>

@@ -68,11 +68,11 @@ export function isOversized({ bytes }: ShardLoad, limits: SizeLimits): boolean {
   return bytes > OVERSIZED * limits.bytes
 }
 
-/** The rows of a rebalancing replica would be copied twice. But the move of a pinned shard may never end. */
+/** The rows of a rebalancing or demoted replica would be copied twice. But the move of a pinned shard may never end. */
 function isCalm({ map, loads }: Snapshot): boolean {
   const pinned = pinnedShards(loads)
   return map.shards.every(
-    ({ number, copies }) => pinned.has(number) || copies.every(({ isLeaving }) => isLeaving !== true),
+    ({ number, copies }) => pinned.has(number) || copies.every(({ isLeaving, isDemoted }) => !isLeaving && !isDemoted),
   )
 }
 
