@@ -66,9 +66,37 @@ for (const [host, start] of Object.entries(HOSTS)) {
     const asks = ['defer', 'forward', 'write', 'write'].map((name) => ending(ref.ask(name)))
     t.deepEqual(await within(runtime, Promise.all(asks)), ['value', 'value', 'failed handler', 'failed handler'])
   })
+
+  test(`no failed timer, pipe or task restarts ${host} under the defaults of 0.5, and each fails its deferred reply`, async (t) => {
+    const { runtime, system, sleep } = await stage('0.5')
+    let starts = 0
+    const service = actor('stock', (ctx) => {
+      starts++
+      const deferring = (work) => () => {
+        work()
+        return ctx.reply()
+      }
+      return {
+        write: deadlock,
+        timer: () => void ctx.after(1, 'write'),
+        rejectedPipe: deferring(() => ctx.pipe(sleep(1).then(deadlock), 'timer')),
+        result: deferring(() => ctx.pipe(sleep(1), 'write')),
+        onError: deferring(() => ctx.pipe(sleep(1).then(deadlock), 'timer', 'write')),
+        chain: deferring(() => ctx.pipe(sleep(1), 'rejectedPipe')),
+        task: deferring(() => ctx.task(deadlock)),
+      }
+    })
+    const ref = start(system, service)
+    await within(runtime, ref.ask('timer'))
+    const started = starts
+    for (const name of ['rejectedPipe', 'result', 'onError', 'chain', 'task'])
+      t.is(await within(runtime, ending(ref.ask(name))), 'failed handler', name)
+    await runtime.advance(2_000)
+    t.is(starts, started)
+  })
 }
 
-test('a failed request restarts its actor under earlier defaults or with alwaysRestart, and a failed timer always', async (t) => {
+test('a failed request restarts its actor under earlier defaults or with alwaysRestart, and a failed timer before 0.5', async (t) => {
   const startsAfter = async (name, defaults, options) => {
     const { runtime, system } = await stage(defaults)
     let starts = 0
@@ -84,6 +112,8 @@ test('a failed request restarts its actor under earlier defaults or with alwaysR
   t.is(await startsAfter('write', '0.3'), 4)
   t.is(await startsAfter('write', '0.4', { supervise: alwaysRestart }), 4)
   t.is(await startsAfter('writeLater', '0.4'), 4)
+  t.is(await startsAfter('writeLater', '0.5'), 2)
+  t.is(await startsAfter('writeLater', '0.5', { supervise: alwaysRestart }), 4)
 })
 
 test('a handler that throws after ctx.reply() fails that reply', async (t) => {

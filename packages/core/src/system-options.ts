@@ -34,7 +34,7 @@ export interface CreateSystemOptions {
    * Selects the defaults of a release. Set the newest one in a new program. With `'0.3'` failed actors restart, errors block a run
    * instead of undoing it, clients see only replied errors, a cluster starts with a majority of its seeds, and a type without a disk is
    * refused in production. `'0.4'` includes that, but an actor resumes after a failed request, and every member that
-   * is marked as down rejoins. `'0.5'` includes both, and makes drills and reads stricter. Explicit options win. Default: the behaviour of 0.2.
+   * is marked as down rejoins. `'0.5'` includes both, keeps an actor's state after any failed handler, and makes drills and reads stricter. Explicit options win. Default: the behaviour of 0.2.
    */
   readonly defaults?: DefaultsRelease
   /** Connects the system with other nodes. Default: none, and no other nodes. */

@@ -54,8 +54,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     if (isLive()) putOwn(cell, message, payload, isLive)
     else page.report({ type: 'stale-result', path })
   }
-  const failWith = (reason: unknown): void => {
-    if (isLive() && interruptionOf(reason, null, life.abort.signal) === null) fail(cell, toError(reason))
+  const failWith = (reason: unknown, byWork = true): void => {
+    if (isLive() && interruptionOf(reason, null, life.abort.signal) === null) fail(cell, toError(reason), { byWork })
   }
 
   const start = (key: unknown, isRepeated: boolean, ms: number, message: string, payload: unknown): Cancellable => {
@@ -152,7 +152,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
           gone = reason
           if (!isBegun) return
           end(key)
-          if (reason !== 'stopped') failWith(error(reason))
+          if (reason !== 'stopped') failWith(error(reason), false)
         },
       }
       // An actor of another node does not fail with this one.

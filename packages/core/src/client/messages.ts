@@ -144,7 +144,7 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
     if (interruption === null) {
       if (origin) failFor(origin, error)
       // A stashed message comes again.
-      failed(cell, error, { byRequest: !queued.own && !cell.stash.length, message: queued.message })
+      failed(cell, error, { byWork: true, byRequest: !queued.own && !cell.stash.length, message: queued.message })
     } else origin?.abandoned(interruption, error)
   }
   goOnEnding(cell)

@@ -23,6 +23,8 @@ export interface Circumstances {
   readonly escalations: number
   /** Whether the handler of a message from others failed. Default false. */
   readonly byRequest?: boolean
+  /** Whether a handler, a piped promise or a task failed. Default false. */
+  readonly byWork?: boolean
   /** The name of the message whose handler failed. */
   readonly message?: string
 }
@@ -32,7 +34,7 @@ export const MIN_SETUP_BACKOFF_MS = 100
 
 export const IN_A_TURN: Circumstances = { minDelayMs: 0, ended: false, escalations: 0 }
 // Not made of the one above: a bundler could not leave it out of a page.
-export const BY_A_REQUEST: Circumstances = { minDelayMs: 0, ended: false, escalations: 0, byRequest: true }
+export const BY_WORK: Circumstances = { minDelayMs: 0, ended: false, escalations: 0, byWork: true }
 export const BY_ITSELF: Circumstances = { minDelayMs: 0, ended: true, escalations: 0 }
 
 /** The circumstances for the parent, when a failure escalates. */
@@ -130,6 +132,7 @@ function decide<C extends Member>(failed: Failed<C>, error: Error, circumstances
       escalations: circumstances.escalations,
       queued: failed.queued,
       byRequest: circumstances.byRequest,
+      byWork: circumstances.byWork,
     }
     return checkDecision(supervisor.decide(failure))
   } catch (thrown) {
@@ -161,9 +164,20 @@ export function reportFailure(
   error: Error,
   directive: Directive,
   delayMs: number,
-  { escalations, message }: Circumstances,
+  circumstances: Circumstances,
 ): void {
-  host.report({ type: 'actor-failed', error, directive, delayMs, escalations, protocol, message, ...standing })
+  const { escalations, message } = circumstances
+  const event = {
+    type: 'actor-failed',
+    error,
+    directive,
+    delayMs,
+    escalations,
+    protocol,
+    message,
+    ...standing,
+  } as const
+  host.report(isInSetup(circumstances) ? { ...event, inSetup: true } : event)
 }
 
 /**

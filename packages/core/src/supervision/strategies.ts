@@ -282,6 +282,15 @@ export const resumeAfterRequest: Supervision = /* @__PURE__ */ resuming(
   ({ byRequest }) => byRequest === true,
 )
 
+/**
+ * The supervision of `defaults: '0.5'`. It restarts only an actor that cannot continue, as after a failed setup or an overdue handler,
+ * and one that a link, a mailbox or a child's supervision is meant to fail.
+ */
+export const resumeAfterWork: Supervision = /* @__PURE__ */ resuming(
+  'resume-after-work',
+  ({ byWork }) => byWork === true,
+)
+
 function resuming(name: string, resumes: (failure: Failure) => boolean): Supervision {
   return {
     name,

@@ -64,6 +64,10 @@ export interface Failure {
    * so such failures are never more than the messages that others send. Undefined is false.
    */
   readonly byRequest?: boolean | undefined
+  /**
+   * Whether a handler, a piped promise or a task failed. Undefined is false, as for a setup, a child, a link or an overdue handler.
+   */
+  readonly byWork?: boolean | undefined
 }
 
 /** A decision about a failure. */
@@ -136,6 +140,8 @@ export type SupervisionEvent =
       readonly error: Error
       /** The name of the message whose handler failed. Undefined for other failures. */
       readonly message?: string | undefined
+      /** Set if the setup failed. */
+      readonly inSetup?: true
       readonly directive: Directive
       /** Name of the supervision that decided. */
       readonly supervision: string

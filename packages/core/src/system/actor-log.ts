@@ -57,11 +57,13 @@ export class ActorLog {
   }
 
   /** Failures that end actors are a kind of their own, so that they are not lost among those that restart them. */
-  failed({ path, protocol, message, directive, error }: Extract<SupervisionEvent, { type: 'actor-failed' }>): void {
+  failed(event: Extract<SupervisionEvent, { type: 'actor-failed' }>): void {
+    const { path, protocol, message, directive, error, inSetup } = event
     const kind = directive === 'stop' || directive === 'escalate' ? 'actor-ended' : 'actor-failed'
     const subject = message === undefined ? protocol : `${protocol}, message ${describe(message)}`
+    const loss = directive === 'restart' && !inSetup ? ', so its state in memory was reset' : ''
     // A thrown value may throw itself when it is read.
-    this.write(kind, 'error', path, `(${subject}) failed, directive ${directive}`, textsOf(error).message, error)
+    this.write(kind, 'error', path, `(${subject}) failed, directive ${directive}${loss}`, textsOf(error).message, error)
   }
 
   /** Logs that a function of the user threw: one that the system calls, perhaps for each message. */

@@ -2,7 +2,7 @@
  * Every default that has changed, by release. To change another one, add its field here with both values, read it where its option
  * is read, and add its row to docs/defaults.md. Nodes with both values must work in one cluster. A published set never changes.
  */
-import { alwaysRestart, resumeAfterRequest } from '../supervision/strategies.ts'
+import { alwaysRestart, resumeAfterRequest, resumeAfterWork } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 
 /** The releases that have changed defaults: the values of the option `defaults`. */
@@ -16,6 +16,8 @@ export interface Defaults {
   readonly superviseHosted: Supervision
   /** Whether a throw after `ctx.reply()` fails that reply if the actor resumes. */
   readonly throwFailsReply: boolean
+  /** The same for a failed pipe or task of that handler, and for a throw in the handler of the pipe's result. */
+  readonly workFailsReply: boolean
   /** Whether `ctx.ask` after an await inherits the pending handler's deadline, although an interleaved handler may be the caller. */
   readonly sharesDeadline: boolean
   /** Whether a member without a store rejoins when it is marked as down, instead of stopping. */
@@ -54,6 +56,7 @@ const ORIGINAL: Defaults = {
   supervise: undefined,
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
+  workFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
   rejoinsDespitePeers: false,
@@ -78,6 +81,7 @@ const OF_0_3: Defaults = {
   supervise: alwaysRestart,
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
+  workFailsReply: false,
   sharesDeadline: true,
   plainMembersRejoin: false,
   rejoinsDespitePeers: false,
@@ -111,6 +115,9 @@ const OF_0_4: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_3, {
 
 const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   release: '0.5',
+  supervise: resumeAfterWork,
+  superviseHosted: resumeAfterWork,
+  workFailsReply: true,
   strictDrills: true,
   strictCacheAge: true,
   ordersQueries: true,

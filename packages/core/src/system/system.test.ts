@@ -786,6 +786,8 @@ nodeTest('the log on standard error begins with the time', async (t) => {
   await system.stop()
 })
 
+const RESET = ', so its state in memory was reset'
+
 nodeTest('a failure that comes back after each restart is logged less and less often', async (t) => {
   const runtime = manualRuntime()
   const lines: string[] = []
@@ -832,7 +834,10 @@ slowTest('thousands of failures make a short log, though each has a text of its 
     for (let i = 0; i < 5_000; i++) refs[i % actors]!.tell('work', i)
     // An actor restarts at most 1,000 times a second.
     await runtime.advance(5_000)
-    t.is(lines[0], `error (broken, message "work") failed, directive ${first}: no row 0`)
+    t.is(
+      lines[0],
+      `error (broken, message "work") failed, directive ${first}${first === 'restart' ? RESET : ''}: no row 0`,
+    )
     t.true(lines.length < most, `${lines.length} lines of ${actors} actors, directive ${first}`)
     t.regex(lines.at(-1)!, actors === 1 ? /, 4096 times in a row: / : /, 4096 times in a row across several actors: /)
   }
@@ -851,9 +856,9 @@ test('the failure that ends an actor is logged, however often the same one has r
   for (let i = 0; i < 7; i++) ref.tell('work')
   await runtime.advance(1_000)
   t.deepEqual(lines, [
-    'error (broken, message "work") failed, directive restart: no disk',
-    'error (broken, message "work") failed, directive restart, 2 times in a row: no disk',
-    'error (broken, message "work") failed, directive restart, 4 times in a row: no disk',
+    `error (broken, message "work") failed, directive restart${RESET}: no disk`,
+    `error (broken, message "work") failed, directive restart${RESET}, 2 times in a row: no disk`,
+    `error (broken, message "work") failed, directive restart${RESET}, 4 times in a row: no disk`,
     'error (broken, message "work") failed, directive stop: no disk',
   ])
 })

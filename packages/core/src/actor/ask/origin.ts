@@ -123,3 +123,13 @@ export class OwnMessage implements Origin {
     return null
   }
 }
+
+/** The result of a promise that the handler of an ask has piped. */
+export class PipeResult extends OwnMessage {
+  readonly request: Origin
+
+  constructor(message: string, scope: { readonly live: boolean }, request: Origin) {
+    super(message, scope)
+    this.request = request
+  }
+}

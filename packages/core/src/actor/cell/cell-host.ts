@@ -36,6 +36,7 @@ export interface CellHost {
     readonly release: string | undefined
     readonly superviseHosted: Supervision
     readonly throwFailsReply: boolean
+    readonly workFailsReply: boolean
     readonly sharesDeadline: boolean
     readonly strictCacheAge: boolean
     readonly ordersQueries: boolean

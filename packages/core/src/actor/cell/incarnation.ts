@@ -3,10 +3,11 @@ import { InvalidOptionError, NoMessageError, StaleContextError, toError } from '
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../../options.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
+import { BY_WORK } from '../../supervision/judge.ts'
 import { sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
-import { nameOf, type Origin, OwnMessage } from '../ask/origin.ts'
+import { nameOf, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
 import { asDeclined } from '../ask/replied.ts'
 import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
@@ -77,11 +78,22 @@ export class Incarnation implements Context<AnyProtocol> {
   get caller(): Caller | null {
     this.check('caller')
     const cell = this.#cell
-    // After an await only a pending handler is known, and other code must not be given its caller.
-    const hasOtherCode = cell.interleavedNames !== null || (this.#resources?.tasks ?? 0) > 0
-    if (hasOtherCode && cell.dispatcher.running !== cell)
-      throw new NoMessageError(cell.path, 'ctx.caller', READ_EARLIER)
+    if (!this.knowsMessage) throw new NoMessageError(cell.path, 'ctx.caller', READ_EARLIER)
     return callerOf(cell.current)
+  }
+
+  /** Whether the running code belongs to the current message. After an await it may be a task or an interleaved handler instead. */
+  protected get knowsMessage(): boolean {
+    const cell = this.#cell
+    const hasOtherCode = cell.interleavedNames !== null || (this.#resources?.tasks ?? 0) > 0
+    return !hasOtherCode || cell.dispatcher.running === cell
+  }
+
+  /** The request whose deferred reply fails with a pipe or a task that starts now. */
+  protected get request(): Origin | null {
+    const { host, current } = this.#cell
+    if (!host.defaults.workFailsReply || current === null || !this.knowsMessage) return null
+    return current instanceof PipeResult ? current.request : originOf(current)
   }
 
   spawn<Q>(actor: AnyActor, options?: object): Ref<Q> {
@@ -197,36 +209,41 @@ export class Incarnation implements Context<AnyProtocol> {
 
   task(work: (signal: AbortSignal) => unknown): void {
     this.check('task')
-    run(work, this.signal, this.own).catch((reason) => this.workFailed(reason))
+    const { request } = this
+    run(work, this.signal, this.own).catch((reason) => this.workFailed(reason, request))
   }
 
   pipe<T>(work: Promise<T>, name: string, onError?: string): void {
     this.check('pipe')
     checkName('ctx.pipe', name)
     if (typeof Object(work).then !== 'function') throw new InvalidOptionError('ctx.pipe', 'work', 'a promise', work)
-    const { own } = this
+    const { own, request } = this
     own.pipes++
     work.then(
       (value) => {
         own.pipes--
-        this.pipeResult(name, value)
+        this.pipeResult(name, value, request)
       },
       (reason) => {
         own.pipes--
-        if (onError === undefined) this.workFailed(reason)
-        else this.pipeResult(onError, toError(reason))
+        if (onError === undefined) this.workFailed(reason, request)
+        else this.pipeResult(onError, toError(reason), request)
       },
     )
   }
 
   /** Fails the actor for rejected background work, unless the incarnation has ended or its stop interrupted the work. */
-  protected workFailed(reason: unknown): void {
-    if (this.#live && interruptionOf(reason, null, this.ownSignal) === null) this.#cell.fail(toError(reason))
+  protected workFailed(reason: unknown, request: Origin | null): void {
+    if (!this.#live) return
+    const error = toError(reason)
+    if (interruptionOf(reason, null, this.ownSignal) === null) this.#cell.fail(error, BY_WORK)
+    if (!this.#cell.isEnding) this.failReplyTo(request, error)
   }
 
-  protected pipeResult(name: string, payload: unknown): void {
-    if (this.#live) enqueueOwn(this.#cell, new OwnMessage(name, this), payload)
-    else this.#cell.host.report({ type: 'stale-result', path: this.#cell.path })
+  protected pipeResult(name: string, payload: unknown, request: Origin | null = null): void {
+    const cell = this.#cell
+    if (!this.#live) return void cell.host.report({ type: 'stale-result', path: cell.path })
+    enqueueOwn(cell, request === null ? new OwnMessage(name, this) : new PipeResult(name, this, request), payload)
   }
 
   reply<R>(): Deferred<R> {

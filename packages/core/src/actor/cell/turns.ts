@@ -1,10 +1,10 @@
 // The turns beside the fast path: the message is traced, or the handler throws or returns a promise.
 import { HandlerOverdueError, toError } from '../../errors.ts'
-import { BY_A_REQUEST, IN_A_TURN } from '../../supervision/judge.ts'
+import { BY_WORK } from '../../supervision/judge.ts'
 import { RUNNING } from '../../supervision/states.ts'
 import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
-import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type Head, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
@@ -58,12 +58,14 @@ export function turnFailed(
   if (head !== null) cell.host.hooks?.handled(head, error)
   if (interruption !== null) return
   const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
-  const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
+  const circumstances = isRequest ? { ...BY_WORK, byRequest: true } : BY_WORK
   const failed = head ?? (handled as Head | null | undefined)
   const named = failed == null ? circumstances : { ...circumstances, message: nameOf(failed) }
   // Loggers and error trackers read the request from the context.
   resumeTrace(tracing, trace, () => lifecycle.failed(cell, error, named))
-  if (origin === null && cell.state === RUNNING) cell.incarnation?.failReplyTo(head, error)
+  if (cell.state !== RUNNING) return
+  if (head instanceof PipeResult) cell.incarnation?.failReplyTo(head.request, error)
+  else if (origin === null) cell.incarnation?.failReplyTo(head, error)
 }
 
 /** Blocks the mailbox until the promise of the current handler settles. */
