@@ -104,16 +104,15 @@ export class HandlerOverdueError extends TroupeError {
   }
 }
 
-/** A set-up returned no handlers: usually it returned nothing, or a promise. */
+/** A set-up returned no handlers: usually it returned nothing, or that of an entity returned a promise. */
 export class NoHandlersError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.NoHandlersError')
   override readonly name = 'NoHandlersError'
   readonly code = 'NO_HANDLERS'
 
   constructor(path: string, got: unknown) {
-    super(
-      `the setup function of ${path} returned ${describe(got)}: it must return an object of handlers, and cannot be async`,
-    )
+    const rule = got instanceof Promise ? ', and cannot be async' : ''
+    super(`the setup function of ${path} returned ${describe(got)}: it must return an object of handlers${rule}`)
   }
 }
 

@@ -384,13 +384,13 @@ test('an asynchronous set-up that rejects fails its actor, and does not end the 
 
   t.like(
     events.find(({ type }) => type === 'actor-failed'),
-    { error: { code: 'NO_HANDLERS' } },
+    { error: { message: 'no connection' }, inSetup: true },
   )
 })
 
 test('a set-up that returns no handlers fails, and the error says what it returned; become refuses what is none', async (t) => {
   const { runtime, system, events } = await world()
-  for (const [name, returned] of Object.entries({ none: undefined, no: null, word: 'x', later: turnLater() })) {
+  for (const [name, returned] of Object.entries({ none: undefined, no: null, word: 'x', later: Promise.resolve() })) {
     system.spawn(actor(protocol<Loose>('empty'), (() => returned) as never), { name })
   }
   const proper = system.spawn(
@@ -400,12 +400,7 @@ test('a set-up that returns no handlers fails, and the error says what it return
 
   const failures = events.flatMap((event) => (event.type === 'actor-failed' ? [event.error] : []))
   t.true(failures.every((error) => error instanceof NoHandlersError && error.code === 'NO_HANDLERS'))
-  const returned = [
-    'none returned undefined',
-    'no returned null',
-    'word returned "x"',
-    'later returned an object (Promise)',
-  ]
+  const returned = ['none returned undefined', 'no returned null', 'word returned "x"', 'later returned undefined']
   t.deepEqual(
     failures.map(({ message }) => message.slice('the setup function of /user/'.length, message.indexOf(':'))),
     returned,

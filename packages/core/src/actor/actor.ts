@@ -8,7 +8,8 @@ import type { ChildFailed, Handler, Handlers, MessageName, OnePayload, Protocol,
  * Defines an actor by a protocol token, or by a name with the protocol inferred from the handlers. With a name only,
  * the context does not know the messages: to tell or time itself, an actor needs a protocol.
  *
- * @param setup runs when an actor starts and again at each restart; `args` come from the options of spawn
+ * @param setup runs when an actor starts and again at each restart; `args` come from the options of spawn. It may be async:
+ *   messages wait until it ends, a rejection is a failed setup, and a stop aborts `ctx.signal`
  * @throws {InvalidOptionError | UnknownOptionError} for options that are none
  */
 export function actor<H extends object & ProtocolShape<H>, A = void>(
@@ -16,9 +17,14 @@ export function actor<H extends object & ProtocolShape<H>, A = void>(
   setup: (context: Context<Record<never, never>>, args: A) => H & ChildFailures,
   options?: ActorOptions<NoInfer<H>>,
 ): Actor<H, A>
+export function actor<H extends object & ProtocolShape<H>, A = void>(
+  id: string,
+  setup: (context: Context<Record<never, never>>, args: A) => Promise<H & ChildFailures>,
+  options?: ActorOptions<NoInfer<H>>,
+): Actor<H, A>
 export function actor<P, A = void>(
   protocol: Protocol<P> | string,
-  setup: (context: Context<P>, args: A) => SetUp<NoInfer<P>>,
+  setup: (context: Context<P>, args: A) => SetUp<NoInfer<P>> | Promise<SetUp<NoInfer<P>>>,
   options?: ActorOptions<NoInfer<P>>,
 ): Actor<P, A>
 export function actor(
@@ -42,7 +48,12 @@ interface ChildFailures {
  * The result of a set-up. Compilers report the error of the last overload. If a name is given in place of a protocol, that
  * error must be about the handlers, not about the name.
  */
-type SetUp<P> = unknown extends P ? Readonly<Record<string, Handler<OnePayload>>> & ChildFailures : Handlers<P>
+type SetUp<P> = WithThis<
+  unknown extends P ? Readonly<Record<string, Handler<OnePayload>>> & ChildFailures : Handlers<P>
+>
+
+/** Without it, `this` in a handler could also be the promise of an async setup. */
+type WithThis<H> = H & ThisType<H>
 
 /** How the actors of one definition take their messages, and their failures: part of the behaviour, so its author decides. */
 export interface ActorOptions<P> {

@@ -32,6 +32,7 @@ import type { Terminated } from './watcher.ts'
 export interface Actor<P, A = void> {
   /** Id of the protocol, also the default label of such actors in events and metrics. */
   readonly id: string
+  /** For the runtime to call. If the function given to `actor()` is async, this returns its promise. */
   setup(context: Context<P>, args: A): Handlers<P>
   /** The options of `actor()`. */
   readonly options?: AnyActorOptions

@@ -232,6 +232,27 @@ export const stashing = actor(
   { interleave: ['get', 'touch'], stashCapacity: 10 },
 )
 
+const Adder = protocol<{ add: (n: number) => number; twice: (n: number) => number }>('adder')
+export const asyncSetups = (): [Actor<{ get: () => number }, string>, Actor<{ add: (n: number) => number }>] => {
+  actor(Adder, () => ({
+    add: (n) => n + 1,
+    twice(n) {
+      return this.add(n)
+    },
+  }))
+  // @ts-expect-error a handler is missing
+  actor(Adder, async () => ({ add: (n: number) => n }))
+  // @ts-expect-error the reply is a number
+  actor(Adder, async () => ({ add: (n) => `${n}`, twice: (n) => n }))
+  actor(Adder, async (ctx) => {
+    await ctx.sleep(1)
+    ctx.self.tell('add', 1)
+    return { add: (n) => n + 1, twice: (n) => 2 * n }
+  })
+  const inferred = actor('inferred', async (_ctx, url: string) => ({ get: () => url.length }))
+  return [inferred, actor('adder', async () => ({ add: (n: number) => n }))]
+}
+
 export const wrongOptions = () => [
   // @ts-expect-error no such message to interleave
   actor(Store, stashing.setup, { interleave: ['push'] }),
@@ -241,8 +262,8 @@ export const wrongOptions = () => [
   actor(Store, stashing.setup, { interleaved: ['get'] }),
   // @ts-expect-error no such message of the handlers
   actor('inferred', () => ({ get: () => 1 }), { interleave: ['put'] }),
-  // @ts-expect-error handlers are given at once, not promised
-  actor('inferred', async () => ({ get: () => 1 })),
+  // @ts-expect-error an async setup returns handlers too
+  actor('inferred', async () => ({ count: 1 })),
   // @ts-expect-error handlers and nothing else: state belongs into the set-up
   actor('inferred', () => ({ count: 1, get: () => 1 })),
   // @ts-expect-error a message has one payload

@@ -11,7 +11,7 @@ import { MIN_SETUP_BACKOFF_MS } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED } from '../supervision/states.ts'
 import type { Directive } from '../supervision/supervision.ts'
 import { contextOf } from './context.ts'
-import { end, fail, failed, NO_HANDLERS } from './life.ts'
+import { end, fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
 import { goOn, offerTo, put } from './messages.ts'
 import type { Page } from './page.ts'
 import { OfferLine, type QueuedMessage } from './queue.ts'
@@ -26,6 +26,8 @@ export interface Life {
   readonly abort: AbortController
   /** Whether it has ever piped a promise. */
   piped?: true
+  /** Its async setup is pending. */
+  isSettingUp?: boolean
 }
 
 /** How an incarnation ends. */
@@ -159,19 +161,37 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
 
 function setUp(cell: Cell): void {
   if (cell.state !== STARTING) return
-  const { page, actor, options, ref } = cell
+  const { page, actor, options } = cell
   cell.state = RUNNING
   cell.restarts ??= 0
   page.running = cell
-  let failure: Error | null = null
+  let returned: unknown
+  let failure: Error | undefined
   try {
-    const handlers: unknown = actor.setup(contextOf(cell) as never, options.args as never)
-    if (!isHandlers(handlers)) throw new NoHandlersError(ref.path, handlers)
-    cell.handlers = handlers as Cell['handlers']
+    returned = actor.setup(contextOf(cell) as never, options.args as never)
   } catch (thrown) {
     failure = toError(thrown)
   }
   page.running = null
-  if (failure) failed(cell, failure, { minDelayMs: MIN_SETUP_BACKOFF_MS })
+  if (returned instanceof Promise) awaitSetup(cell, returned)
+  else setupEnded(cell, returned, failure)
+}
+
+function awaitSetup(cell: Cell, setup: Promise<unknown>): void {
+  const life = cell.life!
+  const settled = (handlers: unknown, failure?: Error): void => {
+    life.isSettingUp = false
+    if (cell.life !== life) cell.page.report({ type: 'stale-result', path: cell.ref.path })
+    else if (cell.state === RUNNING) setupEnded(cell, handlers, failure)
+    // The outcome of an aborted setup is ignored, because an abort causes any error.
+    else goOnEnding(cell)
+  }
+  life.isSettingUp = true
+  setup.then(settled, (reason) => settled(null, toError(reason)))
+}
+
+function setupEnded(cell: Cell, handlers: unknown, failure: Error | undefined): void {
+  if (isHandlers(handlers)) cell.handlers = handlers as Cell['handlers']
+  else failed(cell, failure ?? new NoHandlersError(cell.ref.path, handlers), { minDelayMs: MIN_SETUP_BACKOFF_MS })
   goOn(cell)
 }

@@ -1,4 +1,4 @@
-import { sleep } from '../actor/ask/abort-signals.ts'
+import { abortable, sleep } from '../actor/ask/abort-signals.ts'
 import type { AskOptions } from '../actor/ask/ask.ts'
 import { interruptionOf, refuse } from '../actor/ask/ask-failure.ts'
 import type { Origin } from '../actor/ask/origin.ts'
@@ -252,7 +252,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
 
     register: ({ id }: Protocol<unknown>) => page.registry.register(id, ref),
     find: ({ id }: Protocol<unknown>, options?: FindOptions) =>
-      page.registry.find(id, timeoutOf('ctx.find', options, page.askTimeoutMs)),
+      abortable(
+        page.registry.find(id, timeoutOf('ctx.find', options, page.askTimeoutMs)),
+        life.abort.signal,
+        () => life.isSettingUp === true,
+      ),
     subscribe: ({ id }: Protocol<unknown>, message: string, options?: SubscribeOptions) => {
       checkOptions('ctx.subscribe', options, { reachable: is.boolean })
       life.ends.set(

@@ -2,10 +2,10 @@ import { CHILD_FAILED } from '../actor/protocol.ts'
 import { toError } from '../errors.ts'
 import type { Cohort } from '../supervision/cohort.ts'
 import type { Causes } from '../supervision/enforcement.ts'
-import { MIN_SETUP_BACKOFF_MS } from '../supervision/judge.ts'
+import { IN_A_TURN, isInSetup, MIN_SETUP_BACKOFF_MS } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import { UNSUPERVISED } from '../supervision/supervision.ts'
-import type { Cell, Ending } from './cell.ts'
+import type { Cell, Ending, Life } from './cell.ts'
 import { next, refuse, takeBack } from './queue.ts'
 
 /** An object without handlers. Its inherited members are no messages either. */
@@ -46,6 +46,7 @@ export function failed(cell: Cell, error: Error, how: Causes = {}): void {
     delayMs: 0,
     escalations,
     message,
+    ...(isInSetup({ ...IN_A_TURN, ...how }) && { inSetup: true }),
   })
   if (isOver) return
   if (!(CHILD_FAILED in parent.handlers)) page.warnOnce('unsupervised', ref.path, UNSUPERVISED)
@@ -88,6 +89,8 @@ export function end(cell: Cell, towards: number, how: Partial<Ending> = {}): voi
   cell.ending = { reason: 'stopped', failure: null, byItself: false, isDraining: false, dueMs: Infinity, ...how }
   if (towards === STOPPING) refuse(cell.line, 'stopping')
   cell.life?.abort.abort()
+  // The setup may be waiting for an ask.
+  if (cell.life?.isSettingUp) endResources(cell.life)
   if (!how.held) release(cell)
 }
 
@@ -98,7 +101,7 @@ function release(cell: Cell): void {
   if (ending && !ending.limit) {
     ending.dueMs = page.now() + limitMs
     ending.limit = page.after(limitMs, () => {
-      const what = cell.pending.size > 0 ? 'a handler' : 'children or cleanups'
+      const what = cell.life?.isSettingUp ? 'the setup' : cell.pending.size > 0 ? 'a handler' : 'children or cleanups'
       kill(cell, `${what} did not finish within ${limitMs} ms`, true)
     })
   }
@@ -112,7 +115,7 @@ export function goOnEnding(cell: Cell): void {
 
 function step(cell: Cell): void {
   const { ending, life, page } = cell
-  if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0) return
+  if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0 || life?.isSettingUp) return
   const youngest = cell.keepsChildren ? undefined : cell.children.at(-1)
   if (youngest) return void stop(youngest, ending.isDraining)
   const cleanUp = life?.cleanUps.pop()
@@ -160,11 +163,16 @@ function over(cell: Cell, ending: Ending): void {
   for (const queued of [...pending]) queued.origin?.abandoned('stopped')
   pending.clear()
   life?.abort.abort()
-  for (const end of [...(life?.ends.values() ?? [])].reverse()) end()
+  endResources(life)
   takeBack(cell)
   if (cell.state === STOPPING) return void gone(cell, ending)
   cell.isParked = true
   cohortOf(cell)?.down()
+}
+
+function endResources(life: Life | null): void {
+  for (const end of [...(life?.ends.values() ?? [])].reverse()) end()
+  life?.ends.clear()
 }
 
 function gone(cell: Cell, { reason, failure, byItself }: Ending): void {

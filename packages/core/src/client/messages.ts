@@ -65,18 +65,22 @@ export function offerTo(cell: Cell, queued: QueuedMessage, offer: Offer): void {
 /** Schedules a turn for each of the next messages that can be handled now. */
 export function goOn(cell: Cell): void {
   if (cell.isParked) cell.options.supervise?.enforcement?.wanted(cell)
-  if (cell.state !== RUNNING) return
+  if (!isUp(cell)) return
   const ready = cell.beside.length + (cell.busy ? 0 : cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0))
   while (cell.visits < ready && cell.visits < MAX_VISITS) {
     cell.visits++
     cell.page.post(() => {
       cell.visits--
-      const queued = cell.state === RUNNING && next(cell, !cell.busy)
+      const queued = isUp(cell) && next(cell, !cell.busy)
       if (!queued) return
       goOn(cell)
       handle(cell, queued)
     })
   }
+}
+
+function isUp({ state, life }: Cell): boolean {
+  return state === RUNNING && !life!.isSettingUp
 }
 
 /** Puts the stashed messages before all others. */

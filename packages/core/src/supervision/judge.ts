@@ -35,6 +35,7 @@ export const MIN_SETUP_BACKOFF_MS = 100
 export const IN_A_TURN: Circumstances = { minDelayMs: 0, ended: false, escalations: 0 }
 // Not made of the one above: a bundler could not leave it out of a page.
 export const BY_WORK: Circumstances = { minDelayMs: 0, ended: false, escalations: 0, byWork: true }
+export const IN_A_SETUP: Circumstances = { minDelayMs: MIN_SETUP_BACKOFF_MS, ended: false, escalations: 0 }
 export const BY_ITSELF: Circumstances = { minDelayMs: 0, ended: true, escalations: 0 }
 
 /** The circumstances for the parent, when a failure escalates. */
@@ -43,7 +44,7 @@ function escalated({ minDelayMs, escalations }: Circumstances): Circumstances {
 }
 
 /** Whether the actor's own set-up has failed. */
-function isInSetup({ minDelayMs, ended, escalations }: Circumstances): boolean {
+export function isInSetup({ minDelayMs, ended, escalations }: Circumstances): boolean {
   return minDelayMs > 0 && !ended && escalations === 0
 }
 

@@ -48,6 +48,7 @@ const JOBS = [
   'suspend',
   'askNext',
 ] as const
+const ASYNC_SETUPS = ['resolves', 'waits', 'waitsLong', 'sleeps', 'rejects', 'stops', 'pipeFails', 'spawns'] as const
 interface Job {
   readonly id: number
   readonly what: string
@@ -134,6 +135,8 @@ const setting = fc.record({
   restart: fc.constantFrom('permanent' as const, 'transient' as const, 'temporary' as const),
   keepChildren: fc.boolean(),
   cleanUps: fc.boolean(),
+  /** The incarnations of the workers take these in turn. */
+  setups: fc.array(fc.constantFrom('sync', 'sync', 'sync', ...ASYNC_SETUPS), { minLength: 1, maxLength: 5 }),
   /** An actor that nobody watches may end without a record of it. */
   watched: fc.boolean(),
   looksAtMessages: fc.constantFrom('none', 'none', 'frozen', 'encoded', 'interceptor'),
@@ -163,6 +166,9 @@ class Trial {
   readonly #notices = new Array<number>(WORKERS).fill(0)
   readonly #incarnations = new Array<number>(WORKERS).fill(0)
   readonly #underWay = new Array<number>(WORKERS).fill(0)
+  readonly #settingUp = new Array<boolean>(WORKERS).fill(false)
+  /** Cleanups that have been added, and have not run. */
+  #open = 0
   readonly #journeys: ReadonlyMap<number, number>
 
   static async begin(given: Setting): Promise<Trial> {
@@ -213,6 +219,7 @@ class Trial {
     const stopped = settled(this.#system.stop(boss))
     await this.#manual.advance(60_000)
     if (!stopped.done) this.#wrong.push('the boss did not stop')
+    if (this.#open !== 0) this.#wrong.push(`${this.#open} cleanups of async setups did not run`)
     if (this.#system instanceof LocalSystem) {
       const { timers } = this.#system
       if (timers.size > 0) this.#wrong.push(`${timers.size} timers are left`)
@@ -294,7 +301,10 @@ class Trial {
   #watching() {
     return actor(Watching, (context) => ({
       watch: (at) => context.watch(this.#refs[at]!, 'ended', at),
-      ended: (at) => void this.#notices[at]!++,
+      ended: (at) => {
+        if (this.#settingUp[at]) this.#wrong.push(`the notice of ${at} comes before the end of its setup`)
+        this.#notices[at]!++
+      },
     }))
   }
 
@@ -310,19 +320,40 @@ class Trial {
           do: (job) => this.#handle(at, context, job, live, true, handlers) as never,
           look: (job) => this.#handle(at, context, job, live, false, handlers) as never,
           tick: () => {
-            if (this.#underWay[at]! > 0) this.#wrong.push(`a tick overlaps at ${at}`)
+            if (this.#underWay[at]! > 0 || this.#settingUp[at]) this.#wrong.push(`a tick overlaps at ${at}`)
           },
         })
-        return handlers()
+        if (this.#settingUp[at]) this.#wrong.push(`two setups overlap at ${at}`)
+        const { setups } = this.#given
+        const setup = setups[(at + incarnation) % setups.length]!
+        return setup === 'sync' ? handlers() : this.#setUp(at, context, setup).then(handlers)
       },
       { interleave: ['look'] },
     )
+  }
+
+  async #setUp(at: number, context: Context<Worker>, setup: (typeof ASYNC_SETUPS)[number]): Promise<void> {
+    this.#settingUp[at] = true
+    try {
+      context.after(1, 'tick')
+      if (setup === 'pipeFails') context.pipe(Promise.reject(new Error('crash')), 'tick')
+      if (setup === 'sleeps') await context.sleep(10)
+      else if (setup !== 'resolves') await this.#passed(setup === 'waitsLong' ? 30 : 2)
+      this.#open++
+      context.onStop(() => void this.#open--)
+      if (setup === 'rejects') throw new Error('crash')
+      if (setup === 'stops') context.stop()
+      if (setup === 'spawns') context.spawn(actor(Boss, async () => ({ stop: () => {}, drain: () => {} })))
+    } finally {
+      this.#settingUp[at] = false
+    }
   }
 
   #begin(at: number, id: number, live: boolean, alone: boolean): Fate {
     const fate = this.#fates.get(id)!
     if (!fate.began) this.#begun.push(id)
     fate.began = true
+    if (this.#settingUp[at]) this.#wrong.push(`${id} is handled during the setup`)
     if (!live) this.#wrong.push(`an old incarnation handles ${id}`)
     if (alone && this.#underWay[at]! > 0) this.#wrong.push(`${id} overlaps another handler`)
     if (fate.dead > 0) this.#wrong.push(`${id} is handled though it was a dead letter`)

@@ -127,15 +127,21 @@ export class Server implements Receiver<ToThread> {
     })
   }
 
-  #setUp(ctx: never, args: never): object {
-    try {
-      const handlers: unknown = this.#definition.setup(ctx, args)
+  #setUp(ctx: { readonly signal: AbortSignal }, args: never): object {
+    const ready = (handlers: unknown): object => {
       if (!isHandlers(handlers)) throw new NoHandlersError(`"${this.#definition.id}"`, handlers)
       this.post(['ready'])
       return handlers
-    } catch (error) {
-      this.post(['setup-failed', errorFields(toError(error))])
+    }
+    const failed = (error: unknown): never => {
+      if (!ctx.signal.aborted) this.post(['setup-failed', errorFields(toError(error))])
       throw error
+    }
+    try {
+      const returned: unknown = this.#definition.setup(ctx as never, args)
+      return returned instanceof Promise ? returned.then(ready).catch(failed) : ready(returned)
+    } catch (error) {
+      return failed(error)
     }
   }
 

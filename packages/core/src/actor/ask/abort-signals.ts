@@ -61,6 +61,14 @@ export function sleep(
   return slept
 }
 
+/** Follows `work`, but rejects with the reason of `signal` if `applies` at the abort. */
+export function abortable<T>(work: Promise<T>, signal: AbortSignal, applies: () => boolean): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const unlisten = onAbort(signal, () => applies() && reject(signal.reason))
+    void work.then(resolve, reject).then(unlisten)
+  })
+}
+
 /**
  * Returns a copy of `fields` with a `signal` that is created when it is read. Signals are costly, and many handlers read none.
  *

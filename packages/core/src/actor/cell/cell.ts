@@ -1,10 +1,10 @@
-import { NameTakenError, NoHandlersError, SystemStoppedError, toError } from '../../errors.ts'
+import { NameTakenError, SystemStoppedError, toError } from '../../errors.ts'
 import { Fifo } from '../../mailbox/fifo.ts'
 import type { Admission } from '../../runtime/admission.ts'
 import type { Dispatcher, Runnable } from '../../runtime/dispatcher.ts'
 import { currentScope } from '../../runtime/scope.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
-import { type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../supervision/judge.ts'
+import { type Circumstances, IN_A_TURN } from '../../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
 import type { PendingOffer } from '../ask/offer.ts'
@@ -26,6 +26,7 @@ import * as offers from './offers.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
 import { enqueueQueued } from './queueing.ts'
 import { admit, needsAdmission } from './refusals.ts'
+import { awaitSetup, setupFailed } from './setup.ts'
 import { Slots } from './slots.ts'
 import { emptyStash } from './stash.ts'
 import { TracedHead, untraced } from './tracing.ts'
@@ -37,7 +38,7 @@ const { DIRECT, DISTURBED, LAST, QUEUED } = MODES
 
 /**
  * One running actor: its state, and the fast path of its messages. The other files of this folder work on a cell: `queueing.ts` fills its
- * own queues, `visits.ts` empties them, `turns.ts` has failed and pending handlers, and `lifecycle.ts` restarts and stops.
+ * own queues, `visits.ts` empties them, `turns.ts` and `setup.ts` have failed and pending handlers and setups, and `lifecycle.ts` restarts and stops.
  *
  * A message passes through `enqueue`, the dispatcher's ring, `receive`, `handleTell` or `handleFrom`, the handler. As long as
  * the actor has fewer messages than one turn allows, the ring is its mailbox: no message is queued twice, and an idle actor has no
@@ -288,7 +289,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return waiting?.busy && !waiting.interleaving ? waiting.turn : null
   }
 
-  /** Whether any handler is pending. */
+  /** Whether an async setup is pending. */
+  get isSettingUp(): boolean {
+    return this.life !== null && this.life.setup !== null
+  }
+
+  /** Whether any handler is pending, or the setup. */
   get busy(): boolean {
     const { waiting } = this
     return (
@@ -358,7 +364,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   get pendingHead(): Head {
     const { waiting } = this
-    return waiting?.busy ? (waiting.turn!.head ?? '') : ''
+    return waiting?.busy ? (waiting.turn?.head ?? '') : ''
   }
 
   get endLimit(): Deadline | null {
@@ -404,10 +410,10 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.state = RUNNING
     try {
       const handlers: unknown = this.actor.setup(incarnation as never, this.options.args as never)
-      if (!isHandlers(handlers)) throw new NoHandlersError(this.path, handlers)
-      this.become(handlers)
+      if (isHandlers(handlers)) this.become(handlers)
+      else awaitSetup(this, handlers)
     } catch (thrown) {
-      lifecycle.failed(this, toError(thrown), { ...IN_A_TURN, minDelayMs: MIN_SETUP_BACKOFF_MS })
+      setupFailed(this, thrown)
     }
     this.schedule()
   }
@@ -435,6 +441,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (waiting !== null) {
       waiting.busy = false
       waiting.turn = null
+      if (this.life !== null) this.life.setup = null
       for (const { origin } of waiting.interleavedTurns ?? []) origin?.abandoned('stopped')
       waiting.interleavedTurns = null
       waiting.slots?.releasePending()

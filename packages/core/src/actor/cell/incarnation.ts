@@ -4,7 +4,7 @@ import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../../options.ts
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import { BY_WORK } from '../../supervision/judge.ts'
-import { sleep } from '../ask/abort-signals.ts'
+import { abortable, sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
 import { nameOf, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
@@ -276,8 +276,9 @@ export class Incarnation implements Context<AnyProtocol> {
   find<Q>(protocol: Protocol<Q>, options?: FindOptions): Promise<Ref<Q>> {
     this.check('find')
     idOf('ctx.find', protocol)
-    const { registry, askTimeoutMs } = this.#cell.host
-    return registry.find(protocol, timeoutOf('ctx.find', options, askTimeoutMs))
+    const cell = this.#cell
+    const found = cell.host.registry.find(protocol, timeoutOf('ctx.find', options, cell.host.askTimeoutMs))
+    return cell.hasHandlers ? found : abortable(found, this.signal, () => cell.isSettingUp)
   }
 
   subscribe<Q>(protocol: Protocol<Q>, name: string, options?: SubscribeOptions): void {

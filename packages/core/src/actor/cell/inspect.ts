@@ -15,7 +15,7 @@ export const inspect: unique symbol = Symbol.for('troupe.inspect')
 
 /** Where an actor stands, as inspectors see it. */
 export type ActorStatus =
-  /** Its set-up has not run yet. */
+  /** Its setup has not ended yet. */
   | 'starting'
   /** Nothing keeps it from handling the next message. */
   | 'running'
@@ -54,6 +54,7 @@ function statusOf(cell: Cell): ActorStatus {
   if (cell.state === STARTING) return 'starting'
   if (cell.state === RESTARTING) return 'restarting'
   if (cell.state >= STOPPING) return 'stopping'
+  if (cell.isSettingUp) return 'starting'
   if (cell.waiting?.suspended === true) return 'suspended'
   return cell.busy ? 'waiting' : 'running'
 }

@@ -46,8 +46,8 @@ export function mayOvertake(cell: Cell, waiting: Waiting): boolean {
 }
 
 /** Whether a handler is pending that others may run beside. */
-function interleaves({ state }: Cell, { busy, suspended }: Waiting): boolean {
-  return busy && !suspended && state === RUNNING
+function interleaves(cell: Cell, { busy, suspended }: Waiting): boolean {
+  return busy && !suspended && cell.state === RUNNING && !cell.isSettingUp
 }
 
 /** Posts a visit if a message waits that may be handled. */

@@ -7,6 +7,7 @@ import type { Supervision, Supervisor } from '../../supervision/supervision.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import type { Children } from './children.ts'
+import type { PendingSetup } from './setup.ts'
 
 let restarting = 0
 
@@ -32,6 +33,8 @@ export class Life {
   restartedMs: number | undefined = undefined
   restarts = 0
   ending: Ending | null = null
+  /** Null unless an async setup is pending. */
+  setup: PendingSetup | null = null
   /** Its mailbox has overflowed, and it is about to fail for that. */
   overflowed = false
   /** Registered, or known to other nodes: others are to be told when it has ended. */

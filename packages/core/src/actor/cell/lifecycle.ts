@@ -13,6 +13,7 @@ import { type EndingDetails, RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } 
 import { stopOnFailure } from '../../supervision/strategies.ts'
 import type { Supervision } from '../../supervision/supervision.ts'
 import { isTold } from '../ask/caller.ts'
+import { endAsksOf } from '../ask/nested-ask.ts'
 import { type Head, nameOf, OwnMessage } from '../ask/origin.ts'
 import { CHILD_FAILED, type ChildFailed } from '../protocol.ts'
 import type { Watcher } from '../watcher.ts'
@@ -173,6 +174,7 @@ function windDown(
   const { ending } = ownLife
   ending.redirect(reason, details)
   cell.incarnation?.abort()
+  if (cell.isSettingUp) endAsksOf(cell)
   if (details.held === true) ending.phase = HELD
   // The setup has not run, so there is nothing to stop before the restart.
   else if (!started && towards === RESTARTING) ending.phase = PARKED
@@ -214,7 +216,10 @@ export function turnEnded(cell: Cell): void {
 /** Stops the children one by one, the youngest first, then runs the clean-ups. */
 function step(cell: Cell): void {
   const { ending, incarnation } = cell
-  if (ending === null || ending.phase !== WINDING || cell.busy) return
+  if (ending === null || ending.phase !== WINDING) return
+  // A setup that stops its own actor becomes pending only after `windOn`.
+  if (cell.isSettingUp) limitEnding(cell, ending)
+  if (cell.busy) return
   const child = nextToEnd(cell)
   if (child !== null) {
     // It stays listed until it is gone: its end brings the next signal.
@@ -248,7 +253,7 @@ function timeToStopMs({ options, host }: Cell): number {
 }
 
 function overdue(cell: Cell): void {
-  const why = cell.busy ? 'a handler did not finish' : 'children or cleanups did not finish'
+  const why = `${cell.isSettingUp ? 'the setup' : cell.busy ? 'a handler' : 'children or cleanups'} did not finish`
   if (cell.state === STOPPING) {
     kill(cell, `${why} within ${timeToStopMs(cell)} ms`)
     return

@@ -16,11 +16,11 @@ export function promiseOf(result: unknown): Promise<unknown> | null {
   }
 }
 
-/** Whether a set-up has returned handlers. An asynchronous one is an error, and what becomes of it is of no interest then. */
+/** Whether a set-up has returned handlers. A promise is none. */
 export function isHandlers(returned: unknown): returned is object {
   if (typeof returned !== 'object' || returned === null) return false
   if (!(returned instanceof Promise)) return true
-  // Rejected later, it would end the process.
+  // An entity refuses an async setup, whose rejection must not end the process.
   returned.catch(() => {})
   return false
 }

@@ -29,7 +29,7 @@ export interface Outlet {
  * pending handler are moved from all of them into `interleaved`; if that handler ends first, they come before `deferred`.
  */
 export class Waiting {
-  /** A handler's promise is pending, and the mailbox waits for it. */
+  /** The promise of a handler or of the setup is pending, and the mailbox waits for it. */
   busy = false
   suspended = false
   /** The synchronous part of an interleaved handler runs. */
