@@ -1,6 +1,5 @@
 import {
   type AskError,
-  type AskOptions,
   type Caller,
   type Context,
   type Deferred,
@@ -9,7 +8,7 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { ActorRef, abortSignalOf, tellBy, warnLimited } from '@troupe/core/internal'
+import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -29,12 +28,6 @@ export function passOn(
   } catch (error) {
     warnLimited(ctx, `cannot forward "${name}"`, error, 'forward')
   }
-}
-
-/** The options of an ask that is made for the caller behind `reply`. That caller's signal aborts it. */
-export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): AskOptions {
-  const signal = abortSignalOf(reply)
-  return signal === null ? { timeoutMs } : { timeoutMs, signal }
 }
 
 export function rejectedTell(name: string): string {

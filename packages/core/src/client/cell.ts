@@ -3,7 +3,7 @@ import type { AnyActor } from '../actor/context.ts'
 import type { AnySpawnOptions } from '../actor/spawn-options.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { TerminationReason } from '../errors.ts'
-import { InvalidOptionError, NameTakenError, NoHandlersError, SystemStoppedError, toError } from '../errors.ts'
+import { InvalidOptionError, NameTakenError, NoHandlersError, SystemStoppedError, textsOf, toError } from '../errors.ts'
 import type { Mailbox } from '../mailbox/mailbox.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import type { Governed } from '../supervision/enforcement.ts'
@@ -92,6 +92,8 @@ export interface Cell extends Target, Governed<Cell> {
   isCleaning: boolean
   /** The incarnation is over, and the actor waits for its restart. */
   isParked: boolean
+  /** The error of the latest setup that has ended. */
+  setupError?: Error | undefined
 }
 
 /** @throws {NameTakenError | SystemStoppedError | InvalidOptionError} */
@@ -139,6 +141,10 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     exported() {
       if (cell.state !== STOPPED) page.known.set(uid, cell)
       page.lent?.add(cell)
+    },
+    whyLate() {
+      if (cell.setupError) return `its setup has failed: ${textsOf(cell.setupError).message}`
+      return cell.life?.isSettingUp ? 'its setup is pending' : undefined
     },
     end: (towards, how) => end(cell, towards, how),
     fail: (error, how) => fail(cell, error, how),
@@ -191,7 +197,8 @@ function awaitSetup(cell: Cell, setup: Promise<unknown>): void {
 }
 
 function setupEnded(cell: Cell, handlers: unknown, failure: Error | undefined): void {
-  if (isHandlers(handlers)) cell.handlers = handlers as Cell['handlers']
-  else failed(cell, failure ?? new NoHandlersError(cell.ref.path, handlers), { minDelayMs: MIN_SETUP_BACKOFF_MS })
+  cell.setupError = isHandlers(handlers) ? undefined : (failure ?? new NoHandlersError(cell.ref.path, handlers))
+  if (cell.setupError) failed(cell, cell.setupError, { minDelayMs: MIN_SETUP_BACKOFF_MS })
+  else cell.handlers = handlers as Cell['handlers']
   goOn(cell)
 }

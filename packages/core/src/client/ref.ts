@@ -115,6 +115,8 @@ export interface Target {
   removeWatcher(watcher: Watcher): void
   /** The ref is sent to another node. */
   exported?(): void
+  /** The cause of a timeout, if it is known. */
+  whyLate?(): string | undefined
 }
 
 /** Added to errors that only have a reason. */
@@ -161,7 +163,8 @@ export function ask(
     }
     const reject = (outcome: AskOutcome, reason: AskFailureReason, cause?: unknown): void => {
       if (isOver) return
-      const detail = cause instanceof Error ? cause.message : `${outcome}, ${reason}; ${MORE}`
+      const why = reason === 'timeout' ? (ref as PageRef<never>).target?.whyLate?.() : undefined
+      const detail = cause instanceof Error ? cause.message : `${outcome}, ${reason}; ${why ?? MORE}`
       end()
       rejectWith(() => {
         const error = new AskError(String(ref), message, outcome, reason, detail, cause ? { cause } : {})

@@ -22,9 +22,10 @@ import {
   isOverloaded,
   isStopping,
   relayedByRouter,
+  waitingFor,
 } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
-import { type AnyProtocol, refuse, waitingFor } from '../relay.ts'
+import { type AnyProtocol, refuse } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
 import { QueueAdmission, type QueuedRequest } from './requests/queue-admission.ts'

@@ -1,5 +1,5 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { defaultsAround, type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
+import { defaultsAround, explainTimeout, type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'
@@ -46,6 +46,11 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
           return ctx.replyError(error)
         }
       }
+      const whyLate = (): string | null => {
+        const { problem, primary } = routeNow().status
+        if (problem === null) return client.whyLate()
+        return primary === null ? `${problem}; a primary needs a majority of the replicas` : problem
+      }
       const handlerOf = (message: string, kind: 'write' | 'read'): Handler => {
         return (payload) => {
           const isTold = kind === 'write' && ctx.remainingMs === null
@@ -53,6 +58,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
             const error = new GroupConflictError(route.conflict)
             return isTold ? told.add(message).reject(error) : ctx.replyError(error)
           }
+          explainTimeout(ctx, whyLate)
           if (route.history === null) return ctx.stash()
           const wrapped = facade.wrap(message, payload)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)

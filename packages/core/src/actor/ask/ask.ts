@@ -25,6 +25,12 @@ export const FOR_TELL: unique symbol = Symbol.for('troupe.forTell')
 /** Marks options of an ask that continues a queued one. Its value is the ask's `Origin.roundTripMs`. @internal */
 export const WAY_BACK: unique symbol = Symbol.for('troupe.wayBack')
 
+/** Marks options of an ask that a router makes in place of another. Its value is the `Origin` of that one. @internal */
+export const IN_PLACE_OF: unique symbol = Symbol.for('troupe.inPlaceOf')
+
+/** The advice for a timeout without a known cause. */
+export const CHECK_WHY_BUSY = 'raise timeoutMs, or check why the actor is busy'
+
 /** The known effect of a failed ask. */
 export type AskOutcome =
   /** The handler never saw the message: asking again is safe. */

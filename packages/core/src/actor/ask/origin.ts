@@ -38,6 +38,8 @@ export interface Origin {
   markHandled?(): void
   /** Precedes `undelivered`: an actor lacks the handler. Unless the ask was marked as handled, it has had no effect. */
   markHandlerMissing?(): void
+  /** The ask may time out for a known cause. @param why called at the timeout; returns null if that cause has passed */
+  heldUp?(why: () => string | null): void
   /** A handler is about to run. @returns false when nobody wants that any more: the message is skipped */
   begin(): boolean
   /** The handler's answer. */

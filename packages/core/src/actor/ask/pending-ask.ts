@@ -4,10 +4,18 @@ import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer
 import type { DeadLetterReason } from '../dead-letter.ts'
 import { onAbort } from './abort-signals.ts'
 import { Answer, failing, type UnawaitedAsks } from './answer.ts'
-import { ABANDONED, AskError, type AskFailureReason, type AskOutcome, UNDELIVERED } from './ask.ts'
+import {
+  ABANDONED,
+  AskError,
+  type AskFailureReason,
+  type AskOutcome,
+  CHECK_WHY_BUSY,
+  IN_PLACE_OF,
+  UNDELIVERED,
+} from './ask.ts'
 import { endedWithAsker, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
-import type { AbandonReason, Origin } from './origin.ts'
+import { type AbandonReason, askIn, type Origin } from './origin.ts'
 
 /** The asked ref. It makes its path only when somebody reads it. */
 export interface Asked {
@@ -18,6 +26,8 @@ export interface Asked {
   /** An answer came after the ask of `message` was over, since `endedMs` of the node's clock. */
   answeredLate(message: string, endedMs: number): void
   readonly unawaited: UnawaitedAsks
+  /** The cause of a timeout, if the state of the actor or of its link shows one. */
+  whyLate?(): string | null
 }
 
 /** The message may have reached a handler: decides between not-sent and unknown. */
@@ -56,6 +66,10 @@ class More {
   endedMs = 0
   /** The cause of a time-out, where the carrier of the ask knows it. */
   whyLate: (() => string | null) | null = null
+  /** The same from the actor where it waits. */
+  whyHeldUp: (() => string | null) | null = null
+  /** The ask in whose place a router has made this one. */
+  original: Origin | null = null
   caller: Caller | null = null
   /** The handler that has made it, if `maxInFlight` follows that. */
   scope: Scope | null = null
@@ -248,6 +262,18 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.rare.whyLate = why
   }
 
+  heldUp(why: () => string | null): void {
+    const { rare } = this
+    rare.whyHeldUp = why
+    if (rare.original !== null) askIn(rare.original).heldUp?.(why)
+  }
+
+  /** Applies the option `IN_PLACE_OF`. */
+  inPlaceOf(options: object | undefined): this {
+    if (options !== undefined && IN_PLACE_OF in options) this.rare.original = options[IN_PLACE_OF] as Origin | null
+    return this
+  }
+
   rename(name: string): void {
     this.rare.asked ??= this.message
     this.message = name
@@ -325,7 +351,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     const within = limited
       ? 'before the deadline inherited from the upstream caller'
       : `within ${Math.ceil(this.timeoutMs)} ms`
-    const why = this.#more?.whyLate?.() ?? 'raise timeoutMs, or check why the actor is busy'
+    const why = this.#more?.whyLate?.() ?? this.#more?.whyHeldUp?.() ?? this.#target.whyLate?.() ?? CHECK_WHY_BUSY
     this.giveUp('timeout', `no reply ${within}; ${why}`, undefined, dueMs)
   }
 
@@ -397,6 +423,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     more.scope?.askEnded?.()
     // The name is needed for messages.
     more.scope = null
+    more.original = null
     more.onEnd = null
     more.onAborted = null
     more.unlisten = null

@@ -139,6 +139,8 @@ export interface LocalTarget {
   fail(error: Error): void
   /** Marks the actor as registered or exported, so that its termination releases those entries. */
   markKnown(): void
+  /** See `Asked.whyLate`. */
+  whyLate?(): string | null
 }
 
 /** An answer to an ask that was over by then: it was dropped. */

@@ -18,6 +18,7 @@ import { Children } from './children.ts'
 import { callHandler, type HandlerTable, NO_HANDLERS, NO_NAME, noHandler } from './handler-table.ts'
 import { Incarnation } from './incarnation.ts'
 import { type ActorInfo, infoOf } from './inspect.ts'
+import { whyLateAt } from './lateness.ts'
 import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
@@ -526,6 +527,10 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   markKnown(): void {
     this.ownLife.known = true
+  }
+
+  whyLate(): string | null {
+    return whyLateAt(this)
   }
 
   get info(): ActorInfo {

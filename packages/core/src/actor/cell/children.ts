@@ -85,6 +85,6 @@ function childOf(parent: Cell, ref: AnyRef): Cell | null {
 }
 
 /** The cell that a ref points to directly. `cell.ts` imports this file, so `instanceof Cell` would be a circular import. */
-function cellOf(ref: AnyRef): Cell | null {
+export function cellOf(ref: AnyRef): Cell | null {
   return ref instanceof LocalRef && ('incarnation' satisfies keyof Cell) in ref.target ? (ref.target as Cell) : null
 }

@@ -35,6 +35,8 @@ export class Life {
   ending: Ending | null = null
   /** Null unless an async setup is pending. */
   setup: PendingSetup | null = null
+  /** The error of the latest setup that has ended. The end of an incarnation with handlers clears it. */
+  setupError: Error | null = null
   /** Its mailbox has overflowed, and it is about to fail for that. */
   overflowed = false
   /** Registered, or known to other nodes: others are to be told when it has ended. */

@@ -170,6 +170,7 @@ function windDown(
   cell.state = towards
   if (towards === STOPPING) rejectOffers(cell)
   const { ownLife } = cell
+  if (cell.hasHandlers) ownLife.setupError = null
   ownLife.ending ??= new Ending(!started && ownLife.restarts === 0)
   const { ending } = ownLife
   ending.redirect(reason, details)

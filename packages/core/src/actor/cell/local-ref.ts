@@ -131,6 +131,10 @@ export class LocalRef<P> extends ActorRef<P> {
     if (asked !== null && asked.at?.newestAsk != null) target.host.waits?.asked(asked)
   }
 
+  whyLate(): string | null {
+    return this.#cell.whyLate?.() ?? null
+  }
+
   nowMs(): number {
     return this.#cell.host.timers.nowMs()
   }
@@ -161,7 +165,7 @@ export class LocalRef<P> extends ActorRef<P> {
 function applyMarks(pending: PendingAsk, options: AskOptions): void {
   if (FOR_TELL in options) pending.markForTell()
   if (WAY_BACK in options) pending.roundTripMs = options[WAY_BACK] as number
-  pending.actFor(callerIn(options))
+  pending.actFor(callerIn(options)).inPlaceOf(options)
 }
 
 /** The target of a ref whose actor or incarnation has ended. */

@@ -9,6 +9,7 @@ import { isTold } from '../ask/caller.ts'
 import { type Head, nameOf, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import * as interleaving from './interleaving.ts'
+import { noteSetupTrouble } from './lateness.ts'
 import * as lifecycle from './lifecycle.ts'
 import { MODES } from './modes.ts'
 import { limitWait } from './refusals.ts'
@@ -19,6 +20,7 @@ const { DIRECT, FRESH, QUEUED } = MODES
 
 /** The messages of a burst need none of the checks below (`npm run bench -- tell`). */
 export function enqueueQueued(cell: Cell, head: Head, payload: unknown): boolean {
+  if (typeof head !== 'string') noteSetupTrouble(cell, head)
   const { waiting } = cell
   const isPlain =
     (cell.mode & QUEUED) !== 0 && cell.host.tracing === null && (typeof head === 'string' || !cell.dispatcher.hasLanes)

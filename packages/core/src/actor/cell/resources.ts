@@ -4,6 +4,7 @@ import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
 import { RenewedMap, RenewedSet } from '../../runtime/renewed.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
+import { type AskOptions, IN_PLACE_OF } from '../ask/ask.ts'
 import { failFor, refuse } from '../ask/ask-failure.ts'
 import { isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
@@ -267,13 +268,20 @@ export class OwedReply implements Deferred<unknown> {
 
 bindOnAccess(OwedReply.prototype)
 
+/** The options of an ask that a router makes in place of the ask behind `reply`. They share an abort, and the cause of a timeout. */
+export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): AskOptions {
+  const origin = reply instanceof OwedReply ? reply.origin : null
+  const options = { timeoutMs, [IN_PLACE_OF]: origin }
+  const signal = abortSignalOf(origin)
+  return signal === null ? options : { ...options, signal }
+}
+
 /**
- * Returns a signal that is aborted with the ask that waits for `reply`. A router needs it to pass that ask on in a later turn.
+ * Returns a signal that is aborted with an ask.
  *
  * @returns null if no signal can end the ask
  */
-export function abortSignalOf(reply: Deferred<unknown> | null): AbortSignal | null {
-  const origin = reply instanceof OwedReply ? reply.origin : null
+function abortSignalOf(origin: Origin | null): AbortSignal | null {
   const ask = origin?.inner ?? origin
   if (!(ask instanceof PendingAsk) || !ask.isAbortable) return null
   const controller = new AbortController()

@@ -123,6 +123,23 @@ test('the handlers of an abandoned setup do not replace those of the next incarn
   t.is(events.at(-1).type, 'stale-result')
 })
 
+test('a timeout names a setup that fails or is pending, until the actor is up (law 24)', async (t) => {
+  const { runtime, system } = await world()
+  let connect = () => Promise.reject(new Error('DATABASE_URL is not set'))
+  const db = actor('db', (ctx) => connect().then(() => ({ get: () => ctx.reply() })))
+  const timeoutOf = async (ref) => {
+    const asked = refusal(t, ref.ask('get'))
+    await runtime.advance(5_100)
+    return (await asked).message
+  }
+  const failing = system.spawn(db, { supervise: alwaysRestart })
+  t.regex(await timeoutOf(failing), /setup.* has failed.*DATABASE_URL/)
+  connect = async () => {}
+  t.notRegex(await timeoutOf(failing), /setup/)
+  connect = never
+  t.regex(await timeoutOf(system.spawn(db)), /setup.* pending/)
+})
+
 nodeTest('an actor is starting while its setup is pending, and a long setup is reported', async (t) => {
   const { runtime, system, lines } = await world()
   system.spawn(actor('db', never), { name: 'db' })

@@ -8,7 +8,9 @@ import * as lifecycle from './lifecycle.ts'
 import { isHandlers } from './promise-of.ts'
 
 export function setupFailed(cell: Cell, thrown: unknown): void {
-  lifecycle.failed(cell, toError(thrown), IN_A_SETUP)
+  const error = toError(thrown)
+  lifecycle.failed(cell, error, IN_A_SETUP)
+  if (cell.isRestarting) cell.ownLife.setupError = error
 }
 
 /** Blocks the mailbox until an async setup ends. @throws {NoHandlersError} if the setup has returned no promise either */

@@ -3,9 +3,10 @@ import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import { EARLY_VISIT } from '../../runtime/dispatcher.ts'
 import { asyncContext } from '../../runtime/isolation.ts'
 import { RESTARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
-import { type Head, nameOf } from '../ask/origin.ts'
+import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import * as interleaving from './interleaving.ts'
+import { noteSetupTrouble } from './lateness.ts'
 import * as lifecycle from './lifecycle.ts'
 import { MODES } from './modes.ts'
 import { admitOffers, outletChanged } from './offers.ts'
@@ -35,6 +36,7 @@ export function receiveQueued(cell: Cell, head: unknown, payload: unknown): void
   else {
     waiting.deferred ??= new Fifo()
     waiting.deferred.push(head, payload)
+    if (typeof head !== 'string') noteSetupTrouble(cell, head as Origin)
     cell.dispatcher.putAside()
   }
   if (cell.inRing > 0) return

@@ -1,5 +1,6 @@
 import { actor } from '../../actor/actor.ts'
 import { relay } from '../../actor/cell/incarnation.ts'
+import { explainTimeout } from '../../actor/cell/lateness.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Forwarded, type Protocol, protocol } from '../../actor/protocol.ts'
@@ -90,9 +91,15 @@ class Proxying {
       return this.#refuse('mailbox-full', name, payload, new SingletonBufferFullError(this.#buffer.name))
     this.#buffered++
     this.#bufferedBytes += sizeBytes
+    explainTimeout(this.#context, () => this.#whyNoHost())
     const kept = this.#context.stash()
     this.#release()
     return kept
+  }
+
+  #whyNoHost(): string | null {
+    if (this.#route.target !== null) return null
+    return `singleton "${this.#buffer.name}" has no host; check that all members are reachable and call singleton(), and see the log for a failing setup`
   }
 
   #release(): void {

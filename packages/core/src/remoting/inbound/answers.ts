@@ -16,6 +16,7 @@ import {
   textsOf,
   unsentAnswer,
 } from '../../errors.ts'
+import { MARGIN } from '../../runtime/admission.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import type { RemotingContext } from '../context.ts'
@@ -61,6 +62,10 @@ export class AnswerRoute {
   /** In whole ms. The links of clients are not measured. */
   get roundTripMs(): number {
     return Math.round(this.#link.meter?.roundTripMs ?? 0)
+  }
+
+  after(delayMs: number, task: () => void): Cancellable {
+    return this.#remoting.node.timers.after(delayMs, task)
   }
 
   /** Calls `listener` when the link ends; immediately if it has ended. @returns removes the listener */
@@ -125,6 +130,9 @@ const NO_HANDLER_RAN = 8
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
 const MAX_TEXT = 16 * 1024
 
+/** The time that the cause of a timeout gets to reach the asker, beyond a round trip, in ms. */
+const EXPLANATION_MS = 50
+
 /** The origin of an ask from another node. It sends the answer back over the same link. */
 export class RemoteReply implements Origin, Question {
   message: string
@@ -141,6 +149,8 @@ export class RemoteReply implements Origin, Question {
   readonly #correlation: number
   readonly #deadlineMs: number
   #answered = false
+  /** Sends the cause of the coming timeout. */
+  #explanation: Cancellable | null = null
   #isHandled = false
   #hasRunNoHandler = false
 
@@ -185,6 +195,18 @@ export class RemoteReply implements Origin, Question {
     this.#hasRunNoHandler = !this.#isHandled
   }
 
+  /** The asker's node cannot know the cause, so the ask ends just before its deadline, as it would then. */
+  heldUp(why: () => string | null): void {
+    this.#explanation?.cancel()
+    const marginMs = Math.min(EXPLANATION_MS, MARGIN * this.timeoutMs) + this.roundTripMs
+    const delayMs = (this.remainingMs() ?? 0) - marginMs
+    if (delayMs <= 0 || delayMs === Number.POSITIVE_INFINITY) return
+    this.#explanation = this.route.after(delayMs, () => {
+      const cause = why()
+      if (cause !== null) this.abandoned('timeout', new Error(`no reply in time; ${cause}`))
+    })
+  }
+
   /** An ask that has timed out has failed on the asking side, and is not handled. */
   begin(): boolean {
     this.waitLimit?.cancel()
@@ -196,6 +218,7 @@ export class RemoteReply implements Origin, Question {
   }
 
   settle(value: unknown): void {
+    this.#explanation?.cancel()
     this.#answered = true
     if (this.guard === null) this.route.reply(this.#correlation, value, this)
     else this.guard(this.#sending(value))
@@ -221,6 +244,7 @@ export class RemoteReply implements Origin, Question {
 
   #send(reason: WireReason, error: Error | null): void {
     this.waitLimit?.cancel()
+    this.#explanation?.cancel()
     this.#answered = true
     this.route.fail(this.#correlation, reason, error, this, this.#hasRunNoHandler ? NO_HANDLER_RAN : 0)
   }

@@ -18,6 +18,7 @@ import type { Remoting } from '../remoting.ts'
 import { withHeldLimits, withReadTracking } from '../wire/ask-contexts.ts'
 import type { To } from '../wire/envelopes.ts'
 import type { Association } from './association.ts'
+import { linkTrouble } from './link-trouble.ts'
 
 /** A ref to an actor on another node. A message is encoded at once, and sent at the end of the turn. */
 export class RemoteRef<P> extends ActorRef<P> {
@@ -87,7 +88,7 @@ export class RemoteRef<P> extends ActorRef<P> {
       answer = pending.answer()
       if (timers.addLazy(pending, timeoutMs)) dispatcher.lookSoon()
     }
-    this.#ask(payload, pending.actFor(callerIn(options)), options?.signal)
+    this.#ask(payload, pending.actFor(callerIn(options)).inPlaceOf(options), options?.signal)
     return answer
   }
 
@@ -108,8 +109,17 @@ export class RemoteRef<P> extends ActorRef<P> {
     if (origin === null) return void this.send(name, payload)
     if (origin instanceof CallerTell) return void this.send(name, payload, origin.caller)
     const relayed = new RelayedAsk(this, name, origin, onRead).actFor(origin.caller ?? null)
+    const asked = askIn(origin)
+    // An asker on another node would get a timer for each such ask.
+    if (asked instanceof PendingAsk) asked.heldUp(() => this.whyLate())
     relayed.startNow(this.#remoting.node.timers)
     this.#ask(payload, relayed, undefined)
+  }
+
+  whyLate(): string | null {
+    const association = this.connected
+    if (association === null) return 'its node is not connected; check that node and the network'
+    return linkTrouble(this.#remoting.node.name, [[association.peer.name, association]], this.nowMs())
   }
 
   nowMs(): number {

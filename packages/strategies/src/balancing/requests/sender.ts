@@ -1,6 +1,6 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, onAbort, relayedByRouter, warnLimited } from '@troupe/core/internal'
-import { passOn, waitingFor } from '../../relay.ts'
+import { askingFor, onAbort, relayedByRouter, waitingFor, warnLimited } from '@troupe/core/internal'
+import { passOn } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'
 import type { StrategyFailedError } from '../errors.ts'
@@ -144,7 +144,7 @@ export class Sender {
     request.tried = request.tried.length === 0 ? [target] : [...request.tried, target]
     const waiting = waitingFor(request.reply, timeoutMs)
     if (abort !== null && waiting.signal !== undefined) onAbort(waiting.signal, () => abort.abort())
-    const options = abort === null ? waiting : { timeoutMs, signal: abort.signal }
+    const options = abort === null ? waiting : { ...waiting, signal: abort.signal }
     this.chooser.ask(target, request.name, request.payload, askingFor(request.caller, options), copy)
   }
 

@@ -19,8 +19,9 @@ import {
   relayedByRouter,
   type SharedQueue,
   threadLoadOf,
+  waitingFor,
 } from '@troupe/core/internal'
-import { type AnyProtocol, passOn, refuse, waitingFor } from '../../relay.ts'
+import { type AnyProtocol, passOn, refuse } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'

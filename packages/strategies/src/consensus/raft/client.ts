@@ -12,7 +12,7 @@ import {
   protocol,
   ReplyError,
 } from '@troupe/core'
-import { overdueMs, patiently, tellAhead, withLag, withReads } from '@troupe/core/internal'
+import { explainTimeout, overdueMs, patiently, tellAhead, withLag, withReads } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
 import type {
   AnyGroup,
@@ -104,10 +104,12 @@ const PAUSE_MS = 50
 const FORWARDED_MS = 100
 /** A member that cannot use its disk does not answer, perhaps for hours. Each question that it gets is late. */
 const AVOID_MS = 30_000
-/** Longer than an election. The caller only gets a time-out, so the cause is logged. */
+/** Longer than an election. The cause is logged then. */
 const SILENCE_MS = 2_000
 /** A group with slow disks is silent before each answer. That is logged once in this time. */
 const LOG_EVERY_MS = 60_000
+const NO_MEMBER =
+  'this node knows no member of the group; start the members, and connect this node to the nodes that run them'
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
 
@@ -151,11 +153,18 @@ export function raftClient(
     (ctx) => {
       const client = new Client(ctx, group.id)
       ctx.subscribe(group, '$members', { reachable: true })
+      const whyLate = (): string | null => client.whyLate()
+      const explained = (handler: (payload: unknown) => Deferred<unknown>) => (payload: unknown) => {
+        explainTimeout(ctx, whyLate)
+        return handler(payload)
+      }
       return {
-        write: (operation) => (inParts?.(operation) ? client.upload(operation) : client.add(operation, 'write')),
-        read: (question) => client.add(question, reads, reads !== 'read'),
-        followerRead: (question) => client.add(question, 'followerRead'),
-        staleRead: (question) => client.add(question, 'staleRead'),
+        write: explained((operation) =>
+          inParts?.(operation) ? client.upload(operation) : client.add(operation, 'write'),
+        ),
+        read: explained((question) => client.add(question, reads, reads !== 'read')),
+        followerRead: explained((question) => client.add(question, 'followerRead')),
+        staleRead: explained((question) => client.add(question, 'staleRead')),
         status: () => client.status(),
         $members: (refs) => client.update(refs),
         $leads: (notice) => client.follow(notice),
@@ -419,9 +428,7 @@ export class Client {
     if (request.suspicion?.isSuspect === true && !this.#mayRepeat(request.suspicion)) return void this.#later(number)
     const member = this.#memberFor(request)
     if (member === undefined) {
-      this.#noAnswer(
-        'this node knows no member of the group; start the members, and connect this node to the nodes that run them',
-      )
+      this.#noAnswer(NO_MEMBER)
       return void this.#later(number)
     }
     if (request.overdue.length > 0 && this.#resume(request, member)) return
@@ -649,6 +656,13 @@ export class Client {
     if (this.#leader?.member.id === failed.id) this.#leader = null
     if (this.#members[this.#substitute]?.id === failed.id)
       this.#substitute = (this.#substitute + 1) % this.#members.length
+  }
+
+  /** The cause of a timeout; null while the group has a leader that answers. */
+  whyLate(): string | null {
+    if (this.#members.length === 0) return `${this.#group}: ${NO_MEMBER}`
+    if (this.#leader !== null) return null
+    return `${this.#group} has no leader that this node can reach; check that a majority of its members run, and are connected`
   }
 
   /** Logs why the group does not answer, once it has been silent for long. */
