@@ -4,11 +4,12 @@ import {
   type Context,
   type Deferred,
   type Forwarded,
+  InvalidOptionError,
   type Ref,
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
+import { ActorRef, defaultsAround, type OutputRequest, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -38,6 +39,21 @@ export function rejectedTell(name: string): string {
 export function refuse<P>(ctx: Context<P>, name: string, error: unknown): Forwarded {
   if (ctx.remainingMs === null) warnLimited(ctx, rejectedTell(name), error, 'rejected')
   return ctx.replyError(error)
+}
+
+/**
+ * Screens a message to a router for the request of `observe`, which would get the values of only one target.
+ *
+ * @returns null if the message is to be routed
+ */
+export function refuseObserver<P>(ctx: Context<P>, name: string, payload: unknown): Forwarded | null {
+  const request = payload as Partial<OutputRequest<unknown>> | null | undefined
+  if (request?.step !== 'join' || !(request.observer instanceof ActorRef)) return null
+  const expected = 'one actor, because a router would show only the values of one target; observe each target'
+  const error = new InvalidOptionError(`observe "${name}"`, 'ref', expected, ctx.self.path)
+  if (defaultsAround(ctx.self)?.refusesObservers === true) return ctx.replyError(error)
+  warnLimited(ctx, error.message)
+  return null
 }
 
 /** Runs `decide` for the present message. If it throws, the message is rejected, and the actor keeps running. */

@@ -1,16 +1,21 @@
 import type { NextObserver, Observable, Subscriber } from 'rxjs'
 import { actor } from '../actor/actor.ts'
 import { AskError, type AskFailureReason } from '../actor/ask/ask.ts'
+import type { Context } from '../actor/context.ts'
 import { type MessageName, type NameAccepting, type Protocol, protocol } from '../actor/protocol.ts'
-import type { Ref } from '../actor/ref.ts'
+import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import type { Terminated } from '../actor/watcher.ts'
 import type { ClientSystem } from '../client/create-system.ts'
 import type { TerminationReason } from '../errors.ts'
-import { SystemStoppedError, TroupeError, toError } from '../errors.ts'
+import { InvalidOptionError, SystemStoppedError, TroupeError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import { checkSystem } from '../system/awaited.ts'
 import {
+  type ActualPublisher,
+  FORWARDED,
+  type ForwardedObserver,
+  identityOf,
   innerRef,
   type NumberedObserver,
   type Output,
@@ -24,6 +29,16 @@ import { SystemObservable, untilStopped } from './system.ts'
 const REJOIN_MS = 1_000
 /** Wait for the last total after the notice of the actor's stop, in ms. The total usually comes first. */
 const TOTAL_MS = 1_000
+/** Wait for the stop of an actor in front of a publisher that has stopped, in ms. A `node` stops just after its service. */
+const FRONT_MS = 1_000
+/** Wait for the first message of a publisher that has answered a forwarded request, in ms. */
+const INTRODUCTION_MS = 5_000
+
+const BY_A_LINK = 'a connection broke or a queue was full; read the state again, or pass onLost to observe'
+const MOVED = 'the actor that published them has stopped or moved; subscribe again, for example with retry()'
+const UNHEARD = 'the actor that publishes them cannot reach this system; observe that actor itself'
+
+type Source = Ref<Record<string, Output<unknown>>>
 
 /** Options of {@link observe}. */
 export interface ObserveOptions {
@@ -48,11 +63,16 @@ export interface ObserveOptions {
  * Values arrive in order, each at most once. Between nodes, a lost connection or a full send queue loses values. The
  * subscription then continues, but ends with {@link ValuesLostError} instead of completing; see `onLost`.
  *
+ * If `ref` forwards to another actor, as that of a singleton does, the subscription is bound to that actor. It errors when that
+ * one ends and `ref` does not, as in a handover.
+ *
  * Listeners run in a turn of `system`,
  * and their errors go to its log. There is no backpressure. The Observable is cold: each subscription costs an actor here and
  * a watch each way, and each value a message. So `share()` an Observable with many listeners.
  *
  * Unsubscribing notifies the actor. Values in flight are then dropped without becoming dead letters.
+ *
+ * @throws {InvalidOptionError | UnknownOptionError} also for a value that is not the ref of an actor, such as that of `balanced`
  */
 export function observe<P, K extends OutputName<P>>(
   system: ClientSystem,
@@ -67,6 +87,7 @@ export function observe(
   options?: ObserveOptions,
 ): Observable<unknown> {
   checkSystem('observe', system)
+  if (!isActorRef(ref)) throw new InvalidOptionError('observe', 'ref', 'the ref of one actor', ref)
   checkOptions('observe', options, { onLost: is.function })
   return new SystemObservable<unknown>(system.log, (subscriber) => {
     const observation = new Observation(system, ref, name, subscriber, options?.onLost)
@@ -75,8 +96,13 @@ export function observe(
   }).pipe(untilStopped(system))
 }
 
+function isActorRef(ref: unknown): boolean {
+  return ref instanceof ActorRef
+}
+
 /** The messages of the actor behind one subscription. */
-interface Observing extends NumberedObserver {
+interface Observing extends NumberedObserver, ForwardedObserver {
+  publisherEnded: (notice: Terminated) => void
   overdue: () => void
   ended: (notice: Terminated) => void
 }
@@ -85,7 +111,13 @@ const Observing: Protocol<Observing> = protocol<Observing>('observer')
 /** One subscription, with the actor that receives its values. */
 class Observation {
   readonly #system: ClientSystem
-  readonly #target: Ref<Record<string, Output<unknown>>>
+  readonly #target: Source
+  /** Gets the requests to join and to leave: the target, or the publisher to which it has forwarded the first one. */
+  #source: Source
+  /** The identity of that publisher; null until it has introduced itself. */
+  #publisher: string | null = null
+  /** Ends the subscription, unless its publisher introduces itself or the target stops too. */
+  #giveUp: Cancellable | null = null
   readonly #name: string
   readonly #subscriber: Subscriber<unknown>
   #observer: Ref<Observing> | null = null
@@ -106,7 +138,7 @@ class Observation {
 
   constructor(
     system: ClientSystem,
-    target: Ref<Record<string, Output<unknown>>>,
+    target: Source,
     name: string,
     subscriber: Subscriber<unknown>,
     onLost: ObserveOptions['onLost'],
@@ -114,6 +146,7 @@ class Observation {
     this.#onLost = onLost
     this.#system = system
     this.#target = target
+    this.#source = target
     this.#name = name
     this.#subscriber = subscriber
   }
@@ -123,8 +156,13 @@ class Observation {
       ctx.watch(this.#target, 'ended')
       // For the stop of this system. In other cases the subscription is over already.
       ctx.onStop(() => this.#complete())
-      if (innerRef(this.#target).nodeUid !== innerRef(ctx.self).nodeUid) ctx.onStop(this.#followLink(ctx.self))
+      if (isRemote(this.#target, ctx.self)) ctx.onStop(this.#followLink(ctx.self))
       return {
+        publisher: (publisher) => this.#bind(publisher, ctx),
+        publisherEnded: ({ ref, reason }) => {
+          if (reason === 'stopped') this.#failAfter(FRONT_MS, MOVED)
+          else this.#fail(new ActorEndedError(String(ref), reason))
+        },
         next: (value) => this.#next(value),
         error: (error) => this.#fail(error),
         complete: () => this.#completeUnless(this.#isInDoubt),
@@ -134,6 +172,7 @@ class Observation {
         },
         total: (total) => this.#total(total),
         ended: ({ reason }) => {
+          this.#giveUp?.cancel()
           if (reason !== 'stopped') this.#fail(new ActorEndedError(String(this.#target), reason))
           else if (this.#lacksTotal) ctx.after(TOTAL_MS, 'overdue')
           else this.#completeUnless(this.#isInDoubt)
@@ -147,40 +186,65 @@ class Observation {
       if (thrown instanceof SystemStoppedError) return void this.#complete()
       throw thrown
     }
-    this.#awaitsTotal = innerRef(this.#target).nodeUid !== innerRef(this.#observer).nodeUid
+    this.#awaitsTotal = isRemote(this.#target, this.#observer)
     this.#join(this.#observer)
   }
 
   /** Called when the subscription has ended or was unsubscribed. */
   leave(): void {
     this.#rejoin?.cancel()
+    this.#giveUp?.cancel()
     const observer = this.#observer
     if (observer === null) return
     const stop = (): void => void this.#system.stop(observer)
     if (this.#over) return void stop()
     this.#over = true
     // Values may be on their way. The receiver stays until all have arrived, or they would become dead letters.
-    this.#target.ask(this.#name, { step: 'leave', observer }).then(stop, stop)
+    this.#source.ask(this.#name, { step: 'leave', observer }).then(stop, stop)
   }
 
   #join(observer: Ref<Observing>): void {
     this.#rejoin?.cancel()
     this.#joins++
-    this.#target.ask(this.#name, { step: 'join', observer, numbered: true }).then(
-      (publisher: unknown) => {
-        this.#awaitsTotal &&= publisher === innerRef(this.#target).uid
+    const source = this.#source
+    source.ask(this.#name, { step: 'join', observer, numbered: true, asked: identityOf(source) }).then(
+      (reply: unknown) => {
+        if (reply !== FORWARDED) this.#awaitsTotal &&= reply === innerRef(source).uid
+        else if (this.#publisher === null) this.#failAfter(INTRODUCTION_MS, UNHEARD)
       },
       (error) => this.#refused(toError(error), observer),
     )
+  }
+
+  /** Follows the actor to which the target has forwarded a request to join. */
+  #bind({ identity, ref }: ActualPublisher, ctx: Context<Observing>): void {
+    if (this.#publisher === identity) return
+    // A repeated request has reached another actor, whose values have other numbers.
+    if (this.#publisher !== null) return void this.#failAfter(0, MOVED)
+    this.#publisher = identity
+    this.#giveUp?.cancel()
+    if (ref === null) return
+    this.#source = ref as Source
+    this.#awaitsTotal = isRemote(ref, ctx.self)
+    ctx.watch(ref, 'publisherEnded')
+    if (this.#awaitsTotal && !isRemote(this.#target, ctx.self)) ctx.onStop(this.#followLink(ctx.self))
+  }
+
+  #failAfter(delayMs: number, why: string): void {
+    if (this.#over) return
+    this.#giveUp?.cancel()
+    const error = new ValuesLostError(String(this.#target), this.#name, null, why)
+    // Not `#fail`: a publisher may still have this observer.
+    this.#giveUp = this.#system.after(delayMs, () => this.#subscriber.error(error))
   }
 
   /** The last values or the end may be lost with a connection, so the next one asks for the total. @returns ends that */
   #followLink(observer: Ref<Observing>): () => void {
     return this.#system.events.subscribe((event) => {
       if (event.type !== 'peer-lost' && event.type !== 'peer-up') return
-      if (this.#over || this.#hasLastTotal || event.peer.uid !== innerRef(this.#target).nodeUid) return
+      if (this.#over || this.#hasLastTotal || event.peer.uid !== innerRef(this.#source).nodeUid) return
       if (event.type === 'peer-lost') this.#isInDoubt = true
-      // A router might pass the request to another publisher.
+      // A publisher of 0.4.0 does not introduce itself, and a router might pass the request to another one.
       else if (this.#isInDoubt && this.#awaitsTotal) this.#joinAfter(0, observer)
     })
   }
@@ -202,9 +266,16 @@ class Observation {
   #total({ sent, end }: Total): void {
     this.#reached(sent)
     // The watch notice says how the actor has terminated.
-    if (end === 'terminated') this.#hasLastTotal = true
+    if (end === 'terminated') this.#terminated()
     else if (end === 'complete') this.#complete()
     else if (end !== null) this.#fail(end)
+  }
+
+  #terminated(): void {
+    this.#hasLastTotal = true
+    // No watch reports the end of a publisher whose ref is unknown.
+    const isForwarded = this.#publisher !== null || !this.#awaitsTotal
+    if (isForwarded && this.#source === this.#target) this.#failAfter(FRONT_MS, MOVED)
   }
 
   /** All values before `number` have arrived, or are lost. */
@@ -245,7 +316,8 @@ class Observation {
         return
       }
       if (error.outcome === 'unknown' || error.retryable) {
-        this.#joinAfter(REJOIN_MS, observer)
+        // After a timeout, as at a singleton without a host, later messages must not get ahead of the request.
+        this.#joinAfter(error.reason === 'timeout' && error.cause === undefined ? 0 : REJOIN_MS, observer)
         return
       }
     }
@@ -262,6 +334,10 @@ class Observation {
     this.#over = true
     this.#subscriber.error(error)
   }
+}
+
+function isRemote(ref: AnyRef, self: AnyRef): boolean {
+  return innerRef(ref).nodeUid !== innerRef(self).nodeUid
 }
 
 const GONE: ReadonlySet<AskFailureReason> = new Set(['not-found', 'stale-ref', 'stopping', 'stopped', 'node-down'])
@@ -281,7 +357,7 @@ export class ActorEndedError extends TroupeError {
   }
 }
 
-/** Values of an observed output were lost between two nodes, or a full mailbox has rejected values of `into`. */
+/** Values of an observed output were lost between two nodes or with their publisher, or a full mailbox has rejected values of `into`. */
 export class ValuesLostError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.ValuesLostError')
   override readonly name = 'ValuesLostError'
@@ -290,11 +366,9 @@ export class ValuesLostError extends TroupeError {
   readonly count: number | null
   readonly target: string
 
-  constructor(target: string, output: string, count: number | null) {
+  constructor(target: string, output: string, count: number | null, why: string = BY_A_LINK) {
     const loss = count === null ? 'may have lost values' : `has lost ${count} of its values`
-    super(
-      `the stream "${output}" of ${target} ${loss}, because a connection broke or a queue was full; read the state again, or pass onLost to observe`,
-    )
+    super(`the stream "${output}" of ${target} ${loss}, because ${why}`)
     this.count = count
     this.target = target
   }

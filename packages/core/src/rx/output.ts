@@ -21,6 +21,8 @@ export interface OutputRequest<T> {
   readonly observer: Ref<OutputObserver<T>> | null
   /** Whether the observer reads numbered values. Those of 0.2.0 and earlier do not. */
   readonly numbered?: boolean
+  /** The `identityOf` the ref that the observer has asked. Those of 0.4.0 and earlier send none. */
+  readonly asked?: string
 }
 
 /** The messages from an output to one observer. `observe` implements them. */
@@ -37,6 +39,20 @@ export interface NumberedObserver extends OutputObserver<unknown> {
   item: (item: readonly [number: number, value: unknown]) => void
   total: (total: Total) => void
 }
+
+/** The message to an observer whose request another actor has forwarded. It precedes all values. */
+export interface ForwardedObserver {
+  publisher: (publisher: ActualPublisher) => void
+}
+
+export interface ActualPublisher {
+  readonly identity: string
+  /** Null for a client, which must not get access to an actor behind an exposed one. */
+  readonly ref: AnyRef | null
+}
+
+/** The reply to a forwarded request to join. */
+export const FORWARDED = 'forwarded'
 
 /** The number of values that were sent to an observer so far. */
 export interface Total {
@@ -239,12 +255,15 @@ class OutputPublisher implements Publisher<unknown> {
   }
 
   /** @returns for a numbered subscription, the uid of the actor that sends a total when it terminates */
-  #handle({ step, observer, numbered }: OutputRequest<unknown>): number | undefined {
+  #handle({ step, observer, numbered, asked }: OutputRequest<unknown>): number | typeof FORWARDED | undefined {
     if (observer === null) return void this.#changed()
     if (step === 'join') {
       const { self } = this.#ctx
       const isNumbered = numbered === true && innerRef(observer).nodeUid !== innerRef(self).nodeUid
+      const isForwarded = asked !== undefined && asked !== identityOf(self)
+      if (isForwarded) introduce(self, observer)
       this.#join(new Observing(observer, isNumbered))
+      if (isForwarded) return FORWARDED
       return isNumbered ? innerRef(self).uid : undefined
     }
     this.#kept.ended.delete(observer.id)
@@ -290,6 +309,18 @@ class OutputPublisher implements Publisher<unknown> {
 /** The refs of both runtimes have the members of `ActorRef`. */
 export function innerRef(ref: AnyRef): ActorRef<never> {
   return ref as ActorRef<never>
+}
+
+/** The same for all refs to one actor, on any node. */
+export function identityOf(ref: AnyRef): string {
+  const { nodeUid, uid } = innerRef(ref)
+  return `${nodeUid}/${uid}`
+}
+
+function introduce(publisher: AnyRef, observer: AnyRef): void {
+  const { isOfClient }: { readonly uid: number; readonly isOfClient?: boolean } = innerRef(observer)
+  const actual = { identity: identityOf(publisher), ref: isOfClient === true ? null : publisher }
+  ;(observer as Ref<ForwardedObserver>).tell('publisher', actual)
 }
 
 function keep(self: AnyRef, name: string): Kept {

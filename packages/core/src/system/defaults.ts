@@ -20,6 +20,8 @@ export interface Defaults {
   readonly workFailsReply: boolean
   /** Whether `ctx.ask` after an await inherits the pending handler's deadline, although an interleaved handler may be the caller. */
   readonly sharesDeadline: boolean
+  /** Whether a balancer, pool or group refuses `observe`, instead of logging a warning. */
+  readonly refusesObservers: boolean
   /** Whether a member without a store rejoins when it is marked as down, instead of stopping. */
   readonly plainMembersRejoin: boolean
   /** Whether a node without membership also rejoins if its other peers lose their refs by that. */
@@ -58,6 +60,7 @@ const ORIGINAL: Defaults = {
   throwFailsReply: false,
   workFailsReply: false,
   sharesDeadline: true,
+  refusesObservers: false,
   plainMembersRejoin: false,
   rejoinsDespitePeers: false,
   clientErrors: undefined,
@@ -83,6 +86,7 @@ const OF_0_3: Defaults = {
   throwFailsReply: false,
   workFailsReply: false,
   sharesDeadline: true,
+  refusesObservers: false,
   plainMembersRejoin: false,
   rejoinsDespitePeers: false,
   clientErrors: 'replied',
@@ -118,6 +122,7 @@ const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   supervise: resumeAfterWork,
   superviseHosted: resumeAfterWork,
   workFailsReply: true,
+  refusesObservers: true,
   strictDrills: true,
   strictCacheAge: true,
   ordersQueries: true,

@@ -12,7 +12,7 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { captureContext, inFrontOf } from '@troupe/core/internal'
-import { type AnyProtocol, orRefuse, refuse } from '../relay.ts'
+import { type AnyProtocol, orRefuse, refuse, refuseObserver } from '../relay.ts'
 import {
   type BalancerOptions,
   type BalancerParts,
@@ -149,6 +149,8 @@ class Balancer {
   unhandled(name: string, payload: unknown): unknown {
     const { self, clock, remainingMs, caller } = this.#ctx
     if (name.startsWith('$')) return refuse(this.#ctx, name, new UnknownControlError(self.path, name))
+    const refused = refuseObserver(this.#ctx, name, payload)
+    if (refused !== null) return refused
     const { idempotent } = this.#settings
     let key: string | undefined
     let priority: number

@@ -38,6 +38,7 @@ export interface CellHost {
     readonly throwFailsReply: boolean
     readonly workFailsReply: boolean
     readonly sharesDeadline: boolean
+    readonly refusesObservers: boolean
     readonly strictCacheAge: boolean
     readonly ordersQueries: boolean
   }

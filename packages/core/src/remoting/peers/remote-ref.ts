@@ -45,6 +45,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     return association?.connected ? association : null
   }
 
+  get isOfClient(): boolean {
+    return this.#known?.peer.role === 'client'
+  }
+
   get timers(): TimerQueue {
     return this.#remoting.node.timers
   }

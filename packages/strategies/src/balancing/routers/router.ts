@@ -21,7 +21,7 @@ import {
   threadLoadOf,
   waitingFor,
 } from '@troupe/core/internal'
-import { type AnyProtocol, passOn, refuse } from '../../relay.ts'
+import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'
@@ -145,6 +145,8 @@ export class Router {
   #route(name: string, payload: unknown): unknown {
     if (this.#open !== null) return this.#opened(() => this.#route(name, payload))
     if (name.startsWith('$')) return refuse(this.#ctx, name, new UnknownControlError(this.#ctx.self.path, name))
+    const refused = refuseObserver(this.#ctx, name, payload)
+    if (refused !== null) return refused
     if (this.queue?.bypasses(name) === false && this.targets.size > 0) {
       this.queue.add(name, payload)
       return Forwarded.instance
