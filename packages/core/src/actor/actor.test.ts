@@ -830,16 +830,54 @@ test('stop and spawn under the same name makes another actor: refs to the old on
   t.like(events, [{ type: 'dead-letter', reason: 'stopped', payload: 'x' }])
 })
 
-test('names are 1 to 128 of A-Z, a-z, 0-9 and ._~:-, and misspelt options are named', async (t) => {
+test('a name must be a string, and misspelt options are named', async (t) => {
   const { system } = await world()
   const any = actor('any', () => ({}))
 
-  for (const name of ['', 'a/b', 'ä', ' ', '$1', 'x'.repeat(129)])
-    t.throws(() => system.spawn(any, { name }), { instanceOf: InvalidOptionError, message: /1 to 128 characters of/ })
-  t.is(system.spawn(any, { name: 'x'.repeat(128) }).path.length, '/user/'.length + 128)
+  t.throws(() => system.spawn(any, { name: 7 }), { instanceOf: InvalidOptionError, message: /a string/ })
   t.is(system.spawn(any, { name: 'A.z_0~:-' }).path, '/user/A.z_0~:-')
   const misspelt: object = { nmae: 'x' }
   t.throws(() => system.spawn(any, misspelt), { instanceOf: UnknownOptionError, message: /did you mean "name"\?/ })
+})
+
+test('any string names a child of its own, in one printable part of the path', async (t) => {
+  const { runtime, system } = await world()
+  const Player = protocol('player')
+  const player = actor(Player, (_ctx, id) => ({ id: () => id }))
+  const lobby = system.spawn(
+    actor('lobby', (ctx) => ({
+      join: (id) => ctx.child(Player, id) ?? ctx.spawn(player, { name: id, args: id }),
+      leave: (ref) => ctx.stop(ref),
+    })),
+    { name: 'lobby' },
+  )
+  const ids = [
+    'ada@example.com',
+    '张三',
+    'a/b',
+    'a%2Fb',
+    '',
+    '%',
+    ' ',
+    '$1',
+    '\n\x1b[2J',
+    '\ud800',
+    '😀',
+    'x'.repeat(999),
+  ]
+  const refs = await Promise.all(ids.map((id) => lobby.ask('join', id)))
+  t.deepEqual(await Promise.all(refs.map((ref) => ref.ask('id'))), ids)
+  t.deepEqual(
+    refs.slice(0, 3).map(({ path }) => path),
+    ['/user/lobby/ada@example.com', '/user/lobby/张三', '/user/lobby/a%2Fb'],
+  )
+  for (const [i, ref] of refs.entries()) {
+    t.regex(ref.path, /^\/user\/lobby\/[^/\s\p{C}]+$/u)
+    t.is((await lobby.ask('join', ids[i])).id, ref.id)
+    await lobby.ask('leave', ref)
+    await runtime.settle()
+    t.not((await lobby.ask('join', ids[i])).id, ref.id)
+  }
 })
 
 test('the options of stop, find and connect are checked: a misspelt drain must not cost what is queued', async (t) => {

@@ -59,7 +59,10 @@ export interface AnyActor {
 
 /** How a child is started. */
 export interface SpawnOptions {
-  /** Unique among its siblings: 1 to 128 of A-Z, a-z, 0-9 and `._~:-`. Default: a number after a `$`. */
+  /**
+   * Any string that is unique among its siblings. Its path shows letters, digits and `._~:@+-`, and escapes other characters with `%`.
+   * Default: a number after a `$`.
+   */
   readonly name?: string
   /**
    * Supervises the actor. Default: when it fails, it stops, the handler `childFailed` of its parent is called, and its

@@ -4,16 +4,27 @@ import type { Supervision } from '../supervision/supervision.ts'
 import { isSupervision } from './actor.ts'
 import type { AnyActor, SpawnOptions } from './context.ts'
 
-/** Spawn options once checked, whatever the type of `args`. */
+/** Spawn options once checked, whatever the type of `args`. Their `name` is the {@link segmentOf} the given one. */
 export interface AnySpawnOptions extends SpawnOptions {
   readonly args?: unknown
 }
 
-const NAME = /^[A-Za-z0-9._~:-]{1,128}$/
+/** Characters that have a meaning in a path, or that a terminal or a log would not show as text. */
+const ESCAPED = /[^\p{L}\p{M}\p{N}._~:@+-]/gu
+
+/** The last part of the path of an actor with that name. Different names have different segments. */
+export function segmentOf(name: string): string {
+  return name === '' ? '%' : name.replace(ESCAPED, escaped)
+}
+
+function escaped(character: string): string {
+  const code = character.codePointAt(0)!
+  const hex = code.toString(16).toUpperCase()
+  return code < 0x100 ? `%${hex.padStart(2, '0')}` : `%{${hex}}`
+}
 
 const CHECKS = {
-  name: (value: unknown) =>
-    typeof value === 'string' && NAME.test(value) ? null : '1 to 128 characters of A-Z, a-z, 0-9 and ._~:-',
+  name: (value: unknown) => (typeof value === 'string' ? null : 'a string'),
   args: is.anything,
   supervise: isSupervision,
   restart: is.oneOf('permanent', 'transient', 'temporary'),
@@ -55,7 +66,7 @@ export function checkedSpawnOptions(
   const supervise = given?.supervise ?? actor.options?.supervise ?? system.supervise
   const options = supervise === undefined || given?.supervise !== undefined ? (given ?? NONE) : { ...given, supervise }
   if (options.restart !== undefined || options.significant === true) checkTogether(where, options)
-  return options
+  return options.name === undefined ? options : { ...options, name: segmentOf(options.name) }
 }
 
 /** Actors started in great number have no other option, and there is nothing to check in it. */

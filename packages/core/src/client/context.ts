@@ -7,7 +7,7 @@ import { drains, type StopOptions } from '../actor/cell/life.ts'
 import type { AnyActor, Context, FindOptions } from '../actor/context.ts'
 import { type Deferred, Forwarded, type Protocol } from '../actor/protocol.ts'
 import type { AnyRef, Ref } from '../actor/ref.ts'
-import { checkActor, checkedSpawnOptions } from '../actor/spawn-options.ts'
+import { checkActor, checkedSpawnOptions, segmentOf } from '../actor/spawn-options.ts'
 import type { KeyedTimer } from '../actor/timer.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { TerminationReason } from '../errors.ts'
@@ -103,8 +103,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       checkActor('spawn', actor)
       return cell.spawn(actor, checkedSpawnOptions('spawn', options, actor, page)).ref
     },
-    child: ({ id }: Protocol<unknown>, name: string) =>
-      cell.children.find((child) => child.ref.path === `${path}/${name}` && child.actor.id === id)?.ref ?? null,
+    child: ({ id }: Protocol<unknown>, name: string) => {
+      const at = (segment: string) => cell.children.find((child) => child.ref.path === `${path}/${segment}`)
+      const child = at(segmentOf(`${name}`)) ?? (name[0] === '$' ? at(name) : undefined)
+      return child?.actor.id === id ? child.ref : null
+    },
     stop: (target: AnyRef = ref, options?: StopOptions) => {
       const isDraining = drains('ctx.stop', options)
       if (target.id === ref.id) return stop(cell, isDraining, true)

@@ -93,7 +93,7 @@ export class RecordingContext implements Context<AnyProtocol> {
 
   spawn<Q>(definition: AnyDefinition, options?: SpawnOptions & { readonly args?: unknown }): Ref<Q> {
     const ref = this.#recorder.standInFor(this.#inner, definition, options)
-    const name = ref.path.slice(ref.path.lastIndexOf('/') + 1)
+    const name = options?.name ?? ref.path.slice(ref.path.lastIndexOf('/') + 1)
     this.#recorder.record({ type: 'spawn', actor: definition.id, name, args: options?.args, ref })
     return ref as Ref<Q>
   }

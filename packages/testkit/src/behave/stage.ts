@@ -184,7 +184,7 @@ export class Stage<P> implements Alone<P>, Recorder {
     const spawn: (behaviour: AnyDefinition, options?: SpawnOptions) => AnyRef = context.spawn
     const ref = spawn.call(context, behaviour, options)
     standIn.startedAs(ref)
-    this.#children.set(ref.path.slice(ref.path.lastIndexOf('/') + 1), standIn)
+    this.#children.set(options?.name ?? ref.path.slice(ref.path.lastIndexOf('/') + 1), standIn)
     return ref
   }
 

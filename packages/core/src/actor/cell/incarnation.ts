@@ -13,7 +13,7 @@ import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
 import { checkName, type Deferred, Forwarded, idOf, type Protocol } from '../protocol.ts'
 import { ActorRef, type AnyRef, type Ref } from '../ref.ts'
-import { checkActor, checkSpawnOptions } from '../spawn-options.ts'
+import { checkActor, checkSpawnOptions, segmentOf } from '../spawn-options.ts'
 import { type KeyedTimer, TimerKey } from '../timer.ts'
 import type { Cell } from './cell.ts'
 import type { SubscribeOptions } from './cell-host.ts'
@@ -108,7 +108,9 @@ export class Incarnation implements Context<AnyProtocol> {
 
   child<Q>(protocol: Protocol<Q>, name: string): Ref<Q> | null {
     this.check('child')
-    const child = childNamed(this.#cell, name)
+    // An actor that was spawned without a name is found by the `$12` of its path.
+    const child =
+      childNamed(this.#cell, segmentOf(name)) ?? (name.startsWith('$') ? childNamed(this.#cell, name) : null)
     return child?.actor.id === protocol.id ? (child.ref as ActorRef<Q>) : null
   }
 
