@@ -1,5 +1,6 @@
 import type { AnyRef } from '../actor/ref.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
+import { checkDecodable } from '../codec/well-formed.ts'
 import { FrameTooLargeError, MalformedFrameError } from '../errors.ts'
 import type { Feature } from '../remoting/wire/dialect.ts'
 import type { EVERYBODY as Everybody, Kind } from '../remoting/wire/envelopes.ts'
@@ -45,6 +46,7 @@ export function encodePayload(payload: unknown, message: string, mostBytes: numb
   // A character takes at most 3 bytes.
   const sizeBytes = bytes.length + 3 * message.length
   if (sizeBytes > mostBytes) throw new FrameTooLargeError(sizeBytes, mostBytes)
+  checkDecodable(bytes, message, true)
   return bytes
 }
 

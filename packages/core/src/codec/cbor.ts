@@ -1,7 +1,7 @@
 import { addExtension, Encoder, type Options, Tag } from 'cbor-x'
 import { ClusterRef } from '../actor/cluster-ref.ts'
 import type { ActorRef, AnyRef } from '../actor/ref.ts'
-import { MalformedFrameError, NotSerializableError, toError } from '../errors.ts'
+import { MalformedFrameError, toError } from '../errors.ts'
 import { ownBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import { decodedObjects, fastDecode, NOT_DECODED } from './fast-decode.ts'
@@ -9,6 +9,7 @@ import { fastEncode } from './fast-encode.ts'
 import { DATE_TAG, dateOf, ERROR_TAG, errorOf, itemOf, REF_TAG, type RefForm, Refusal, Tagged } from './forms.ts'
 import { decode, encodeItem } from './small-cbor.ts'
 import {
+  checkDecodable,
   checkedNumbers,
   checkedObjects,
   checkWellFormed,
@@ -70,8 +71,9 @@ export class Cbor implements RefForm {
       const bytes = this.encodeAny(value, message)
       return { bytes, start: 0, end: bytes.length }
     }
+    // Only a payload of as many bytes can have too many objects.
     if (encoded.end - encoded.start > MAX_OBJECTS)
-      checkObjects(encoded.bytes.subarray(encoded.start, encoded.end), message)
+      checkDecodable(encoded.bytes.subarray(encoded.start, encoded.end), message, false)
     return encoded
   }
 
@@ -84,7 +86,7 @@ export class Cbor implements RefForm {
   encodeAny(value: unknown, message: string): Uint8Array {
     const { content, hasHalves } = itemOf(value, message, (ref) => this.piecesOf(ref))
     const bytes = hasHalves ? encodeItem(content) : encodeByLibrary(content)
-    if (bytes.length > MAX_OBJECTS) checkObjects(bytes, message)
+    checkDecodable(bytes, message, false)
     return bytes
   }
 
@@ -211,15 +213,6 @@ export function piecesLeaving(ref: ActorRef<never>, note: NoteRef | null): reado
   const [address, nodeUid, path, uid] = wire
   note({ address, nodeUid, path, uid })
   return wire
-}
-
-/** The receiver checks this as well, and closes the link. Only a payload of as many bytes can have too many objects. */
-function checkObjects(bytes: Uint8Array, message: string): void {
-  try {
-    checkWellFormed(bytes)
-  } catch {
-    throw new NotSerializableError('payload', `made of more than ${MAX_OBJECTS.toLocaleString('en')} objects`, message)
-  }
 }
 
 function refuseRef(): never {

@@ -181,7 +181,7 @@ function write(value: unknown, from: number, depth: number): number {
   if (typeof value === 'string') return writeText(value, at)
   if (typeof value === 'number') return writeNumber(value, at)
   if (typeof value === 'object' && value !== null) return writeObject(value, at, depth)
-  if (typeof value === 'bigint') return writeBigInteger(value, at)
+  if (typeof value === 'bigint') return depth < MAX_DEPTH ? writeBigInteger(value, at) : NOT_ENCODED
   if (typeof value === 'boolean') bytes[at] = value ? 0xf5 : 0xf4
   else if (value === null) bytes[at] = 0xf6
   else if (value === undefined) bytes[at] = 0xf7

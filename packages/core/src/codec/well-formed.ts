@@ -1,4 +1,4 @@
-import { MalformedFrameError } from '../errors.ts'
+import { MalformedFrameError, NotSerializableError } from '../errors.ts'
 
 /** Maximum depth of a value. A deeper one could overflow the stack of the decoder. */
 export const MAX_DEPTH: number = 64
@@ -51,6 +51,33 @@ export function checkWellFormed(bytes: Uint8Array): void {
   const end = skipItem(bytes, 0, 0)
   if (end !== bytes.length)
     throw new MalformedFrameError(`the value is followed by ${bytes.length - end} trailing bytes`)
+}
+
+/** A shorter value cannot have too many hashed numbers, as each takes at least 3 bytes. */
+export const FEW_NUMBERS_BYTES: number = 3 * MAX_HASHED_NUMBERS
+
+/**
+ * Checks an encoded value as its receiver will, which would close the link for it.
+ *
+ * @param isOfClient whether {@link MAX_HASHED_NUMBERS} applies
+ * @throws {NotSerializableError}
+ */
+export function checkDecodable(bytes: Uint8Array, message: string, isOfClient: boolean): void {
+  const refusal = (what: string): Error => new NotSerializableError('payload', what, message)
+  try {
+    checkWellFormed(bytes)
+  } catch {
+    // The encoders break no other rule. They do not count the tag of a typed array or of a big integer as a level.
+    throw refusal(
+      objects > MAX_OBJECTS
+        ? `made of more than ${MAX_OBJECTS.toLocaleString('en')} objects`
+        : `nested deeper than ${MAX_DEPTH}`,
+    )
+  }
+  if (isOfClient && hashedNumbers > MAX_HASHED_NUMBERS)
+    throw refusal(
+      `made with more than ${MAX_HASHED_NUMBERS.toLocaleString('en')} numbers in sets and map keys (use an array)`,
+    )
 }
 
 /** Number of arrays, maps, byte strings and tags in the item that was checked last. */

@@ -25,7 +25,7 @@ import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import { packCauses, unpackCauses } from '../wire/causes.ts'
 import { Feature } from '../wire/dialect.ts'
-import { type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
+import { checkOfClient, type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
 
 /** Says that an ask gets no answer. */
 export type Failure = Extract<Envelope, readonly [typeof Kind.failure, ...unknown[]]>
@@ -88,6 +88,7 @@ export class AnswerRoute {
     let encoded: Encoded
     try {
       encoded = encodePayload(cbor, value, 'reply', this.#note, this.#maxBytes)
+      if (this.#remoting.settings.role === 'client') checkOfClient(encoded, 'reply')
     } catch (thrown) {
       node.logger('/').error('an answer cannot be sent', thrown)
       this.fail(correlation, 'abandoned:not-serializable', unsentAnswer(thrown), question)

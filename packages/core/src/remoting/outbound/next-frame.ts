@@ -2,6 +2,7 @@ import type { Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
 import { type Encoded, isShared } from '../../codec/encoded.ts'
 import { NOT_ENCODED } from '../../codec/fast-encode.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
+import { FEW_NUMBERS_BYTES } from '../../codec/well-formed.ts'
 import type { RemotingContext } from '../context.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
@@ -45,7 +46,9 @@ export class NextFrame {
 
   opened(link: OpenLink, terms: LinkTerms, { wholeBytes }: Portions): void {
     this.#link = link
-    this.#mostBytes = Math.min(wholeBytes, terms.messageBytes - MAX_NAME_BYTES)
+    // A larger payload of a client is checked before it is queued.
+    const uncheckedBytes = this.#remoting.settings.role === 'client' ? FEW_NUMBERS_BYTES : wholeBytes
+    this.#mostBytes = Math.min(wholeBytes, uncheckedBytes, terms.messageBytes - MAX_NAME_BYTES)
   }
 
   /** The link is lost: the messages of the next frame are queued before all others. */

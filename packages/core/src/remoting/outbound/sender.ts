@@ -11,6 +11,7 @@ import type { PeerScope } from '../peers/scope.ts'
 import { DIALECT, Feature, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import {
   askOf,
+  checkOfClient,
   type Envelope,
   encodePayload,
   Kind,
@@ -243,7 +244,9 @@ export class Sender {
   /** Messages of the runtime do not depend on the message size that a peer accepts. */
   #encode(to: To, name: string, payload: unknown): Encoded {
     const { messageBytes } = typeof to === 'string' ? DIALECT : this.#association.links.terms
-    return encodePayload(this.#remoting.cbor, payload, name, this.#scope.note, messageBytes)
+    const encoded = encodePayload(this.#remoting.cbor, payload, name, this.#scope.note, messageBytes)
+    if (this.#remoting.settings.role === 'client') checkOfClient(encoded, name)
+    return encoded
   }
 
   /** @returns false if the message is a dead letter */

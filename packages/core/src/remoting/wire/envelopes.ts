@@ -1,5 +1,6 @@
 import type { Cbor, NoteRef } from '../../codec/cbor.ts'
 import { type Encoded, encodedOnce } from '../../codec/encoded.ts'
+import { checkDecodable, FEW_NUMBERS_BYTES } from '../../codec/well-formed.ts'
 import { FrameTooLargeError, MalformedFrameError } from '../../errors.ts'
 
 /** The versions of the wire protocol that this node speaks, both ends included. */
@@ -149,6 +150,11 @@ export function encodePayload(
   const sizeBytes = encoded.end - encoded.start + 3 * name.length
   if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
   return encoded
+}
+
+/** Applies the limits of clients to a payload that a client sends. @throws {NotSerializableError} */
+export function checkOfClient({ bytes, start, end }: Encoded, name: string): void {
+  if (end - start > FEW_NUMBERS_BYTES) checkDecodable(bytes.subarray(start, end), name, true)
 }
 
 /** The payload of an envelope. Null for kinds without one. */
