@@ -98,6 +98,10 @@ export class EventLoop {
     this.#endMs = host.nowMs() + runLimitMs
   }
 
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
   /** The time that the current turn has reached with its work, in µs. Its timers and frames count from there. */
   get turnNowUs(): number {
     return this.current === null ? this.nowUs : this.current.clock.cpu.nowUs

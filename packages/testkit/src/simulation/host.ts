@@ -166,3 +166,8 @@ export class Host {
     }
   }
 }
+
+/** Calls `task` in a later turn of the host, after all pending promise jobs. */
+export function inNextHostTurn(task: () => void): void {
+  setImmediate(task)
+}

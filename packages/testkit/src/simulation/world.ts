@@ -13,6 +13,7 @@ import { Process } from './process.ts'
 import { seedOf } from './seed.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import { type AmbientCallError, NoNodeError, NotInTimeError } from './simulation-error.ts'
+import { StandByClock } from './stand-by-clock.ts'
 import type { RunServices } from './stand-ins.ts'
 import { Trace } from './trace.ts'
 import type { Violation } from './violation.ts'
@@ -23,6 +24,8 @@ import { checkWorldOptions, type LinkShape, type WorldOptions } from './world-op
 const ENDS: ReadonlySet<string> = new Set(['process.exit()', 'process.abort()'])
 /** The longest wait for the last requests of a load, in ms. */
 const DRAIN_MS = 60_000
+/** The default limit of a wait for a condition, in ms. */
+const WITHIN_MS = 60_000
 
 /**
  * A set of machines with a common network and virtual time, for tests that control a cluster step by step. A seed
@@ -48,6 +51,7 @@ export class World {
   readonly #options: WorldOptions
   readonly #findings = new Findings(() => this.nowMs)
   readonly #loop: EventLoop
+  readonly #standBy: StandByClock
   readonly #machineContext: MachineContext
   readonly #machines = new Map<string, Machine>()
   readonly #retired = new Set<string>()
@@ -72,6 +76,7 @@ export class World {
     const onAmbientCall = (error: AmbientCallError): void => this.#onAmbientCall(error)
     const host = new Host(trap ? { onAmbientCall, services: this.#newServices() } : null)
     this.#loop = new EventLoop(this.trace, faulted, host, options)
+    this.#standBy = new StandByClock(this.#loop)
     this.#outsideProcess = new Process('world', 0, new VirtualClock(this.#loop, 0), null)
     this.network = this.#newNetwork()
     this.#machineContext = {
@@ -133,7 +138,7 @@ export class World {
    */
   async start(): Promise<void> {
     const down = [...this.#machines.values()].filter(({ process }) => process === null)
-    await this.during(Promise.all(down.map(({ name }) => this.boot(name))))
+    await this.during(Promise.all(down.map((machine) => machine.boot())))
   }
 
   /**
@@ -145,7 +150,7 @@ export class World {
    *   `exit`
    */
   boot(name: string, version?: string): Promise<SimulatedNode> {
-    return this.#machine(name).boot(version)
+    return this.#finishing(`${name} did not start`, this.#machine(name).boot(version))
   }
 
   /** Crashes a machine without warning. Has no effect if it is down. */
@@ -153,9 +158,12 @@ export class World {
     this.#machine(name).crash()
   }
 
-  /** Stops the system of a machine gracefully. Resolves when its process has ended; a `boot` meanwhile waits for that. */
+  /**
+   * Stops the system of a machine gracefully. Resolves when its process has ended; a `boot` meanwhile waits for that. If the
+   * test awaits this or `boot` without advancing time, time advances as in `during`.
+   */
   stop(name: string): Promise<void> {
-    return this.#machine(name).stop()
+    return this.#finishing(`${name} did not stop`, this.#machine(name).stop())
   }
 
   /** Sends SIGTERM to a machine, which kills a process without a handler. Resolves when the process has ended. @internal */
@@ -264,6 +272,12 @@ export class World {
 
   /** Advances time to `untilMs`, or until `isOver` returns true or a violation is found. */
   async run(untilMs: number, isOver: () => boolean = () => false): Promise<void> {
+    const standingBy = this.#standBy.yieldToTest()
+    if (standingBy !== null) await standingBy
+    await this.#run(untilMs, isOver)
+  }
+
+  async #run(untilMs: number, isOver: () => boolean): Promise<void> {
     const { violations } = this
     const before = violations.length
     await this.#loop.run(Math.ceil(untilMs * 1000), () => violations.length > before || isOver())
@@ -280,7 +294,7 @@ export class World {
    * @throws {NotInTimeError} when that takes longer than `withinMs`, default 60,000; {@link ViolationError}; the error
    *   of `work`
    */
-  async during<T>(work: Promise<T>, withinMs = 60_000): Promise<T> {
+  async during<T>(work: Promise<T>, withinMs: number = WITHIN_MS): Promise<T> {
     let settled = false
     const settle = (): void => {
       settled = true
@@ -296,7 +310,7 @@ export class World {
    * @param what describes the failure for the error: `no leader`
    * @throws {NotInTimeError} when that takes longer than `withinMs`, default 60,000; {@link ViolationError}
    */
-  async until(what: string, holds: () => boolean, withinMs = 60_000): Promise<void> {
+  async until(what: string, holds: () => boolean, withinMs: number = WITHIN_MS): Promise<void> {
     let isOver = false
     await this.#findings.check(() =>
       this.run(this.nowMs + withinMs, () => {
@@ -318,6 +332,13 @@ export class World {
     await this.#findings.check(() => this.run(loop.endMs, () => loop.isCutShort))
     await this.#findings.check(() => this.run(loop.endMs + DRAIN_MS, () => loop.pending === 0))
     return loop.report()
+  }
+
+  #finishing<T>(what: string, step: Promise<T>): Promise<T> {
+    return this.#standBy.finishing(step, async (isOver) => {
+      await this.#findings.check(() => this.#run(this.nowMs + WITHIN_MS, isOver))
+      if (!isOver()) throw new NotInTimeError(what, WITHIN_MS)
+    })
   }
 
   #machine(name: string): Machine {
