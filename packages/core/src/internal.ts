@@ -71,7 +71,6 @@ export { runContained, runIsolated, withoutIsolation } from './runtime/isolation
 export { power } from './runtime/power.ts'
 export { RenewedMap, RenewedSet, renewed } from './runtime/renewed.ts'
 export { runDetached } from './runtime/runtime.ts'
-export type { OutputRequest } from './rx/output.ts'
 export { logOf, warnLimited } from './system/actor-log.ts'
 export { checkSystem, mustBeAwaited } from './system/awaited.ts'
 export { Carrier, spawnedActor } from './system/carrier.ts'

@@ -9,7 +9,7 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { ActorRef, defaultsAround, type OutputRequest, tellBy, warnLimited } from '@troupe/core/internal'
+import { ActorRef, defaultsAround, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -47,7 +47,7 @@ export function refuse<P>(ctx: Context<P>, name: string, error: unknown): Forwar
  * @returns null if the message is to be routed
  */
 export function refuseObserver<P>(ctx: Context<P>, name: string, payload: unknown): Forwarded | null {
-  const request = payload as Partial<OutputRequest<unknown>> | null | undefined
+  const request = payload as { readonly step?: unknown; readonly observer?: unknown } | null | undefined
   if (request?.step !== 'join' || !(request.observer instanceof ActorRef)) return null
   const expected = 'one actor, because a router would show only the values of one target; observe each target'
   const error = new InvalidOptionError(`observe "${name}"`, 'ref', expected, ctx.self.path)
