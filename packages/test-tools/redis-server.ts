@@ -66,3 +66,18 @@ export async function startRedisCluster(): Promise<RedisServer[]> {
     throw error
   }
 }
+
+/** Adds a replica of one master, which takes over about 2 s after that has crashed. */
+export async function addRedisReplica(masters: readonly RedisServer[], master: RedisServer): Promise<RedisServer> {
+  const busPort = await freePort()
+  const replica = await startRedis('--cluster-enabled', 'yes', '--cluster-port', `${busPort}`)
+  for (const each of [...masters, replica])
+    await each.call('CONFIG', 'SET', 'cluster-node-timeout', 1_500, 'repl-diskless-sync-delay', 0)
+  await master.call('CLUSTER', 'MEET', HOST, replica.port, busPort)
+  const masterId = await master.call('CLUSTER', 'MYID')
+  while (!(await replica.call('CLUSTER', 'NODES')).includes(masterId)) await sleep(100)
+  await replica.call('CLUSTER', 'REPLICATE', masterId)
+  while (!(await replica.call('INFO', 'replication')).includes('master_link_status:up')) await sleep(100)
+  for (const each of masters) while ((await each.call('CLUSTER', 'REPLICAS', masterId)) === '') await sleep(100)
+  return replica
+}

@@ -86,7 +86,7 @@ class RedisServer implements ValueServer {
     this.#prefix = `${namespace.replace(/[\0\x01]/g, (sign) => (sign === '\0' ? '\x01\x02' : '\x01\x01'))}\0`
     this.#versionPrefix = `${this.#prefix.slice(0, -1)}\x01\x03`
     // After a brace, an added hash tag would not count.
-    this.#addsHashTags = this.#connection.isCluster && !(this.#connection.keyPrefix + namespace).includes('{')
+    this.#addsHashTags = this.#connection.isCluster && !`${this.#connection.keyPrefix}${namespace}`.includes('{')
   }
 
   get isSharded(): boolean {
@@ -187,6 +187,10 @@ class RedisServer implements ValueServer {
     return String(error).includes('TRYAGAIN')
   }
 
+  rediscover(): void {
+    this.#connection.rediscover(this.#nameOf(VERSION + GENERATION))
+  }
+
   /** @returns false if scripts are refused: one has failed both before and after a plain command that has worked */
   async #prolongByScript(name: string, ttlMs: number): Promise<boolean> {
     const key = this.#nameOf(name)
@@ -283,8 +287,7 @@ class RedisServer implements ValueServer {
   /** Yields all entries of the namespace by key, with the names to use in commands. An entry may come twice. */
   async *#all(): AsyncGenerator<{ readonly present: Names; readonly versions: Names; readonly old: Names }> {
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
-    const common = `${this.#connection.keyPrefix}${this.#namespace.replace(/[\0\x01].*/s, '')}`
-    const pattern = `${common.replace(/[\\*?[\]]/g, '\\$&')}*`
+    const pattern = patternOf(this.#connection.prefixed(this.#namespace.replace(/[\0\x01].*/s, '')))
     const keyPrefix = Buffer.byteLength(this.#connection.keyPrefix)
     const prefix = Buffer.from(this.#prefix)
     const versionPrefix = Buffer.from(this.#versionPrefix)
@@ -307,7 +310,7 @@ class RedisServer implements ValueServer {
     }
   }
 
-  async *#scan(pattern: string): AsyncGenerator<Buffer[]> {
+  async *#scan(pattern: Buffer): AsyncGenerator<Buffer[]> {
     for (const master of await this.#connection.masters(this.#nameOf(VERSION + GENERATION))) {
       let cursor = '0'
       do {
@@ -384,6 +387,14 @@ function expiryOf(ttlMs: number | null): string[] {
 function nameOf(prefix: string, key: string): Word {
   const exact = exactKey(key)
   return exact === null ? prefix + key : Buffer.concat([Buffer.from(prefix), exact])
+}
+
+/** The pattern of `SCAN` for all names with this beginning. Latin-1 keeps each byte. */
+function patternOf(beginning: Word): Buffer {
+  const escaped = Buffer.from(beginning)
+    .toString('latin1')
+    .replace(/[\\*?[\]]/g, '\\$&')
+  return Buffer.from(`${escaped}*`, 'latin1')
 }
 
 /** The names in the database, by key. */

@@ -43,6 +43,7 @@ export class ServerStore<V> implements CacheStore<V> {
       timeoutMs,
       awayTimeoutMs,
       concernsValue: (error) => server.concernsValue?.(error) ?? false,
+      onRetry: () => server.rediscover?.(),
       onFailure(name, news) {
         // An error of the listener must not affect the store.
         if (news !== null) Promise.resolve(news.error).then(onError).catch(ignore)

@@ -38,13 +38,16 @@ export interface NodeCluster {
 /** Asks node-redis for bytes, with the options of version 4 and of version 5, where 36 is `$`, the type of the reply. */
 const AS_BYTES = { returnBuffers: true, typeMapping: { 36: Buffer } }
 
+/** The number of arguments that are keys, if that is not one. */
+const KEY_COUNTS: Readonly<Record<string, number>> = { SCAN: 0, MGET: Infinity, DEL: Infinity, UNLINK: Infinity }
+
 /** Sends commands through any supported client, of one server or of a cluster. */
 export class Connection {
   readonly isCluster: boolean
   /** Whether the client sends `MGET` to replicas, which may lag. It sends scripts to masters. */
   readonly readsReplicas: boolean
-  /** The prefix that the client puts before keys, but not before patterns. It does not remove it from scan results. */
-  readonly keyPrefix: string
+  /** The client's prefix, which each key gets. Patterns do not get it, and the results of a scan have it. */
+  readonly keyPrefix: Word
   readonly #client: RedisClient | NodeCluster
   /** The SHA-1 of each script that has run. */
   readonly #hashes = new Map<string, string>()
@@ -53,25 +56,31 @@ export class Connection {
     this.#client = client
     this.isCluster = isIoCluster(client) || 'nodeClient' in client
     this.readsReplicas = isIoCluster(client) && (client.options?.scaleReads ?? 'master') !== 'master'
-    this.keyPrefix = ('callBuffer' in client ? client.options?.keyPrefix : null) ?? ''
+    this.keyPrefix = keyPrefixOf(client)
   }
 
-  /** In a cluster, the first argument must be a key. */
+  prefixed(key: Word): Word {
+    const { keyPrefix } = this
+    if (typeof keyPrefix === 'string' && typeof key === 'string') return keyPrefix + key
+    return Buffer.concat([Buffer.from(keyPrefix), Buffer.from(key)])
+  }
+
+  /** The first argument must be a key, except for `SCAN`. */
   send(command: string, ...args: Word[]): Promise<unknown> {
-    return this.#sendTo(args[0]!, command, args)
+    const keyCount = KEY_COUNTS[command] ?? 1
+    return this.#sendTo(command, [], args.slice(0, keyCount), args.slice(keyCount))
   }
 
   /** Sends the whole script, so that it keeps its place among the commands. */
   run(script: string, keys: readonly Word[], args: readonly Word[]): Promise<unknown> {
-    return this.#sendTo(keys[0]!, 'EVAL', [script, `${keys.length}`, ...keys, ...args])
+    return this.#sendTo('EVAL', [script, `${keys.length}`], keys, args)
   }
 
   /** Sends only the hash of a script. Later commands overtake it if the server does not know that hash. */
   async runByHash(script: string, keys: readonly Word[], args: readonly Word[]): Promise<unknown> {
-    const words = [`${keys.length}`, ...keys, ...args]
     const hash = this.#hashes.get(script)
     try {
-      if (hash !== undefined) return await this.#sendTo(keys[0]!, 'EVALSHA', [hash, ...words])
+      if (hash !== undefined) return await this.#sendTo('EVALSHA', [hash, `${keys.length}`], keys, args)
     } catch (error) {
       if (!String(error).includes('NOSCRIPT')) throw error
     }
@@ -91,16 +100,36 @@ export class Connection {
     return client.nodes('master').map((node) => new Connection(node))
   }
 
-  async #sendTo(key: Word, command: string, args: readonly Word[]): Promise<unknown> {
-    const reply = await this.#call(key, command, args)
+  /**
+   * Before version 6, node-redis reads the slots of a cluster again only after a redirection. So it sends the keys of a crashed master
+   * there permanently. A command without a routing key goes to any node, which redirects it unless it has that key.
+   */
+  rediscover(key: Word): void {
+    const client = this.#client
+    if (!('nodeClient' in client)) return
+    // The reply does not matter, and the store's own commands report the outage.
+    void Promise.allSettled([client.sendCommand(undefined, false, ['PTTL', this.prefixed(key)])])
+  }
+
+  async #sendTo(
+    command: string,
+    head: readonly Word[],
+    keys: readonly Word[],
+    tail: readonly Word[],
+  ): Promise<unknown> {
+    // The `sendCommand` of node-redis sends its words as they are.
+    const needsPrefix = this.keyPrefix.length > 0 && !('callBuffer' in this.#client)
+    const sent = needsPrefix ? keys.map((key) => this.prefixed(key)) : keys
+    const reply = await this.#call(sent[0], command, [...head, ...sent, ...tail])
     if (reply === false) throw new Error(`the Redis client refused ${command}`)
     return reply
   }
 
-  #call(key: Word, command: string, args: readonly Word[]): Promise<unknown> {
+  #call(key: Word | undefined, command: string, args: readonly Word[]): Promise<unknown> {
     const client = this.#client
-    // iovalkey finds the keys of a command, and so its master, only if the command is in lower case.
-    if ('callBuffer' in client) return callBuffer(client, this.isCluster ? command.toLowerCase() : command, args)
+    // iovalkey finds the keys of a command, for their prefix and their master, only if the command is in lower case.
+    const needsKeys = this.isCluster || this.keyPrefix.length > 0
+    if ('callBuffer' in client) return callBuffer(client, needsKeys ? command.toLowerCase() : command, args)
     if ('nodeClient' in client) return client.sendCommand(key, false, [command, ...args], AS_BYTES)
     return client.sendCommand([command, ...args], AS_BYTES)
   }
@@ -115,6 +144,12 @@ async function callBuffer(client: AutoPipelining, command: string, args: readonl
     .exec()
   if (error !== null) throw error
   return reply
+}
+
+/** The clusters and pools of node-redis 6 have no `options`, and declare their prefix only as `_keyPrefix`. */
+function keyPrefixOf(client: object): Word {
+  const { options, _keyPrefix } = client as { options?: { keyPrefix?: Word }; _keyPrefix?: Word }
+  return options?.keyPrefix ?? _keyPrefix ?? ''
 }
 
 function isIoCluster(client: object): client is IoCluster {

@@ -4,12 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, hash32 } from '@troupe/core'
-import { hasRedis, startRedis, startRedisCluster } from '@troupe/test-tools/redis-server'
+import { addRedisReplica, hasRedis, startRedis, startRedisCluster } from '@troupe/test-tools/redis-server'
 import { releasedProgram } from '@troupe/test-tools/released-program'
 import test from 'ava'
 import { Cluster, Redis } from 'ioredis'
-import { Cluster as ValkeyCluster } from 'iovalkey'
+import { Redis as Valkey, Cluster as ValkeyCluster } from 'iovalkey'
 import { createCluster } from 'redis'
+import * as redis6 from 'redis-6'
 import { sharedCacheRules } from '../../../testing/shared-cache-rules.ts'
 import { cacheStoreContract } from '../../../testing.ts'
 import { cache, Grace, Loaded, tiered, WriteBehind } from '../../index.ts'
@@ -331,6 +332,69 @@ redisTest('a cache in a cluster answers from its source if a brace of its namesp
     t.regex(errors[0].message, /CROSSSLOT/)
   }
 })
+
+redisTest('a cluster of node-redis 5 is used again after the failover of a master [release]', async (t) => {
+  const own = await startRedisCluster()
+  closings.push(...own.map(({ stop }) => stop))
+  closings.push((await addRedisReplica(own, own[2])).stop)
+  const client = createCluster({ rootNodes: [{ socket: addressOf(own[0]) }] }).on('error', () => {})
+  const storeOptions = { client: closedLater(await client.connect()), timeoutMs: 500 }
+  const ref = await open(t, storeOptions, { load: (key) => key })
+  await ref.ask('getMany', keysTo(20))
+  own[2].stop()
+
+  const missesOfRound = async () => {
+    const { loads } = await ref.ask('stats')
+    await ref.ask('getMany', keysTo(20))
+    return (await ref.ask('stats')).loads - loads
+  }
+  let rounds = 0
+  while ((await missesOfRound()) > 0 && ++rounds < 80) await sleep(250)
+  t.true(rounds > 0 && rounds < 80, `${rounds} rounds had misses`)
+})
+
+// Key prefixes
+
+const onServer = () => ({ socket: addressOf(server) })
+const prefixingClients = {
+  ioredis: (keyPrefix) => new Redis({ ...addressOf(server), keyPrefix }),
+  'ioredis that pipelines': (keyPrefix) => new Redis({ ...addressOf(server), keyPrefix, enableAutoPipelining: true }),
+  iovalkey: (keyPrefix) => new Valkey({ ...addressOf(server), keyPrefix }),
+  'node-redis': (keyPrefix) => redis6.createClient({ ...onServer(), keyPrefix }).connect(),
+  'node-redis, as bytes': (text) => redis6.createClient({ ...onServer(), keyPrefix: Buffer.from(text) }).connect(),
+  'a pool of node-redis': (keyPrefix) => redis6.createClientPool({ ...onServer(), keyPrefix }).connect(),
+  'a cluster of ioredis': (keyPrefix) => new Cluster([addressOf(masters[0])], { keyPrefix }),
+  'the nodes of ioredis': (keyPrefix) => new Cluster([addressOf(masters[0])], { redisOptions: { keyPrefix } }),
+  'a cluster of iovalkey': (keyPrefix) => new ValkeyCluster([addressOf(masters[0])], { keyPrefix }),
+  'the nodes of iovalkey': (keyPrefix) => new ValkeyCluster([addressOf(masters[0])], { redisOptions: { keyPrefix } }),
+  'a cluster of node-redis': (keyPrefix) =>
+    redis6.createCluster({ rootNodes: [{ socket: addressOf(masters[0]) }], keyPrefix }).connect(),
+}
+
+for (const [name, connect] of Object.entries(prefixingClients))
+  redisTest(`the key prefix of ${name} separates two applications`, async (t) => {
+    const onAll = async (...words) => [await server.call(...words), ...(await onMasters(...words))]
+    await onAll('FLUSHALL')
+    const cacheOf = async (site) => {
+      const load = (key) => new Loaded(`${key} of ${site}`, { tags: ['all'] })
+      return open(t, { client: closedLater(await connect(`${site}:`)) }, { load, ttlMs: 600_000 })
+    }
+    const [staging, production] = [await cacheOf('[stäging]'), await cacheOf('production')]
+    for (let i = 0; i < 2; i++) await staging.ask('getMany', keysTo(9))
+    t.deepEqual(await production.ask('getMany', ['product:0', 'b']), ['product:0 of production', 'b of production'])
+    t.like(await staging.ask('stats'), { loads: 9, entries: 9, storeFailures: 0 })
+
+    await staging.ask('delete', 'product:0')
+    await staging.ask('invalidate', ['all'])
+    await staging.ask('clear')
+    await production.ask('getMany', ['product:0', 'b'])
+    t.like(await production.ask('stats'), { loads: 2, entries: 2, storeFailures: 0 })
+    const names = (await onAll('KEYS', '*')).flatMap((list) => list.split('\n')).filter(Boolean)
+    t.deepEqual(
+      names.filter((key) => !key.startsWith('production:')),
+      [],
+    )
+  })
 
 // Earlier releases
 

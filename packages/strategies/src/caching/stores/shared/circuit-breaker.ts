@@ -13,6 +13,8 @@ interface BreakerOptions {
   /** Whether an error concerns one value, and says nothing about the server. */
   readonly concernsValue: (error: unknown) => boolean
   readonly onFailure: FailureListener
+  /** Called before the first call after a pause. */
+  readonly onRetry: () => void
 }
 
 /** Limits the time of each call to a server, and bypasses a server that is silent or keeps refusing. */
@@ -52,7 +54,7 @@ export class CircuitBreaker {
     await null
     if (isBypassed) return void this.#options.onFailure(key, null)
     // Only the first calls after a pause try the server.
-    if (this.#awayUntilMs !== null) this.#awayUntilMs = this.#endOfPause()
+    if (this.#awayUntilMs !== null) this.#retry()
     try {
       const result = await this.#inTime(work)
       this.#succeeded(kind)
@@ -60,6 +62,11 @@ export class CircuitBreaker {
     } catch (error) {
       return void this.#failed(kind, key, error)
     }
+  }
+
+  #retry(): void {
+    if (!this.isAway) this.#options.onRetry()
+    this.#awayUntilMs = this.#endOfPause()
   }
 
   #inTime<T>(work: () => Promise<T>): Promise<T> {

@@ -31,6 +31,8 @@ export interface ValueServer {
   size?(): Walk<number>
   /** Whether an error concerns one value, and says nothing about the server. */
   concernsValue?(error: unknown): boolean
+  /** Lets the client learn of a failover. It is called about once for each pause of an outage. */
+  rediscover?(): void
 }
 
 /** Work in steps, between which the server can handle other requests. */
