@@ -37,12 +37,12 @@ export function addFilesCommand(cli: Invocation): void {
     usage: string,
     about: string,
     load: () => Promise<(session: Session, ...args: string[]) => Promise<void>>,
-  ): void => {
+  ): Command => {
     const command = files.command(usage).description(about)
-    command.action(() =>
+    return command.action(() =>
       perform(cli, async () => {
         const [work, { openSession }] = await Promise.all([load(), import('./files/session.ts')])
-        const session = openSession(files.opts(), cli.terminal)
+        const session = openSession(command.optsWithGlobals(), cli.terminal)
         await work(session, ...command.args).finally(() => session.client.close())
         return DONE
       }),
@@ -58,7 +58,10 @@ export function addFilesCommand(cli: Invocation): void {
     async () => (await transfer()).get,
   )
   add('ls [folder]', 'list a folder', async () => (await entries()).ls)
-  add('rm <name...>', 'delete files', async () => (await entries()).rm)
+  add('rm <name...>', 'delete files, or folders with their contents', async () => (await entries()).rm).option(
+    '-r, --recursive',
+    'delete a folder without a question or a warning',
+  )
   add('stat <name>', 'show size, hash, time and type of a file', async () => (await entries()).stat)
   add('status', 'show the storage nodes, and lost and endangered files', async () => (await nodes()).status)
   add('scrub', 'read all replicas, and replace corrupt ones', async () => (await nodes()).scrub)

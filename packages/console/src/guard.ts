@@ -34,7 +34,7 @@ const NO_TOKEN = 'Send the token as "Authorization: Bearer TOKEN", or open /?tok
 const WRONG_HOST = 'Open the console by its IP address or as localhost. Any other host name needs the option "token".'
 
 /** Prevents DNS rebinding: a web page could point its own host name at this machine, and would then have the same origin. */
-function isKnownHost(host = ''): boolean {
+export function isKnownHost(host = ''): boolean {
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
   return isIP(name) !== 0 || name === 'localhost' || name.endsWith('.localhost')
 }

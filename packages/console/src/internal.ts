@@ -2,6 +2,7 @@
 
 export type { WaitingView } from '@troupe/data/internal'
 export type { WaitingRuns } from '@troupe/workflows/internal'
+export { isKnownHost } from './guard.ts'
 export { counted } from './health/fault.ts'
 export { replicaGroupsOf } from './health/replica-groups.ts'
 export { backlogOf, isRehearsing, keyspacesOf, nodesOf, type SurveyedNode, waitingOf } from './health/survey.ts'

@@ -5,6 +5,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RendezvousSharding } from '@troupe/strategies/sharding'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -490,6 +491,26 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
   const gone = await fs('stat', 'tree/a.txt')
   t.is(gone.status, 1)
   t.regex(gone.err.text, /NOT_FOUND/)
+})
+
+test('rm asks on a terminal before it deletes a folder, and warns in a script', async (t) => {
+  const { cluster, client } = await testCluster(t)
+  const rm = async (args, answer) => {
+    for (const name of ['photos/a', 'photos/old/b', 'photos.zip']) await client.put(name, [Buffer.from('x')], null)
+    const err = new Captured()
+    const input = Object.assign(Readable.from([`${answer}\n`]), { isTTY: true })
+    const user = answer === undefined ? { input: Readable.from([]) } : { input, progress() {} }
+    const status = await cli(['--gateway', cluster.url, 'rm', ...args], new Captured(), err, {}, user)
+    return [status, err.text, (await client.list('')).entries.map(({ name }) => name).join()]
+  }
+  const question = 'Delete the folder "photos" with 2 files? That cannot be undone. [yes/no]\n'
+  const warning = 'Warning: deleted the folder "photos/" with 2 files. Pass --recursive to omit this warning.\n'
+
+  t.like(await rm(['photos'], 'no'), { 0: 1, 2: 'photos/,photos.zip' })
+  t.deepEqual(await rm(['photos'], 'yes'), [0, question, 'photos.zip'])
+  t.deepEqual(await rm(['photos/']), [0, warning, 'photos.zip'])
+  t.deepEqual(await rm(['--recursive', 'photos'], 'no'), [0, '', 'photos.zip'])
+  t.deepEqual(await rm(['photos.zip'], 'no'), [0, '', 'photos/'])
 })
 
 test('parseRange reads first and last byte, first byte alone, and the length of a suffix', (t) => {

@@ -1,4 +1,6 @@
-import { formatBytes } from '@troupe/files/internal'
+import { formatBytes, type GatewayClient, GatewayError, isFolderName } from '@troupe/files/internal'
+import { confirms } from '../confirm.ts'
+import { CommandError } from '../terminal.ts'
 import type { Session } from './session.ts'
 
 /** Lists a folder. */
@@ -28,6 +30,38 @@ export async function stat({ client, terminal, isJson }: Session, given: string)
   for (const [key, value] of Object.entries(file)) terminal.out(`${key.padEnd(9)}  ${value}`)
 }
 
-export async function rm({ client }: Session, ...names: readonly string[]): Promise<void> {
-  for (const name of names) await client.remove(name.replace(/^\/+/, ''))
+/** Deletes files and folders. For a folder with files it asks on a terminal, and warns in a script. */
+export async function rm({ client, terminal, isRecursive }: Session, ...names: readonly string[]): Promise<void> {
+  const hasUser = Reflect.get(terminal.input ?? process.stdin, 'isTTY') === true && terminal.progress !== undefined
+  for (const given of names) {
+    const name = given.replace(/^\/+/, '')
+    // The gateway refuses the root.
+    const files = isRecursive || name === '' ? 0 : await filesBelow(client, name)
+    const what = `the folder ${JSON.stringify(name)} with ${files} ${files === 1 ? 'file' : 'files'}`
+    if (files > 0 && hasUser && !(await confirms(`Delete ${what}? That cannot be undone.`, terminal)))
+      throw new CommandError(`${JSON.stringify(name)} was not deleted. Answer "yes", or pass --recursive.`)
+    await client.remove(name)
+    if (files > 0 && !hasUser) terminal.err(`Warning: deleted ${what}. Pass --recursive to omit this warning.`)
+  }
+}
+
+/** @returns 0 for a file, which hides a folder of the same name */
+async function filesBelow(client: GatewayClient, name: string): Promise<number> {
+  if (!isFolderName(name) && (await unlessRefused(client.head(name))) !== null) return 0
+  const folders = [isFolderName(name) ? name : `${name}/`]
+  let count = 0
+  for (const folder of folders)
+    for (const entry of (await unlessRefused(client.list(folder)))?.entries ?? []) {
+      if (entry.kind === 'file') count++
+      else folders.push(folder + entry.name)
+    }
+  return count
+}
+
+/** A folder redirects a request for a file, and a name may vanish or be too long. The deletion reports any error that matters. */
+function unlessRefused<T>(request: Promise<T>): Promise<T | null> {
+  return request.catch((error: unknown) => {
+    if (error instanceof GatewayError && error.status < 500) return null
+    throw error
+  })
 }

@@ -7,7 +7,7 @@ import type { Engine } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { COPIES, type GatewayOptions, joinFileSystem, startGateway } from '@troupe/files/internal'
 import { startNode } from '@troupe/server'
-import { Settings } from '@troupe/server/internal'
+import { listOf, Settings } from '@troupe/server/internal'
 import type { Terminal } from '../terminal.ts'
 import { DEFAULT_PORT, SETTINGS } from './settings.ts'
 
@@ -90,9 +90,17 @@ async function gatewayOptions(settings: Settings): Promise<GatewayOptions> {
     host: settings.host('FILES_HOST'),
     port: settings.port('FILES_PORT', DEFAULT_PORT, 0),
     password: settings.read('FILES_PASSWORD'),
+    allowedHosts: allowedHostsOf(settings),
     tls: hasTls ? { cert: await pem('FILES_TLS_CERT'), key: await pem('FILES_TLS_KEY') } : undefined,
     isPutAlways201: settings.isYes('FILES_ALWAYS_201'),
   }
+}
+
+function allowedHostsOf(settings: Settings): readonly string[] {
+  const names = listOf(settings.read('FILES_ALLOWED_HOSTS'))
+  const wrong = names.find((name) => !/^[\w.-]+$/.test(name))
+  if (wrong === undefined) return names
+  throw settings.invalid('FILES_ALLOWED_HOSTS', 'host names without a scheme or port, such as files.test', wrong)
 }
 
 function explainListen(error: NodeJS.ErrnoException): never {

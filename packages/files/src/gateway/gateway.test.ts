@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from 'node:http'
 import { type AddressInfo, connect, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
+import { hostname as ownName, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
@@ -38,6 +38,22 @@ async function ask(method: string, path: string, headers: OutgoingHttpHeaders = 
   const [response] = await once(outgoing, 'response')
   return { status: response.statusCode, headers: response.headers, body: await text(response) }
 }
+
+test('a gateway without a password refuses a foreign host name on its own port', async (t) => {
+  const gateway = await startGateway(shared.cluster.files, { port: 0, allowedHosts: ['Files.test'] })
+  t.teardown(() => gateway.close())
+  const { port } = new URL(gateway.url)
+  const statusOf = async (host, method = 'OPTIONS') => {
+    const [response] = await once(request(gateway.url, { method, headers: { host } }).end(), 'response')
+    return response.resume().statusCode
+  }
+  for (const name of ['127.0.0.1', '[::1]', 'LOCALHOST', 'app.localhost', ownName(), 'files.test.'])
+    t.is(await statusOf(`${name}:${port}`), 200, name)
+  for (const proxy of ['files.example.com', 'files.example.com:8443']) t.is(await statusOf(proxy), 200, proxy)
+  for (const name of ['other.example', `${ownName()}.example`, 'localhost.example', '127.0.0.1.example'])
+    for (const method of ['GET', 'PUT', 'DELETE', 'PROPFIND'])
+      t.is(await statusOf(`${name}:${port}`, method), 403, name)
+})
 
 const ANCIENT = 'Sun, 06 Nov 1994 08:49:37 GMT'
 const OTHER = '"another"'

@@ -2,6 +2,8 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, isIPv4, type Socket } from 'node:net'
+import { hostname } from 'node:os'
+import { isKnownHost } from '@troupe/console/internal'
 import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
 import { visible } from '../model/format.ts'
@@ -31,6 +33,8 @@ export interface GatewayOptions {
   readonly host?: string | undefined
   /** Each request must send it by HTTP Basic authentication, with any user name. */
   readonly password?: string | undefined
+  /** Further host names, by which clients may call a gateway without a password on its own port. */
+  readonly allowedHosts?: readonly string[] | undefined
   /** Serves HTTPS with this certificate chain and key, both in PEM. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined
   /** A request whose body makes no progress for this long gets 408. Default five minutes. */
@@ -52,6 +56,7 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
   if (password === undefined && !isLoopback(host))
     throw new Error(`a gateway on "${host}" requires a password: set FILES_PASSWORD, or set FILES_HOST to 127.0.0.1`)
   const digest = password === undefined ? undefined : digestOf(password)
+  const ownNames = ownNamesOf(options.allowedHosts)
   const failedUploads = new FailedUploads()
   const open = new Set<ServerResponse>()
   const listener = (request: IncomingMessage, response: ServerResponse): void => {
@@ -61,7 +66,8 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
       if (!server.listening) server.closeIdleConnections()
     })
     if (hasBody(request)) response.setTimeout(stallMs, () => endIfStalled(request, response, stallMs))
-    if (digest === undefined || timingSafeEqual(digest, digestOf(passwordOf(request))))
+    if (digest === undefined && isForeign(request, ownNames)) refuseHost(request, response)
+    else if (digest === undefined || timingSafeEqual(digest, digestOf(passwordOf(request))))
       void answer({ files, isPutAlways201, request, response }, failedUploads)
     else askForPassword(request, response)
   }
@@ -89,6 +95,33 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
 }
 
+function ownNamesOf(allowed: readonly string[] = []): ReadonlySet<string> {
+  const [short] = hostname().split('.')
+  return new Set([hostname(), short!, `${short}.local`, ...allowed].map(canonical))
+}
+
+function canonical(name: string): string {
+  return name.toLowerCase().replace(/\.$/, '')
+}
+
+/**
+ * Whether a request may come from a page that has pointed its own name at this machine. Such a page must use the gateway's own port,
+ * and the `Host` of a proxy has another.
+ */
+function isForeign({ headers, socket }: IncomingMessage, ownNames: ReadonlySet<string>): boolean {
+  if (!headers.host) return false
+  const [, name, port] = /^(.*?)(?::(\d+))?$/s.exec(headers.host)!
+  const defaultPort = 'encrypted' in socket ? 443 : 80
+  if (Number(port ?? defaultPort) !== socket.localPort) return false
+  return !isKnownHost(canonical(name!)) && !ownNames.has(canonical(name!))
+}
+
+function refuseHost(request: IncomingMessage, response: ServerResponse): void {
+  const message = `the gateway does not answer to ${JSON.stringify(request.headers.host)}`
+  const advice = 'Use its IP address or localhost, or add that name to FILES_ALLOWED_HOSTS, or set FILES_PASSWORD.'
+  refuse(request, response, new FileSystemError('FORBIDDEN', message, advice))
+}
+
 /**
  * Digests have one length, so the time of a comparison does not reveal the length of the password. White space at its ends does not
  * count, as in all settings, because a client may have read the same variable with it.
@@ -105,16 +138,20 @@ function passwordOf({ headers }: IncomingMessage): string {
   return colon < 0 ? '' : credentials.subarray(colon + 1).toString()
 }
 
-/** How long a client without the password may continue to send a body, which is discarded, in ms. */
+/** How long a refused client may continue to send a body, which is discarded, in ms. */
 const LINGER_MS = 30_000
 
-function askForPassword(request: IncomingMessage, response: ServerResponse): void {
+function refuse(request: IncomingMessage, response: ServerResponse, error: FileSystemError): void {
   const deadline = setTimeout(() => response.destroy(), LINGER_MS).unref()
   response.once('close', () => clearTimeout(deadline))
+  answerError(request, response, error)
+}
+
+function askForPassword(request: IncomingMessage, response: ServerResponse): void {
   response.setHeader('WWW-Authenticate', 'Basic realm="Files", charset="UTF-8"')
   const message = `the password is ${request.headers.authorization === undefined ? 'missing' : 'wrong'}`
   const advice = 'Send the password of the gateway by HTTP Basic authentication, with any user name.'
-  answerError(request, response, new FileSystemError('UNAUTHORIZED', message, advice))
+  refuse(request, response, new FileSystemError('UNAUTHORIZED', message, advice))
 }
 
 function endIfStalled(request: IncomingMessage, response: ServerResponse, stallMs: number): void {

@@ -3,7 +3,13 @@ import { run, type Terminal } from '@troupe/cli'
 import type { Captured } from './test-cluster.ts'
 
 /** Runs `troupe files` in this process. @returns the exit status */
-export function cli(args: readonly string[], out: Captured, err: Captured, env: Terminal['env'] = {}): Promise<number> {
+export function cli(
+  args: readonly string[],
+  out: Captured,
+  err: Captured,
+  env: Terminal['env'] = {},
+  user: Pick<Terminal, 'input' | 'progress'> = {},
+): Promise<number> {
   const output = new Writable({
     write(chunk: Uint8Array, _, done) {
       out.write(chunk)
@@ -14,6 +20,7 @@ export function cli(args: readonly string[], out: Captured, err: Captured, env: 
     out: (text) => void out.write(`${text}\n`),
     err: (text) => void err.write(`${text}\n`),
     output,
+    ...user,
     isTerminal: false,
     env,
     folder: process.cwd(),

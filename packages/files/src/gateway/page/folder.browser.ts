@@ -16,7 +16,12 @@ async function stage(t: ExecutionContext, names: readonly string[], width: numbe
   if (CHROMIUM === undefined) throw new Error('npm run test:browser looks for a browser, and says where it is')
   const started = await testCluster(t)
   for (const name of names) await started.client.put(`docs/${name}`, [Buffer.from(name)], null)
-  const args = ['--no-sandbox', '--disable-dev-shm-usage']
+  const args = [
+    '--no-sandbox',
+    '--no-proxy-server',
+    '--disable-dev-shm-usage',
+    '--host-resolver-rules=MAP other.example 127.0.0.1',
+  ]
   const browser = await chromium.launch({ executablePath: CHROMIUM, args, ...PATIENCE })
   t.teardown(() => browser.close())
   const page = await browser.newPage({ viewport: { width, height: 800 } })
@@ -152,4 +157,16 @@ test.serial('the page renames and deletes behind a password, replaces nothing, a
   await page.goto(`${gateway.url}/a.html`, PATIENCE)
   t.deepEqual(await page.evaluate('[document.scripts.length, origin]'), [1, 'null'])
   await t.notThrowsAsync(client.head('a.html'))
+})
+
+test.serial('a page whose own name points to this machine reads and deletes nothing', async (t) => {
+  const { page, client, cluster } = await stage(t, ['a'], 1_000)
+  const site = cluster.url.replace('127.0.0.1', 'other.example')
+  // The site has served its page before it changed its address.
+  await page.route(`${site}/page`, (route) => route.fulfill({ contentType: 'text/html', body: '' }))
+  await page.goto(`${site}/page`, PATIENCE)
+  const statusOf = (method) => page.evaluate(`fetch('/docs/a', { method: '${method}' }).then(({ status }) => status)`)
+
+  t.deepEqual([await statusOf('GET'), await statusOf('DELETE')], [403, 403])
+  await t.notThrowsAsync(client.head('docs/a'))
 })
