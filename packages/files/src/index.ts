@@ -4,7 +4,7 @@ import { type Files, filesOf } from './library.ts'
 import type { FileSystemStatus, ScrubResult } from './maintenance/status.ts'
 
 export type { ScrubReport } from './blocks/scrubber.ts'
-export type { FileContent, FileInfo, Files, FolderInfo, ReadOptions, WriteOptions } from './library.ts'
+export type { DeleteOptions, FileContent, FileInfo, Files, FolderInfo, ReadOptions, WriteOptions } from './library.ts'
 export type { AffectedFiles, Audit } from './maintenance/auditor.ts'
 export type { StorageStatus } from './maintenance/status.ts'
 export { FileSystemError, type FileSystemErrorCode } from './model/file-system-error.ts'

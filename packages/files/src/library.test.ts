@@ -74,6 +74,17 @@ test('a write with a hash replaces only that version', async (t) => {
   t.is(String(await bytesOf(files.read('file'))), 'second')
 })
 
+test('a delete with a hash deletes only that version, and no folder', async (t) => {
+  const files = await alone(t)
+  const first = await files.write('d/file', 'first')
+  const { sha256 } = await files.write('d/file', 'second')
+
+  await t.throwsAsync(files.delete('d/file', { sha256: first.sha256 }), { code: 'PRECONDITION_FAILED' })
+  await t.throwsAsync(files.delete('d/', { sha256 }), { code: 'BAD_NAME' })
+  await files.delete('d/file', { sha256 })
+  await t.throwsAsync(files.stat('d/file'), { code: 'NOT_FOUND' })
+})
+
 test('list yields all pages; move and delete take files and folders', async (t) => {
   const files = await alone(t)
   await files.write('d/sub/x', 'x')

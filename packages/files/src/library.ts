@@ -19,11 +19,12 @@ export interface Files {
   /** Renames a file or a folder atomically. It replaces the target only with `overwrite`. */
   move(from: string, to: string, options?: { readonly overwrite?: boolean }): Promise<void>
   /** Deletes a file, or a folder with its contents, atomically. */
+  delete(path: string, options: DeleteOptions): Promise<void>
   delete(path: string): Promise<void>
   status(): Promise<FileSystemStatus>
   /** Reads all replicas now. The nodes then replace the damaged ones. */
   scrub(): Promise<ScrubResult>
-  /** Frees the blocks that the names do not know, within a few minutes instead of a week. Only a fake may lack it. */
+  /** Frees the blocks that the names do not know, within a few minutes instead of a week. Only a fake may lack it, so annotate with `Required<Files>`. */
   purge?(): Promise<void>
   /** Starts to move all data off a storage node. Stop the node when `status` says `isDrained`. */
   drain(node: string): Promise<void>
@@ -46,6 +47,11 @@ export interface ReadOptions {
   readonly start?: number | undefined
   readonly end?: number | undefined
   /** That of a {@link FileInfo}. Another version fails the read with `PRECONDITION_FAILED`, so several ranges fit together. */
+  readonly sha256?: string | undefined
+}
+
+export interface DeleteOptions {
+  /** That of a {@link FileInfo}. It deletes only that version of a file, and otherwise fails with `PRECONDITION_FAILED`. */
   readonly sha256?: string | undefined
 }
 
@@ -111,7 +117,12 @@ export function filesOf(files: FileSystem): Required<Files> {
       checkOptions('files.move', options, { overwrite: is.boolean })
       await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false, keepsOtherKind: true })
     },
-    async delete(path) {
+    async delete(path: string, options?: DeleteOptions) {
+      // As the callback of `map`, it gets an index. So only a `sha256` is checked.
+      const sha256 = options?.sha256
+      checkOptions('files.delete', { sha256 }, { sha256: is.string })
+      if (sha256 !== undefined)
+        return void (await files.remove(fileNameOf(path), { only: (now) => now?.sha256 === sha256 }))
       const name = nameOf(path)
       await (isFolderName(name) ? files.removeFolder(name) : files.remove(name))
     },

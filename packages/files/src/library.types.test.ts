@@ -10,3 +10,8 @@ status satisfies FileSystemStatus
 
 declare const files: Awaited<ReturnType<typeof fileSystem>>
 files.purge() satisfies Promise<void>
+files satisfies Required<Files>
+
+// In 0.4.0, the second parameter of a callback met no options.
+declare const paths: string[]
+paths.map(files.delete)

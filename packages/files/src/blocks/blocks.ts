@@ -9,6 +9,10 @@ export interface Label {
   readonly isDraining: boolean
   /** The serial of the collector's latest mark in the names. Absent before the first one, and in 0.4.0, which ignores it. */
   readonly markSerial?: number
+  /** The last slot of time whose shelf the background scrub has read. Absent like `markSerial`. */
+  readonly scrubbedSlot?: number
+  /** The most storage nodes that this one has seen together, up to three. Absent like `markSerial`. */
+  readonly peakNodes?: number
 }
 
 export const NEW_LABEL: Label = { namesCreatedMs: null, isDraining: false }

@@ -12,6 +12,8 @@ export interface ScrubReport {
 
 /** The background scrub reads each replica once in this time, in ms. */
 const PASS_MS = 7 * 24 * 3_600_000
+/** The wall clock is divided into slots, and each has the next shelf. */
+const SLOT_MS = PASS_MS / SHELVES
 /** One step compares shelves with their folders until it has seen so many replicas, or so many shelves. */
 const STEP_BLOCKS = 250
 const STEP_SHELVES = 8
@@ -22,10 +24,11 @@ const READ_BLOCKS = 16
 export class Scrubber {
   readonly #blocks: Blocks
   #listedShelf = 0
-  #readShelf: number | null = null
+  #scrubbedSlot: number | undefined
 
   constructor(blocks: Blocks) {
     this.#blocks = blocks
+    this.#scrubbedSlot = blocks.label.scrubbedSlot
   }
 
   /** Reads the replicas of the shelves from `first` to before `end`. */
@@ -45,14 +48,18 @@ export class Scrubber {
     return { checked, damaged }
   }
 
-  /** One step of the background scrub. The wall clock chooses the shelf to read, so a restart does not begin the pass again. */
+  /** One step of the background scrub. It reads the shelves in turn, and catches up on the slots that it has missed while it was off. */
   async step(system: ActorSystem): Promise<void> {
     await this.#relistSome()
-    const shelf = Math.floor(system.clock.wall() / (PASS_MS / SHELVES)) % SHELVES
-    if (shelf === this.#readShelf) return
-    await this.#blocks.relist(shelf)
-    for await (const id of paced(system, this.#idsOn(shelf), READ_BLOCKS)) await this.#blocks.read(id)
-    this.#readShelf = shelf
+    const due = Math.floor(system.clock.wall() / SLOT_MS)
+    for (let slot = nextSlot(this.#scrubbedSlot, due); slot <= due; slot++) {
+      const shelf = slot % SHELVES
+      await this.#blocks.relist(shelf)
+      const ids = this.#idsOn(shelf)
+      for await (const id of paced(system, ids, READ_BLOCKS)) await this.#blocks.read(id)
+      this.#scrubbedSlot = slot
+      if (ids.length > 0) return this.#blocks.relabel({ scrubbedSlot: slot })
+    }
   }
 
   /** Lists all shelves once a replica is missing, because whole folders are usually lost together. */
@@ -74,4 +81,11 @@ export class Scrubber {
   #idsOn(shelf: number): readonly string[] {
     return unpackIds(this.#blocks.ids.packed(shelf, shelf + 1))
   }
+}
+
+/** After a long pause or a step of the clock, it continues in another pass, but with the next shelf. */
+function nextSlot(scrubbed: number | undefined, due: number): number {
+  if (scrubbed === undefined) return due
+  const passes = due === scrubbed ? 0 : Math.floor((due - scrubbed - 1) / SHELVES)
+  return Math.max(0, scrubbed + 1 + passes * SHELVES)
 }

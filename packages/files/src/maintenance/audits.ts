@@ -70,6 +70,8 @@ export class Audits {
   #scan: Scan | null = null
   /** Null if some are unknown. */
   #shortWrites: NamedFile[] | null = []
+  /** The number of replicas of a healthy block. */
+  #wanted = COPIES
   #unknownBlocks = 0
   #isCounted = false
 
@@ -105,7 +107,8 @@ export class Audits {
     const foreign = reports
       .filter(({ namesCreatedMs }) => namesCreatedMs !== null && namesCreatedMs !== createdMs)
       .map(({ node }) => node)
-    const state = [createdMs, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
+    this.#wanted = wantedReplicasOf(reports, minCopies)
+    const state = [createdMs, this.#wanted, ...reports.map(({ run, losses }) => `${run} ${losses}`)].join()
 
     const last = this.#scan?.state === state ? this.#scan : null
     const written = this.#shortWrites
@@ -146,7 +149,7 @@ export class Audits {
     }
     for await (const file of countReplicas(system, stores, counted())) {
       if (file.replicas === 0) lost.add(file)
-      else if (file.replicas < this.#wantedOf(stores)) endangered.add(file)
+      else if (file.replicas < this.#wanted) endangered.add(file)
     }
     const endMs = system.clock.now()
     this.restsUntilMs = startMs + REST * (endMs - startMs)
@@ -157,7 +160,7 @@ export class Audits {
   /** Checks only the files that lacked replicas. @returns false if only a scan can tell which files lack them now */
   async #correct({ lost, endangered }: Scan, written: readonly NamedFile[], stores: LivingStores): Promise<boolean> {
     const { system } = this.#options
-    const wanted = this.#wantedOf(stores)
+    const wanted = this.#wanted
     for await (const file of countReplicas(system, stores, lost.listed.values()))
       if (file.replicas > 0 || !(await this.#exists(file))) return false
     for await (const file of countReplicas(system, stores, written)) if (file.replicas < wanted) endangered.add(file)
@@ -177,10 +180,6 @@ export class Audits {
   async #exists({ path, row }: NamedFile): Promise<boolean> {
     const { file } = await this.#paths.walkToFile(path)
     return file !== undefined && Buffer.compare(file.value.blocks, row.blocks) === 0
-  }
-
-  #wantedOf(stores: LivingStores): number {
-    return Math.max(this.#options.minCopies ?? COPIES, Math.min(COPIES, stores.size))
   }
 }
 
@@ -210,6 +209,12 @@ class Findings {
     this.listed.delete(path)
     this.#hasUntracked = true
   }
+}
+
+/** A lone node has a `minCopies` of 1, and is healthy until it has had other nodes. */
+function wantedReplicasOf(reports: readonly StoreReport[], minCopies: number | undefined): number {
+  if (minCopies !== 1) return COPIES
+  return Math.min(COPIES, Math.max(1, reports.length, ...reports.map(({ peakNodes = 1 }) => peakNodes)))
 }
 
 function uploadRefusalOf(reports: readonly StoreReport[], minCopies: number = MAJORITY): string | null {

@@ -55,6 +55,25 @@ test('a write fails with one replica, and with two if minCopies is 3', async (t)
   await t.throwsAsync(world.during(on.a.write('file', contentOf(0))), { message: /needs 2 storage nodes/ })
 })
 
+for (const minCopies of [1, 2])
+  test(`files with two replicas are endangered although minCopies is ${minCopies}, also after a restart`, async (t) => {
+    const { world, on, writeAll } = await started('abc', { a: minCopies, b: minCopies, c: minCopies })
+    await writeAll()
+    await world.during(world.stop('c'))
+    for (const name of 'ab') {
+      await world.during(world.stop(name))
+      await world.during(world.boot(name))
+    }
+    await world.advance(MINUTE)
+    t.like(await world.during(on.a.status()), { isWhole: false, endangered: { count: FILES } })
+  })
+
+test('with a minCopies of 1, a cluster that has never had a third node is whole', async (t) => {
+  const { world, on, writeAll } = await started('ab', { a: 1, b: 1 })
+  await writeAll()
+  t.is((await world.during(on.a.status())).endangered.count, 0)
+})
+
 test('the blocks of a stopped host are rebuilt after 90 s, and a last replica immediately', async (t) => {
   const { world, blocks, writeAll } = await started('abcd')
   await writeAll()

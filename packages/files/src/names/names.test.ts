@@ -32,6 +32,21 @@ function fileOf(text: string): Manifest {
   return { sizeBytes: text.length, sha256: text, blocks: new Uint8Array(), modifiedMs: 1, type: 'text/plain' }
 }
 
+test('deleting a file reads rows in proportion to its depth', async (t) => {
+  const { rows, names, put, tree } = await setUp(t)
+  const name = `${'d/'.repeat(100)}file`
+  await put(name)
+  const get = rows.get.bind(rows)
+  let reads = 0
+  rows.get = (...args) => {
+    reads++
+    return get(...args)
+  }
+  await names.remove(name)
+  t.true(reads < 3 * 100, `${reads} reads`)
+  t.deepEqual(await tree(), [])
+})
+
 test('a folder is listed in pages, folders first, and without what is in them', async (t) => {
   const { names, put } = await setUp(t)
   await put('b', 'a', 'sub/x/y', 'sub.txt', 'ä', '__proto__', 'other/z')

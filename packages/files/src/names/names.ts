@@ -339,10 +339,11 @@ export class Names {
   /** Removes folders that are empty and were never made by themselves, up to the first other one. */
   async #closeEmpty(name: string): Promise<void> {
     try {
-      for (let folder = name; folder !== ''; folder = split(folder).parent) {
-        const path = await this.#paths.walk(folder)
-        const { id, key, revision, row } = lastOf(path)
-        if (path.missing.length > 0 || row.isLasting || !(await this.#isEmpty(id))) return
+      if (name === '') return
+      const { found, missing } = await this.#paths.walk(name)
+      if (missing.length > 0) return
+      for (const { id, key, revision, row } of found.toReversed()) {
+        if (row.isLasting || !(await this.#isEmpty(id))) return
         // From now on nobody adds an entry without noticing.
         const mark = { key: closedKey(id), value: { closedMs: this.#system.clock.wall() }, ttlMs: CLOSED_MS }
         const closed = await writeEvenIfFull(this.#rows, [{ ...mark, revision: 0 }])
