@@ -162,9 +162,8 @@ test.serial('the page renames and deletes behind a password, replaces nothing, a
 test.serial('a page whose own name points to this machine reads and deletes nothing', async (t) => {
   const { page, client, cluster } = await stage(t, ['a'], 1_000)
   const site = cluster.url.replace('127.0.0.1', 'other.example')
-  // The site has served its page before it changed its address.
-  await page.route(`${site}/page`, (route) => route.fulfill({ contentType: 'text/html', body: '' }))
-  await page.goto(`${site}/page`, PATIENCE)
+  // The refusal has the origin of that site, as its own page had before the change of its address.
+  t.is((await page.goto(`${site}/docs/`, PATIENCE)).status(), 403)
   const statusOf = (method) => page.evaluate(`fetch('/docs/a', { method: '${method}' }).then(({ status }) => status)`)
 
   t.deepEqual([await statusOf('GET'), await statusOf('DELETE')], [403, 403])
