@@ -143,3 +143,8 @@ slowTest('a suite throws at a broken rule, and only then, if its runner passes n
   for (const [, rule, ...call] of oneOfEachSuite.values())
     t.regex(await thrownBy(...call), new RegExp(`ERR_ASSERTION .*${rule.source}`))
 })
+
+balancingContract(test, 'fill-first', () => ({
+  name: 'fill-first',
+  pick: (targets) => targets.find(({ inFlight }) => inFlight < 100) ?? targets[0],
+}))

@@ -30,7 +30,7 @@ const OUT_MS = 1_000
  * Balances on the caller's side: no actor in between, and no hop more. Takes the strategies that `balancer` takes.
  *
  * ```ts
- * const workers = balanced(refs, (random) => new LeastLoaded(random), ctx)
+ * const workers = balanced(refs, new LeastLoaded(), ctx)
  * const answer = await workers.ask('work', 'job')
  * ```
  * An ask that surely reached no handler goes on to the next target; while there is none, it fails at once: nothing

@@ -12,7 +12,7 @@ export interface Target {
   /** Its share of the work relative to the others; positive. */
   readonly weight: number
   /**
-   * Asks from this balancer that it has not answered yet, plus its `penalty`. Counted only for strategies that learn.
+   * Asks from this balancer that it has not answered yet, plus its `penalty`. It may be 0 for a strategy that learns from `nothing`.
    */
   readonly inFlight: number
   /** The number of requests that its recent errors count as, if other targets did not have them. Default 0. */
@@ -57,16 +57,16 @@ export interface LoadReport {
  * Picks the target of each request. It sends nothing and reads no clock. It may keep its own state, by the id of the
  * targets. All times are monotonic ms of the clock of its caller.
  *
- * Only `name` and `pick` are required. Unused features cost nothing.
+ * Only `name` and `pick` are required.
  */
 export interface BalancingStrategy {
   readonly name: string
   /**
-   * The feedback that the strategy needs. Default `nothing`: a router then forwards asks and does not see their answers.
-   * `answers`: `inFlight` is counted, and `ended` is called for every ask. `reports`: in addition, targets that can
+   * The feedback that the strategy needs. `nothing`: a pool or a group forwards asks, which is faster, and does not see their answers.
+   * `answers`, the default: `inFlight` is counted, and `ended` is called for every ask. `reports`: in addition, targets that can
    * report their load do so with each answer, and when `probe` returns them.
    */
-  readonly learnsFrom?: 'nothing' | 'answers' | 'reports'
+  readonly learnsFrom?: Feedback
   /** Whether equal keys go to the same target. A target that returns after an outage then gets each key back once. */
   readonly byKey?: boolean
   /**
@@ -110,11 +110,25 @@ export interface BalancingStrategy {
   probe?<T extends Target>(targets: readonly T[], nowMs: number): T | undefined
   /** The interval between calls of `probe` without messages, in ms. Default: none. */
   readonly probeEveryMs?: number | undefined
+  /** Called before the first pick with the random numbers of the actor, which keep a simulation reproducible. */
+  useRandom?(random: Random): void
+  /** Returns a new strategy with the same options, for one zone of `Zones`. Without it, this object serves all zones. */
+  forZone?(): BalancingStrategy
 }
 
-/**
- * A strategy, or a function that creates one for each balancer. Use a function if the strategy draws random numbers.
- */
+export type Feedback = 'nothing' | 'answers' | 'reports'
+
+export function feedbackOf({ learnsFrom = 'answers' }: BalancingStrategy): Feedback {
+  return learnsFrom
+}
+
+export function copyForZone(strategy: BalancingStrategy): BalancingStrategy {
+  const copy = strategy.forZone?.()
+  // An inherited `forZone` would lose the methods of a subclass.
+  return copy?.constructor === strategy.constructor ? copy : strategy
+}
+
+/** A strategy, or a function that creates one for each balancer. */
 export type BalancingChoice = BalancingStrategy | ((random: Random) => BalancingStrategy)
 
 /** Checks the option `strategy`. */
@@ -126,5 +140,7 @@ export function isChoice(value: unknown): string | null {
 
 /** @param random the random numbers of the actor that uses the strategy */
 export function chosen(choice: BalancingChoice, random: Random): BalancingStrategy {
-  return typeof choice === 'function' ? choice(random) : choice
+  const strategy = typeof choice === 'function' ? choice(random) : choice
+  strategy.useRandom?.(random)
+  return strategy
 }

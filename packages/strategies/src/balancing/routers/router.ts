@@ -25,19 +25,17 @@ import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'
-import { type BalancingChoice, chosen } from '../strategy.ts'
+import { type BalancingChoice, chosen, feedbackOf } from '../strategy.ts'
 import type { Member } from '../targets/member.ts'
 import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 
 /** How a router chooses. */
 export interface RouterOptions {
   /**
-   * Chooses the routee for each message. Asks are normally forwarded, so the router does not see their replies. If the strategy
-   * declares `learnsFrom`, as `LeastConnections` does, the router proxies each ask, which costs one extra ask. Errors reach the
-   * caller unchanged.
+   * Chooses the routee for each message. The router proxies each ask to count it, which costs one extra ask. Errors reach the
+   * caller unchanged. It only forwards asks for a strategy with `learnsFrom: 'nothing'`, such as `RoundRobin`.
    *
-   * Tells and messages that bypass the router never count as in flight. Without `learnsFrom`, a strategy sees an `inFlight` of
-   * zero.
+   * Tells and messages that bypass the router never count as in flight.
    */
   readonly strategy: BalancingChoice
   /** Finds the key of a message, for strategies that use one. Default: a string payload, or its `key`. */
@@ -113,8 +111,8 @@ export class Router {
     // The next idle thread is the one with the least connections, so the queue only delays that strategy's choice.
     this.queue = (this.#chooser.strategy.name === 'least-connections' && queueFor?.(ctx.self)) || null
     this.#key = this.#chooser.strategy.byKey === true ? warnOfMissingKeys(key, ctx.log) : key
-    const { learnsFrom = 'nothing', probeEveryMs } = this.#chooser.strategy
-    this.#counts = learnsFrom !== 'nothing'
+    const { probeEveryMs } = this.#chooser.strategy
+    this.#counts = feedbackOf(this.#chooser.strategy) !== 'nothing'
     this.#open = open
     if (probeEveryMs !== undefined) ctx.every(probeEveryMs, '$probe')
     if (this.#counts) ctx.onStop(() => this.targets.idle())

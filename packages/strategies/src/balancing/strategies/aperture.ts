@@ -1,5 +1,5 @@
-import { hash32, is, requireOptions } from '@troupe/core'
-import type { BalancingStrategy, LoadReport, Target } from '../strategy.ts'
+import { hash32, is, type Random, requireOptions } from '@troupe/core'
+import { type BalancingStrategy, copyForZone, feedbackOf, type LoadReport, type Target } from '../strategy.ts'
 import { Seats } from './seats.ts'
 
 /** The place of this caller among all callers, and the strategy for its targets. */
@@ -28,6 +28,7 @@ export class Aperture implements BalancingStrategy {
   readonly learnsFrom: 'nothing' | 'answers' | 'reports'
   readonly byKey: boolean
   readonly probeEveryMs: number | undefined
+  readonly #options: ApertureOptions
   readonly #within: BalancingStrategy
   /** The part of each target that is in the slice. */
   readonly #seats: Seats<readonly number[]>
@@ -48,13 +49,22 @@ export class Aperture implements BalancingStrategy {
       { minTargets: is.integer(1) },
     )
     const { caller, callers, minTargets = 12, within } = options
-    const { name, learnsFrom = 'nothing', byKey = false, probeEveryMs } = within
+    const { name, byKey = false, probeEveryMs } = within
     this.name = `${name} in an aperture`
-    this.learnsFrom = learnsFrom
+    this.learnsFrom = feedbackOf(within)
     this.byKey = byKey
     this.probeEveryMs = probeEveryMs
+    this.#options = options
     this.#within = within
     this.#seats = new Seats((members) => sliceOf(members, caller, callers, minTargets))
+  }
+
+  useRandom(random: Random): void {
+    this.#within.useRandom?.(random)
+  }
+
+  forZone(): Aperture {
+    return new Aperture({ ...this.#options, within: copyForZone(this.#within) })
   }
 
   members(targets: readonly Target[]): void {

@@ -22,6 +22,7 @@ export class BoundedRingHash implements BalancingStrategy {
   readonly name = 'bounded-ring-hash'
   readonly learnsFrom = 'answers'
   readonly byKey = true
+  readonly #options: BoundedRingHashOptions
   readonly #keyless = new LeastConnections()
   readonly #ring: RingHash
   readonly #maxShare: number
@@ -29,6 +30,7 @@ export class BoundedRingHash implements BalancingStrategy {
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: BoundedRingHashOptions = {}) {
     checkOptions('BoundedRingHash', options, { points: is.integer(1, 10_000), maxShare: is.number(1) })
+    this.#options = options
     const { maxShare = 1.25, ...ring } = options
     this.#ring = new RingHash(ring)
     this.#maxShare = maxShare
@@ -36,6 +38,10 @@ export class BoundedRingHash implements BalancingStrategy {
 
   members(targets: readonly Target[]): void {
     this.#ring.members(targets)
+  }
+
+  forZone(): BoundedRingHash {
+    return new BoundedRingHash(this.#options)
   }
 
   pick<T extends Target>(targets: readonly T[], key: string | undefined): T | undefined {

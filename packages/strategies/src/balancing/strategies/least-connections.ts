@@ -15,6 +15,10 @@ export class LeastConnections implements BalancingStrategy {
   readonly learnsFrom = 'answers'
   readonly #turns = new PerTarget(() => ({ current: 0 }))
 
+  forZone(): LeastConnections {
+    return new LeastConnections()
+  }
+
   pick<T extends Target>(targets: readonly T[]): T | undefined {
     let least = targets[0]
     let tied = 1

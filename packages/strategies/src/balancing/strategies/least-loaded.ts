@@ -7,7 +7,7 @@ import {
   SAMPLES,
   type Target,
 } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { Chance, type ChanceArguments, type NoOptions } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 
 /** The record of one target. */
@@ -72,7 +72,7 @@ const SIGNIFICANT = 6
 export class LeastLoaded implements BalancingStrategy {
   readonly name = 'least-loaded'
   readonly learnsFrom = 'reports'
-  readonly #random: Random
+  readonly #chance: Chance<NoOptions>
   readonly #known = new PerTarget<Known>(() => ({
     others: 0,
     ours: 0,
@@ -88,8 +88,16 @@ export class LeastLoaded implements BalancingStrategy {
   #serviceMs = 0
   #atMost = Number.POSITIVE_INFINITY
 
-  constructor(random: Random) {
-    this.#random = checkedRandom('LeastLoaded', random)
+  constructor(...given: ChanceArguments<NoOptions>) {
+    this.#chance = new Chance('LeastLoaded', given, {})
+  }
+
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): LeastLoaded {
+    return new LeastLoaded(...this.#chance.again)
   }
 
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {
@@ -97,7 +105,7 @@ export class LeastLoaded implements BalancingStrategy {
     if (size === 0) return undefined
     const known = this.#known.all(targets)
     // Start at a random target, because other callers see the same ties.
-    const first = this.#random.below(size)
+    const first = this.#chance.random.below(size)
     let bestAt = first
     let best = Number.POSITIVE_INFINITY
     let next = Number.POSITIVE_INFINITY

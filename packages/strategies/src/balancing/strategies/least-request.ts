@@ -1,9 +1,9 @@
-import { checkOptions, is, type Random } from '@troupe/core'
+import { is, type Random } from '@troupe/core'
 import { power } from '@troupe/core/internal'
 import type { BalancingStrategy, Target } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
 import { PerTarget } from './per-target.ts'
-import { TwoChoices } from './two-choices.ts'
+import { lesserOfTwo } from './two-choices.ts'
 
 /** The influence of requests in flight. */
 export interface LeastRequestOptions {
@@ -21,17 +21,24 @@ export interface LeastRequestOptions {
 export class LeastRequest implements BalancingStrategy {
   readonly name = 'least-request'
   readonly learnsFrom = 'answers'
-  readonly #two: TwoChoices
+  readonly #chance: Chance<LeastRequestOptions>
   readonly #turns = new PerTarget(() => ({ current: 0 }))
   readonly #bias: number
   #list: readonly Target[] = []
   #areEqual = true
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(random: Random, options: LeastRequestOptions = {}) {
-    checkOptions('LeastRequest', options, { bias: is.number(0) })
-    this.#two = new TwoChoices(checkedRandom('LeastRequest', random))
-    this.#bias = options.bias ?? 1
+  constructor(...given: ChanceArguments<LeastRequestOptions>) {
+    this.#chance = new Chance('LeastRequest', given, { bias: is.number(0) })
+    this.#bias = this.#chance.options.bias ?? 1
+  }
+
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): LeastRequest {
+    return new LeastRequest(...this.#chance.again)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {
@@ -39,7 +46,7 @@ export class LeastRequest implements BalancingStrategy {
       this.#list = targets
       this.#areEqual = targets.every(({ weight }) => weight === targets[0]!.weight)
     }
-    return this.#areEqual ? this.#two.pick(targets) : this.#next(targets)
+    return this.#areEqual ? lesserOfTwo(targets, this.#chance.random) : this.#next(targets)
   }
 
   #next<T extends Target>(targets: readonly T[]): T | undefined {

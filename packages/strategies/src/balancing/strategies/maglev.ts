@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'
 
@@ -20,18 +20,25 @@ export interface MaglevOptions {
 export class Maglev implements BalancingStrategy {
   readonly name = 'maglev'
   readonly byKey = true
+  readonly learnsFrom?: Feedback = 'nothing'
+  readonly #options: MaglevOptions
   readonly #keyless = new RoundRobin()
   readonly #seats: Seats<Uint16Array>
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: MaglevOptions = {}) {
     checkOptions('Maglev', options, { tableSize: isPrime })
+    this.#options = options
     const { tableSize = 65_537 } = options
     this.#seats = new Seats((members) => tableOf(members, tableSize))
   }
 
   members(targets: readonly Target[]): void {
     this.#seats.members(targets)
+  }
+
+  forZone(): Maglev {
+    return new Maglev(this.#options)
   }
 
   pick<T extends Target>(targets: readonly T[], key: string | undefined): T | undefined {

@@ -1,6 +1,6 @@
-import { checkOptions, is, type Random } from '@troupe/core'
+import { is, type Random } from '@troupe/core'
 import { type BalancingStrategy, MIN_SERVICE_MS, type Target } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 import { drawTwo } from './two-choices.ts'
 
@@ -30,24 +30,31 @@ const UNKNOWN_MS = 1e12
 export class PeakEwma implements BalancingStrategy {
   readonly name = 'peak-ewma'
   readonly learnsFrom = 'answers'
-  readonly #random: Random
+  readonly #chance: Chance<PeakEwmaOptions>
   readonly #decayMs: number
   readonly #latencies = new PerTarget<Latency>(() => ({ ms: 0, atMs: 0 }))
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(random: Random, options: PeakEwmaOptions = {}) {
-    checkOptions('PeakEwma', options, { decayMs: is.number(1) })
-    this.#random = checkedRandom('PeakEwma', random)
-    this.#decayMs = options.decayMs ?? 10_000
+  constructor(...given: ChanceArguments<PeakEwmaOptions>) {
+    this.#chance = new Chance('PeakEwma', given, { decayMs: is.number(1) })
+    this.#decayMs = this.#chance.options.decayMs ?? 10_000
   }
 
   members(targets: readonly Target[]): void {
     this.#latencies.all(targets)
   }
 
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): PeakEwma {
+    return new PeakEwma(...this.#chance.again)
+  }
+
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {
     if (targets.length < 2) return targets[0]
-    const [one, other] = drawTwo(targets, this.#random)
+    const [one, other] = drawTwo(targets, this.#chance.random)
     return this.cost(other, nowMs) < this.cost(one, nowMs) ? other : one
   }
 

@@ -1,6 +1,6 @@
-import { checkOptions, is, type Random } from '@troupe/core'
+import { is, type Random } from '@troupe/core'
 import { type BalancingStrategy, type LoadReport, MIN_SERVICE_MS, type Target } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
 
 /** The number of probes, and the use of reports. */
 export interface PrequalOptions {
@@ -34,7 +34,7 @@ interface Report {
 export class Prequal implements BalancingStrategy {
   readonly name = 'prequal'
   readonly learnsFrom = 'reports'
-  readonly #random: Random
+  readonly #chance: Chance<PrequalOptions>
   readonly #settings: Required<PrequalOptions>
   /** Oldest first. */
   readonly #pool: Report[] = []
@@ -46,21 +46,29 @@ export class Prequal implements BalancingStrategy {
   #owed = 0
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(random: Random, options: PrequalOptions = {}) {
+  constructor(...given: ChanceArguments<PrequalOptions>) {
     const { probesPerRequest, poolSize, maxAgeMs, coldQuantile } = DEFAULTS
-    checkOptions('Prequal', options, {
+    this.#chance = new Chance('Prequal', given, {
       probesPerRequest: is.number(0),
       poolSize: is.integer(1),
       maxAgeMs: is.number(1),
       coldQuantile: is.number(0, 1),
     })
-    this.#random = checkedRandom('Prequal', random)
+    const { options } = this.#chance
     this.#settings = {
       probesPerRequest: options.probesPerRequest ?? probesPerRequest,
       poolSize: options.poolSize ?? poolSize,
       maxAgeMs: options.maxAgeMs ?? maxAgeMs,
       coldQuantile: options.coldQuantile ?? coldQuantile,
     }
+  }
+
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): Prequal {
+    return new Prequal(...this.#chance.again)
   }
 
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {
@@ -80,14 +88,14 @@ export class Prequal implements BalancingStrategy {
       for (const report of pool) if (report.target.id === target.id) report.requests++
       return target
     }
-    const drawn = targets[this.#random.below(targets.length)]!
-    return (drawn.penalty ?? 0) > 0 ? targets[this.#random.below(targets.length)] : drawn
+    const drawn = targets[this.#chance.random.below(targets.length)]!
+    return (drawn.penalty ?? 0) > 0 ? targets[this.#chance.random.below(targets.length)] : drawn
   }
 
   probe<T extends Target>(targets: readonly T[]): T | undefined {
     if (this.#owed < 1) return undefined
     this.#owed--
-    return targets[this.#random.below(targets.length)]
+    return targets[this.#chance.random.below(targets.length)]
   }
 
   reported(target: Target, { requests, serviceMs }: LoadReport, nowMs: number): void {

@@ -1,6 +1,6 @@
-import { checkOptions, is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { is, type Random } from '@troupe/core'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
 
 /** How the targets are drawn. */
 export interface RandomChoiceOptions {
@@ -14,26 +14,34 @@ export interface RandomChoiceOptions {
  */
 export class RandomChoice implements BalancingStrategy {
   readonly name: string
-  readonly #random: Random
+  readonly learnsFrom?: Feedback = 'nothing'
+  readonly #chance: Chance<RandomChoiceOptions>
   readonly #weighted: boolean
   #list: readonly Target[] = []
   /** The sum of the weights up to and including each target. */
   #sums: number[] = []
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(random: Random, options: RandomChoiceOptions = {}) {
-    checkOptions('RandomChoice', options, { weighted: is.boolean })
-    const { weighted = false } = options
-    this.#random = checkedRandom('RandomChoice', random)
+  constructor(...given: ChanceArguments<RandomChoiceOptions>) {
+    this.#chance = new Chance('RandomChoice', given, { weighted: is.boolean })
+    const { weighted = false } = this.#chance.options
     this.#weighted = weighted
     this.name = weighted ? 'weighted-random' : 'random'
   }
 
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): RandomChoice {
+    return new RandomChoice(...this.#chance.again)
+  }
+
   pick<T extends Target>(targets: readonly T[]): T | undefined {
     if (targets.length === 0) return undefined
-    if (!this.#weighted) return targets[this.#random.below(targets.length)]
+    if (!this.#weighted) return targets[this.#chance.random.below(targets.length)]
     if (targets !== this.#list) this.#sum(targets)
-    const drawn = (this.#random.next() / 2 ** 32) * this.#sums.at(-1)!
+    const drawn = (this.#chance.random.next() / 2 ** 32) * this.#sums.at(-1)!
     // Find the first sum above the drawn number.
     let low = 0
     let high = this.#sums.length - 1

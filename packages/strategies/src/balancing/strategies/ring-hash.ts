@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { Seats } from './seats.ts'
 
@@ -26,18 +26,25 @@ const SEATS = 2 ** 20
 export class RingHash implements BalancingStrategy {
   readonly name = 'ring-hash'
   readonly byKey = true
+  readonly learnsFrom?: Feedback = 'nothing'
+  readonly #options: RingHashOptions
   readonly #keyless = new RoundRobin()
   readonly #seats: Seats<Float64Array>
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: RingHashOptions = {}) {
     checkOptions('RingHash', options, { points: is.integer(1, 10_000) })
+    this.#options = options
     const { points = 160 } = options
     this.#seats = new Seats((members) => ringOf(members, points))
   }
 
   members(targets: readonly Target[]): void {
     this.#seats.members(targets)
+  }
+
+  forZone(): RingHash {
+    return new RingHash(this.#options)
   }
 
   pick<T extends Target>(targets: readonly T[], key: string | undefined): T | undefined {

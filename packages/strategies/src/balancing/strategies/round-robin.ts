@@ -1,25 +1,40 @@
-import type { Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import { is, type Random } from '@troupe/core'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
+
+export interface RoundRobinOptions {
+  /** Starts at a random target, so that balancers that start together do not use the same targets at the same time. Default false. */
+  readonly randomStart?: boolean
+}
 
 /**
  * Picks the targets in turn, regardless of their weights. O(1), with one integer of state.
- *
- * With a `Random` it starts at a random target. Otherwise balancers that start together would all use the same targets
- * at the same time.
  */
 export class RoundRobin implements BalancingStrategy {
   readonly name = 'round-robin'
-  #random: Random | null
+  readonly learnsFrom?: Feedback = 'nothing'
+  readonly #chance: Chance<RoundRobinOptions>
+  #drawsStart: boolean
   #next = 0
 
-  constructor(random: Random | null = null) {
-    this.#random = random
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(...given: ChanceArguments<RoundRobinOptions>) {
+    this.#chance = new Chance('RoundRobin', given, { randomStart: is.boolean })
+    this.#drawsStart = this.#chance.options.randomStart ?? this.#chance.isGiven
+  }
+
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): RoundRobin {
+    return new RoundRobin(...this.#chance.again)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {
-    if (this.#random !== null && targets.length > 0) {
-      this.#next = this.#random.below(targets.length)
-      this.#random = null
+    if (this.#drawsStart && targets.length > 0) {
+      this.#next = this.#chance.random.below(targets.length)
+      this.#drawsStart = false
     }
     // Wrap before reading, not after: the list may have shrunk since the last call, and
     // `next % length` would then jump to an arbitrary place in the cycle.

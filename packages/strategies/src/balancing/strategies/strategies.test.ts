@@ -1,4 +1,4 @@
-import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { InvalidOptionError, SeededRandom } from '@troupe/core'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
@@ -24,6 +24,7 @@ import {
   Zones,
 } from '../index.ts'
 import { ServiceMeter } from '../node.ts'
+import { chosen } from '../strategy.ts'
 import { jump } from './jump-hash.ts'
 import { tableOf } from './maglev.ts'
 import { zoneShares } from './zones.ts'
@@ -174,12 +175,51 @@ test('balancers that start together do not pick the same targets in step', (t) =
   )
 })
 
-test('strategies that need a Random reject construction without one', (t) => {
-  const missing = undefined as unknown as Random
-  for (const Strategy of [RandomChoice, TwoChoices, LeastRequest, PeakEwma, Prequal, LeastLoaded]) {
-    const message = `${Strategy.name}: option "random" must be provided, as in (random) => new ${Strategy.name}(random), got undefined`
-    t.throws(() => new Strategy(missing), { code: 'INVALID_OPTION', message })
+test('a strategy draws the random numbers of its actor, as if it had been given them', (t) => {
+  const targets = [...'abcdefgh'].map((id) => ({ id, weight: 1, inFlight: 0 }))
+  const picksOf = (choice, seed) => {
+    const strategy = chosen(choice, new SeededRandom(seed))
+    return Array.from({ length: 20 }, () => strategy.pick(targets, undefined, 0).id).join('')
   }
+  const options = new Map([
+    [RoundRobin, { randomStart: true }],
+    [Weighted, { randomStart: true }],
+  ])
+  for (const Strategy of [RandomChoice, TwoChoices, LeastRequest, PeakEwma, Prequal, LeastLoaded, ...options.keys()]) {
+    const make = () => new Strategy(options.get(Strategy))
+    const inZones = () => new Zones({ zones: ['far'], within: make() })
+    for (const seed of [2, 3, 4]) {
+      const expected = picksOf((random) => new Strategy(random), seed)
+      t.deepEqual([picksOf(make(), seed), picksOf(inZones(), seed)], [expected, expected], Strategy.name)
+    }
+    t.throws(() => new Strategy({ unknown: 1 }), { code: 'UNKNOWN_OPTION' })
+  }
+})
+
+test('Zones gives each zone its own copy of a strategy, and shares one that cannot be copied', (t) => {
+  const targets = ['near', 'near', 'near', 'far', 'far'].map((zone, i) => ({
+    id: `${i}`,
+    weight: 1,
+    inFlight: 0,
+    zone,
+  }))
+  const picksOf = (within) => {
+    const zones = new Zones({ zones: ['near'], within })
+    zones.members(targets)
+    return Array.from({ length: 40 }, (_, i) => zones.pick(targets.slice(1, 2).concat(targets.slice(3)), `${i}`, 0).id)
+  }
+  for (const Strategy of [RoundRobin, LeastConnections, RingHash, Maglev, JumpHash])
+    t.deepEqual(
+      picksOf(new Strategy()),
+      picksOf(() => new Strategy()),
+      Strategy.name,
+    )
+  class Last extends RoundRobin {
+    pick(some) {
+      return some.at(-1)
+    }
+  }
+  t.deepEqual([...new Set(picksOf(new Last()))].sort(), ['1', '4'])
 })
 
 test('two choices: of 100,000 requests that stay, no target of 1,000 has more than 3 above the average', (t) => {

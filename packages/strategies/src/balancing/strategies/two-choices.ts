@@ -1,6 +1,6 @@
 import type { Random } from '@troupe/core'
 import type { BalancingStrategy, Target } from '../strategy.ts'
-import { checkedRandom } from './checked-random.ts'
+import { Chance, type ChanceArguments, type NoOptions } from './chance.ts'
 
 /**
  * Draws two targets and picks the one with fewer requests in flight relative to its weight. O(1), for hundreds of
@@ -12,17 +12,30 @@ import { checkedRandom } from './checked-random.ts'
 export class TwoChoices implements BalancingStrategy {
   readonly name = 'two-choices'
   readonly learnsFrom = 'answers'
-  readonly #random: Random
+  readonly #chance: Chance<NoOptions>
 
-  constructor(random: Random) {
-    this.#random = checkedRandom('TwoChoices', random)
+  constructor(...given: ChanceArguments<NoOptions>) {
+    this.#chance = new Chance('TwoChoices', given, {})
+  }
+
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): TwoChoices {
+    return new TwoChoices(...this.#chance.again)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {
-    if (targets.length < 2) return targets[0]
-    const [one, other] = drawTwo(targets, this.#random)
-    return other.inFlight * one.weight < one.inFlight * other.weight ? other : one
+    return lesserOfTwo(targets, this.#chance.random)
   }
+}
+
+/** Draws two targets, and returns the one with less load. */
+export function lesserOfTwo<T extends Target>(targets: readonly T[], random: Random): T | undefined {
+  if (targets.length < 2) return targets[0]
+  const [one, other] = drawTwo(targets, random)
+  return other.inFlight * one.weight < one.inFlight * other.weight ? other : one
 }
 
 /** Draws two different elements of a list with at least two. */

@@ -1,9 +1,10 @@
-import { checkOptions, is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import { is, type Random } from '@troupe/core'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance, type ChanceArguments } from './chance.ts'
 import { PerTarget } from './per-target.ts'
+import type { RoundRobinOptions } from './round-robin.ts'
 
-/** The effect of a failure. */
-export interface WeightedOptions {
+export interface WeightedOptions extends RoundRobinOptions {
   /** The number of failures in a row that reduce the weight of a target to 0. Default 1. */
   readonly maxFails?: number
 }
@@ -21,27 +22,36 @@ const MAX_TURNS = 100
  * Picks in turn by weight, evenly distributed: 5, 1, 1 gives a a b a c a a, and not five in a row. A target that fails
  * loses weight, and regains one with each pick. So it returns step by step. O(targets).
  *
- * With a `Random` it starts at a random target, like `RoundRobin`.
- *
  * @see nginx, "Upstream: smooth weighted round-robin balancing" (commit 52327e062)
  */
 export class Weighted implements BalancingStrategy {
   readonly name = 'weighted'
+  readonly learnsFrom?: Feedback = 'nothing'
   readonly #turns = new PerTarget<Turn>(() => ({ current: 0, lost: 0 }))
   readonly #maxFails: number
-  #random: Random | null
+  readonly #chance: Chance<WeightedOptions>
+  #drawsStart: boolean
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(random: Random | null = null, options: WeightedOptions = {}) {
-    checkOptions('Weighted', options, { maxFails: is.integer(1) })
-    this.#random = random
+  constructor(...given: ChanceArguments<WeightedOptions>) {
+    this.#chance = new Chance('Weighted', given, { maxFails: is.integer(1), randomStart: is.boolean })
+    const { options, isGiven } = this.#chance
+    this.#drawsStart = options.randomStart ?? isGiven
     this.#maxFails = options.maxFails ?? 1
   }
 
+  useRandom(random: Random): void {
+    this.#chance.use(random)
+  }
+
+  forZone(): Weighted {
+    return new Weighted(...this.#chance.again)
+  }
+
   pick<T extends Target>(targets: readonly T[]): T | undefined {
-    if (this.#random !== null && targets.length > 0) {
-      for (let left = this.#random.below(targets.length); left > 0; left--) this.#next(targets)
-      this.#random = null
+    if (this.#drawsStart && targets.length > 0) {
+      for (let left = this.#chance.random.below(targets.length); left > 0; left--) this.#next(targets)
+      this.#drawsStart = false
     }
     return this.#next(targets)
   }

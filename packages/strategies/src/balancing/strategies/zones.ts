@@ -1,12 +1,12 @@
-import { hash32, is, requireOptions } from '@troupe/core'
-import type { BalancingStrategy, LoadReport, Target } from '../strategy.ts'
+import { hash32, is, type Random, requireOptions } from '@troupe/core'
+import { type BalancingStrategy, copyForZone, feedbackOf, isChoice, type LoadReport, type Target } from '../strategy.ts'
 
 /** The order of the zones, and the strategy within each. */
 export interface ZonesOptions {
   /** The nearest zone first, often only that of the caller. All other targets come after these. */
   readonly zones: readonly string[]
-  /** Creates a strategy for a zone. Each zone has its own. */
-  readonly within: () => BalancingStrategy
+  /** Picks within a zone. Each zone gets a copy from its `forZone`, or the result of one call of a function. */
+  readonly within: BalancingStrategy | (() => BalancingStrategy)
 }
 
 /**
@@ -34,22 +34,29 @@ export class Zones implements BalancingStrategy {
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: ZonesOptions) {
-    requireOptions('Zones', options, { zones: areZones, within: is.function })
+    requireOptions('Zones', options, { zones: areZones, within: isChoice })
     this.#zones = options.zones
-    this.#within = [...options.zones, null].map(() => options.within())
+    const { within } = options
+    this.#within = [...options.zones, null].map(() => (typeof within === 'function' ? within() : copyForZone(within)))
     this.#last = this.#within[0]!
-    const { name, learnsFrom = 'nothing', byKey = false, probeEveryMs } = this.#last
+    const { name, byKey = false, probeEveryMs } = this.#last
     this.name = `${name} by zones`
-    this.learnsFrom = learnsFrom
+    this.learnsFrom = feedbackOf(this.#last)
     this.byKey = byKey
     this.probeEveryMs = probeEveryMs
+  }
+
+  useRandom(random: Random): void {
+    for (const strategy of new Set(this.#within)) strategy.useRandom?.(random)
   }
 
   members(targets: readonly Target[]): void {
     const levels = this.#split(targets)
     this.#sizes = levels.map(({ length }) => length)
     this.#list = null
-    for (const [level, strategy] of this.#within.entries()) strategy.members?.(levels[level]!)
+    // A strategy without `forZone` serves all zones.
+    if (this.#within[0] === this.#within[1]) this.#last.members?.(targets)
+    else for (const [level, strategy] of this.#within.entries()) strategy.members?.(levels[level]!)
   }
 
   pick<T extends Target>(targets: readonly T[], key: string | undefined, nowMs: number): T | undefined {

@@ -1,6 +1,6 @@
 import { type Random, SeededRandom } from '@troupe/core'
 import type { TestRunner } from '@troupe/core/testing'
-import type { BalancingStrategy, Target } from '../../balancing/strategy.ts'
+import { type BalancingStrategy, chosen, type Target } from '../../balancing/strategy.ts'
 import { type Rules, testRules } from './rules.ts'
 
 /**
@@ -9,16 +9,17 @@ import { type Rules, testRules } from './rules.ts'
  * ```ts
  * balancingContract(test, 'canary', () => new Canary(10))
  * ```
- * @param make creates a new strategy. It must draw random numbers only from `random`
+ * @param make creates a new strategy. It must draw random numbers only from `random`, or from those of `useRandom`
  */
 export function balancingContract(test: TestRunner, name: string, make: (random: Random) => BalancingStrategy): void {
-  testRules(test, name, RULES, () => make(new SeededRandom(1)))
+  testRules(test, name, RULES, () => chosen(make, new SeededRandom(1)))
 }
 
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f']
 const IDLE: readonly Target[] = IDS.slice(0, 5).map((id) => ({ id, weight: 1, inFlight: 0 }))
 const RUNS = 100
 const CALLS_PER_RUN = 30
+const MAX_PICKS = 10_000
 
 const RULES: Rules<() => BalancingStrategy> = {
   'picks one of the given targets, and undefined only if there is none': (make) =>
@@ -45,10 +46,12 @@ const RULES: Rules<() => BalancingStrategy> = {
     ),
 
   'gives every idle target work in the long run': (make) => {
-    const strategy = make()
-    const picked = new Set(Array.from({ length: 200 }, (_, i) => strategy.pick(IDLE, `key ${i}`, 0)))
-    const unused = IDLE.filter((target) => !picked.has(target)).map(({ id }) => id)
-    return unused.length === 0 ? null : `200 picks gave nothing to ${unused.join(', ')}`
+    if (unusedBy(make(), false).length === 0) return null
+    // A strategy may fill one target before it uses the next.
+    const unused = unusedBy(make(), true)
+    return unused.length === 0
+      ? null
+      : `${MAX_PICKS} picks gave nothing to ${unused.join(', ')}, although no request ended`
   },
 
   'sends equal keys to the same idle target, if it has byKey': (make) => {
@@ -60,6 +63,19 @@ const RULES: Rules<() => BalancingStrategy> = {
     }
     return null
   },
+}
+
+/** The ids of the targets that get no request. @param stay whether the requests stay in flight */
+function unusedBy(strategy: BalancingStrategy, stay: boolean): readonly string[] {
+  const targets = IDLE.map((target) => ({ ...target }))
+  const unused = new Set(targets)
+  for (let i = 0; i < MAX_PICKS && unused.size > 0; i++) {
+    const picked = strategy.pick(targets, `key ${i}`, 0)
+    if (picked === undefined) continue
+    unused.delete(picked)
+    if (stay) picked.inFlight++
+  }
+  return [...unused].map(({ id }) => id)
 }
 
 /** A call of `pick`. */
