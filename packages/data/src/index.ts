@@ -11,7 +11,7 @@ export type { CompactionReport } from './embedded/host/compaction/compactor.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
-export { type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer/multi-writer.ts'
+export { MultiWriter, type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer/multi-writer.ts'
 export {
   asynchronous,
   type PrimaryBackupOptions,
@@ -25,7 +25,7 @@ export type {
   RowsCopyOptions,
 } from './embedded/replication/replication.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
-export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
+export { Voting, type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
 export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory/memory-engine.ts'
 export type { Outbox, OutboxJobOptions } from './engine/outbox.ts'
@@ -80,6 +80,7 @@ export {
   type PutOptions,
   type WatchOptions,
 } from './keyspace/keyspace.ts'
+export { ByColumn, ByHash, ByRange, ColumnGroups } from './keyspace/strategies.ts'
 export type { Watch } from './keyspace/watch/watch.ts'
 export type { KeyChange } from './keyspace/watch/watcher.ts'
 export type { StoreOptions } from './local/local-data.ts'

@@ -462,6 +462,12 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
   Aperture: (odd) => new strategies.Aperture(odd),
   BoundedRingHash: (odd) => new strategies.BoundedRingHash(odd),
   LeastRequest: (odd) => new strategies.LeastRequest(random, odd),
+  LeastLoaded: (odd) => new strategies.LeastLoaded(odd),
+  RoundRobin: (odd) => new strategies.RoundRobin(odd),
+  TwoChoices: (odd) => new strategies.TwoChoices(odd),
+  Asynchronous: (odd) => new strategies.Asynchronous(odd),
+  Majority: (odd) => new strategies.Majority(odd),
+  Synchronous: (odd) => new strategies.Synchronous(odd),
   Maglev: (odd) => new strategies.Maglev(odd),
   PeakEwma: (odd) => new strategies.PeakEwma(random, odd),
   Prequal: (odd) => new strategies.Prequal(random, odd),
@@ -536,10 +542,10 @@ const others = `
   memoryLease memorySeeds protocol queuedFor randomDispatch realRuntime relayed requireOptions staticSeeds tellAll
   diskDeliveryLog memoryDeliveryLog reachableServices topic topics watchServices fileSeeds nodeDisk
   events observe peers systemScheduler traceWith untilStopped
-  HashBalancing JumpHash LeastConnections LeastLoaded RoundRobin TwoChoices balanced keyOfPayload
-  Loaded WriteAround WriteThrough tiered
+  HashBalancing JumpHash LeastConnections balanced keyOfPayload
+  Adaptive Arc Fifo Lfu Lru S3Fifo Sieve WTinyLfu Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease Asynchronous Majority Synchronous compareStamps query replicated replicaGroups checkGroupBackup
+  Fence lease compareStamps query replicated replicaGroups checkGroupBackup
   ColumnSharding ListSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 

@@ -1,6 +1,5 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
 import { internalsOf, neverRefused, privateData, statusParts } from '@troupe/core/internal'
-import { counterpartOf } from '@troupe/strategies/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Growth } from '../embedded/host/growth.ts'
@@ -11,7 +10,6 @@ import { handoverMsAfter } from '../embedded/host/shutdown.ts'
 import type { ShardLoad } from '../embedded/placement/snapshot.ts'
 import { Revisions } from '../embedded/replicas/revisions.ts'
 import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
-import { consensus } from '../embedded/replication/consensus.ts'
 import { connections } from '../engine/breakers.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { backupNode } from '../local/backup-agent.ts'
@@ -33,6 +31,7 @@ import { clusterClockOf } from '../time/cluster-clock.ts'
 import { keyspaceClient } from './client/client.ts'
 import { EngineKeyspace } from './engine/engine-keyspace.ts'
 import { Keyspace, type KeyspaceOptions, type Parts } from './keyspace.ts'
+import { isReplication, replicationOf } from './strategies.ts'
 import { type Watch, Watches } from './watch/watch.ts'
 import type { WatchRequest } from './watch/watcher.ts'
 
@@ -123,7 +122,7 @@ export function joinKeyspace<V>(
   deleted.delete(name)
   const prefix = isKept ? 'troupe-kept' : 'keyspace'
   const partition = options.partition ?? byHash()
-  const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
+  const replicate = replicationOf(options.replicate, defaults?.copies)
   const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
   const requests = { read: new RequestMeter(system.clock), write: new RequestMeter(system.clock) }
@@ -310,10 +309,4 @@ function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly Shard
     loads,
     problem: 'requests are waiting for a restore to finish; if it was interrupted, run `troupe restore` again',
   }
-}
-
-function isReplication(value: unknown): string | null {
-  const { ofKeyspaces, ofReplicas } = counterpartOf(value)
-  const expected = `a strategy of keyspaces, such as ${ofKeyspaces} of troupe/data (${ofReplicas} is for replicaGroup)`
-  return is.objectWith(expected, 'client')(value)
 }

@@ -8,6 +8,7 @@ import {
   type Ref,
 } from '@troupe/core'
 import { promiseAnswer } from '@troupe/core/internal'
+import type { BuiltInReplication } from '@troupe/strategies/internal'
 import { capacity } from '../embedded/capacity/capacity.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { HELD_MS, localData } from '../local/local-data.ts'
@@ -39,13 +40,13 @@ import type { KeyChange, WatchRequest } from './watch/watcher.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
-  /** Assigns keys to shards. Default `byHash()`. */
+  /** Assigns keys to shards. Default `new ByHash()`. */
   readonly partition?: Partition
   /**
-   * The replication strategy of each shard. Default `consensus({ copies: 3 })`: on five nodes, the data then survives one node
+   * The replication strategy of each shard. Default `new Majority({ copies: 3 })`: on five nodes, the data then survives one node
    * failure, and another one a few seconds later.
    */
-  readonly replicate?: Replication
+  readonly replicate?: Replication | BuiltInReplication
   /**
    * Overrides the disk of the `store`. Without either, replicas are in memory, and a restarted node gets them from other nodes.
    *

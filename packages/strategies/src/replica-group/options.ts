@@ -1,5 +1,5 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
-import { checkStrategy, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
+import { checkStrategy, isBuiltIn, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'
 import { VERSION_CHECKS, type VersionOptions } from './programs/versions.ts'
@@ -68,10 +68,12 @@ export function settingsOf(
     zone: isZone,
     ...VERSION_CHECKS,
   })
-  const { strategy = new Majority(), disk = null, holdsCopies = true, reads = 'primary', zone = null } = options
+  const { strategy = new Majority(), disk = null, holdsCopies = true, zone = null } = options
+  const stated = isBuiltIn(strategy) ? strategy.options : {}
+  const reads = options.reads ?? ('reads' in stated && stated.reads === 'any' ? 'any' : 'primary')
   if (options.inMemory === true && disk !== null)
     throw new InvalidOptionError('replicaGroup', 'inMemory', 'omitted when "disk" is set', true)
-  const copies = isAlone ? 1 : (options.copies ?? 3)
+  const copies = isAlone ? 1 : (options.copies ?? stated.copies ?? 3)
   checkStrategy('replicaGroup', strategy)
   const program = programOf()
   const majority = (copies >> 1) + 1

@@ -56,4 +56,13 @@ export { type BackupStatus, type QueryableReplica, Replica, type ReplicaStatus }
 export { NoMajorityError } from './replica-set.ts'
 export type { Position } from './replication-log.ts'
 export type { StateMachine } from './state-machine.ts'
-export { Asynchronous, Majority, PrimaryBackup, type ReplicationStrategy, Synchronous } from './strategy.ts'
+export {
+  Asynchronous,
+  Majority,
+  type MajorityOptions,
+  PrimaryBackup,
+  type PrimaryBackupOptions,
+  type ReplicationOptions,
+  type ReplicationStrategy,
+  Synchronous,
+} from './strategy.ts'

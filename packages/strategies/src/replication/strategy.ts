@@ -9,26 +9,48 @@ export interface ReplicationStrategy {
   acknowledgements(backups: number): number
 }
 
+/** The options of the built-in strategies. A keyspace reads them, and so does a replica group that lacks the option of that name. */
+export interface ReplicationOptions {
+  /** The number of replicas, from 1 to 9. Default 3, or 2 for a keyspace with `Synchronous` or `Asynchronous`. `replica` ignores it. */
+  readonly copies?: number
+}
+
+export interface PrimaryBackupOptions extends ReplicationOptions {
+  /** The number of backups that must have a write, at least 1. With the default 1, it survives the loss of any one replica. */
+  readonly acks?: number
+  /** With `any`, the nearest replica answers reads, and may lack the writes of the last few seconds. Default `primary`. */
+  readonly reads?: 'primary' | 'any'
+}
+
+export interface MajorityOptions extends ReplicationOptions {
+  /**
+   * For a keyspace. `index`: a quorum confirms each read. `lease`: the leader reads under a lease. That is faster, but reads may be stale
+   * if the clock rates of two nodes differ by more than 10 %. Default `index`.
+   */
+  readonly reads?: 'index' | 'lease'
+}
+
+/** The strategies that both replica groups and keyspaces have. */
+export type BuiltInReplication = PrimaryBackup | Synchronous | Asynchronous | Majority
+
+const COPIES = { copies: is.integer(1, 9) }
+
 const READS =
   'A read from the primary reflects every acknowledged write, unless another primary has since been appointed.'
 
 /**
  * The primary waits for `acks` backups. The write fails if too few acknowledge it.
- *
- * For `replicaGroup` and `replica`. For a keyspace, use `primaryBackup()` from `@troupe/data`.
  */
 export class PrimaryBackup implements ReplicationStrategy {
   readonly name = 'primary-backup'
   readonly guarantee: Guarantee
+  readonly options: PrimaryBackupOptions
   readonly #acks: number
 
-  /**
-   * @param options `acks`: the number of backups that must have a write, at least 1. With the default 1, it survives
-   *   the loss of any one replica.
-   * @throws {InvalidOptionError | UnknownOptionError}
-   */
-  constructor(options: { readonly acks?: number } = {}) {
-    checkOptions('PrimaryBackup', options, { acks: is.integer(1) })
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options: PrimaryBackupOptions = {}) {
+    checkOptions('PrimaryBackup', options, { ...COPIES, acks: is.integer(1), reads: is.oneOf('primary', 'any') })
+    this.options = options
     this.#acks = options.acks ?? 1
     const some = this.#acks === 1 ? 'one backup' : `${this.#acks} backups`
     this.guarantee = {
@@ -47,8 +69,6 @@ export class PrimaryBackup implements ReplicationStrategy {
 /**
  * The primary waits for all current backups. A `replicaGroup` continues without a backup that is silent or lags, while it has a
  * majority. With `replica`, such a backup blocks writes until it returns or is removed.
- *
- * For `replicaGroup` and `replica`. For a keyspace, use `synchronous()` from `@troupe/data`.
  */
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
@@ -58,6 +78,13 @@ export class Synchronous implements ReplicationStrategy {
     losesWhen:
       'All replicas of the view that had the write are lost. A replica group leaves silent or lagging backups out of the view, so a survivor that was cut off may lack it.',
   }
+  readonly options: ReplicationOptions
+
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options: ReplicationOptions = {}) {
+    checkOptions('Synchronous', options, COPIES)
+    this.options = options
+  }
 
   acknowledgements(backups: number): number {
     return backups
@@ -66,8 +93,6 @@ export class Synchronous implements ReplicationStrategy {
 
 /**
  * The primary acknowledges a write immediately, and replicates it afterwards.
- *
- * For `replicaGroup` and `replica`. For a keyspace, use `asynchronous()` from `@troupe/data`.
  */
 export class Asynchronous implements ReplicationStrategy {
   readonly name = 'asynchronous'
@@ -75,6 +100,13 @@ export class Asynchronous implements ReplicationStrategy {
     acknowledged: 'The primary has it in memory, nobody else need have it yet.',
     reads: READS,
     losesWhen: 'The primary is lost before it has sent the write to a backup.',
+  }
+  readonly options: ReplicationOptions
+
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options: ReplicationOptions = {}) {
+    checkOptions('Asynchronous', options, COPIES)
+    this.options = options
   }
 
   acknowledgements(): number {
@@ -84,8 +116,6 @@ export class Asynchronous implements ReplicationStrategy {
 
 /**
  * A majority of the replicas must have a write.
- *
- * For `replicaGroup` and `replica`. For a keyspace, use `consensus()` from `@troupe/data`.
  */
 export class Majority implements ReplicationStrategy {
   readonly name = 'majority'
@@ -94,30 +124,42 @@ export class Majority implements ReplicationStrategy {
     reads: READS,
     losesWhen: 'A majority of the replicas is lost.',
   }
+  readonly options: MajorityOptions
+
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options: MajorityOptions = {}) {
+    checkOptions('Majority', options, { ...COPIES, reads: is.oneOf('index', 'lease') })
+    this.options = options
+  }
 
   acknowledgements(backups: number): number {
     return Math.ceil(backups / 2)
   }
 }
 
-/** The strategies of replicas and of keyspaces that users confuse, with the `name`s of both. */
-const COUNTERPARTS = [
-  { names: ['primary-backup'], ofReplicas: 'new PrimaryBackup()', ofKeyspaces: 'primaryBackup()' },
-  { names: ['synchronous'], ofReplicas: 'new Synchronous()', ofKeyspaces: 'synchronous()' },
-  { names: ['asynchronous'], ofReplicas: 'new Asynchronous()', ofKeyspaces: 'asynchronous()' },
-  { names: ['majority', 'consensus', 'voting'], ofReplicas: 'new Majority()', ofKeyspaces: 'consensus()' },
-]
+/** The class for each `name`. Those of the functions of `troupe/data`, which only keyspaces take, are included. */
+const CLASSES: ReadonlyMap<unknown, string> = new Map([
+  ['primary-backup', 'PrimaryBackup'],
+  ['synchronous', 'Synchronous'],
+  ['asynchronous', 'Asynchronous'],
+  ['majority', 'Majority'],
+  ['consensus', 'Majority'],
+])
 
-/** Names the right strategy for one that was passed in the wrong place. */
-export function counterpartOf(given: unknown): { readonly ofReplicas: string; readonly ofKeyspaces: string } {
-  const { name } = Object(given)
-  return COUNTERPARTS.find(({ names }) => names.includes(name)) ?? COUNTERPARTS[0]!
+/** It does not use `instanceof`, because a program may have loaded several copies of Troupe. */
+export function isBuiltIn(strategy: unknown): strategy is BuiltInReplication {
+  const { name, options, acknowledgements } = Object(strategy)
+  return CLASSES.has(name) && typeof options === 'object' && typeof acknowledgements === 'function'
 }
 
 /** @throws {InvalidOptionError} */
 export function checkStrategy(where: string, given: ReplicationStrategy): void {
   if (typeof given?.acknowledgements === 'function') return
-  const { ofReplicas, ofKeyspaces } = counterpartOf(given)
-  const expected = `a ReplicationStrategy, such as ${ofReplicas} of troupe/strategies/replication (${ofKeyspaces} is for keyspaces)`
-  throw new InvalidOptionError(where, 'strategy', expected, given)
+  const example = `new ${CLASSES.get(given?.name) ?? 'Majority'}()`
+  throw new InvalidOptionError(
+    where,
+    'strategy',
+    `a ReplicationStrategy, such as ${example} of troupe/strategies/replication`,
+    given,
+  )
 }

@@ -14,6 +14,7 @@ import { checkKey } from '../check-key.ts'
 import { answerLater } from '../relay.ts'
 import { refsOf } from './sharded.ts'
 import { deadline } from './sharded-store.ts'
+import { checked, hasOption } from './strategy.ts'
 
 /** A table of rows by key, whose columns are split into groups. */
 export interface ColumnTable {
@@ -134,6 +135,20 @@ export function columnGroup(): Actor<ColumnGroup> {
   )
 }
 
+type Groups = Readonly<Record<string, readonly string[]>>
+
+export interface ColumnShardingOptions {
+  /** The columns of each group. */
+  readonly groups: Groups
+  /** The group of all other columns: one of `groups`, or another one. */
+  readonly defaultGroup: string
+}
+
+/** A group may be named `groups`. */
+function isOptions(given: ColumnShardingOptions | Groups): given is ColumnShardingOptions {
+  return hasOption(given, 'groups') && !Array.isArray(given.groups)
+}
+
 /**
  * Assigns columns to groups. Put columns that are read together into one group, because a read only touches the groups
  * of the requested columns. Columns without a group belong to the default group.
@@ -145,12 +160,13 @@ export class ColumnSharding {
   readonly defaultGroup: string
   readonly #groupOf = new Map<string, string>()
 
-  /**
-   * @param groups the columns of each group
-   * @param defaultGroup the group of all other columns: one of `groups`, or another one
-   * @throws {InvalidOptionError} when a column is in two groups
-   */
-  constructor(groups: Readonly<Record<string, readonly string[]>>, defaultGroup: string) {
+  /** @throws {InvalidOptionError} when a column is in two groups */
+  constructor(options: ColumnShardingOptions)
+  constructor(groups: Groups, defaultGroup: string)
+  constructor(first: ColumnShardingOptions | Groups, second?: string) {
+    const { groups, defaultGroup } = isOptions(first)
+      ? checked('ColumnSharding', first, 'groups', 'defaultGroup')
+      : { groups: first, defaultGroup: second }
     if (typeof defaultGroup !== 'string')
       throw new InvalidOptionError('ColumnSharding', 'defaultGroup', 'the name of a group', defaultGroup)
     for (const [group, columns] of Object.entries(groups)) {

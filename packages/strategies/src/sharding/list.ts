@@ -1,11 +1,20 @@
 import { InvalidOptionError } from '@troupe/core'
-import type { ShardingStrategy } from './strategy.ts'
+import { checked, hasOption, type ShardingStrategy } from './strategy.ts'
+
+type Lists = Readonly<Record<string, readonly string[]>>
+
+export interface ListShardingOptions {
+  /** The values of each shard. */
+  readonly lists: Lists
+  /** The shard of all other values: one of `lists`, or another one. Without it, they are rejected. */
+  readonly defaultShard?: string | undefined
+}
 
 /**
  * Assigns the listed values of a field to shards, such as countries to regions. O(1) for each key.
  *
  * ```ts
- * new ListSharding({ europe: ['de', 'fr'], america: ['us'] }, 'america')
+ * new ListSharding({ lists: { europe: ['de', 'fr'], america: ['us'] }, defaultShard: 'america' })
  * ```
  */
 export class ListSharding implements ShardingStrategy {
@@ -14,12 +23,13 @@ export class ListSharding implements ShardingStrategy {
   readonly #owners = new Map<string, string>()
   readonly #defaultShard: string | undefined
 
-  /**
-   * @param lists the values of each shard
-   * @param defaultShard the shard of all other values: one of `lists`, or another one. Without it, they are rejected
-   * @throws {InvalidOptionError} when there is no list, or a value is in two lists
-   */
-  constructor(lists: Readonly<Record<string, readonly string[]>>, defaultShard?: string) {
+  /** @throws {InvalidOptionError} when there is no list, or a value is in two lists */
+  constructor(options: ListShardingOptions)
+  constructor(lists: Lists, defaultShard?: string)
+  constructor(first: ListShardingOptions | Lists, second?: string) {
+    const { lists, defaultShard } = isOptions(first)
+      ? checked('ListSharding', first, 'lists', 'defaultShard')
+      : { lists: first, defaultShard: second }
     const entries = typeof lists === 'object' && lists !== null && !Array.isArray(lists) ? Object.entries(lists) : []
     if (entries.length === 0 || !entries.every(([, values]) => isList(values)))
       throw new InvalidOptionError('ListSharding', 'lists', "strings by shard, such as { europe: ['de'] }", lists)
@@ -49,6 +59,11 @@ export class ListSharding implements ShardingStrategy {
       throw new InvalidOptionError('ListSharding', 'lists', `disjoint, but "${value}" is also in "${other}"`, shard)
     this.#owners.set(value, shard)
   }
+}
+
+/** A shard may be named `lists`. */
+function isOptions(given: ListShardingOptions | Lists): given is ListShardingOptions {
+  return hasOption(given, 'lists') && !Array.isArray(given.lists)
 }
 
 function isList(values: unknown): boolean {

@@ -1,5 +1,14 @@
 import { InvalidOptionError } from '@troupe/core'
-import type { ShardingStrategy, ShardRange } from './strategy.ts'
+import { checked, hasOption, type ShardingStrategy, type ShardRange } from './strategy.ts'
+
+export interface RangeShardingOptions {
+  /** The keys at which shards are split, ascending: `['m']` makes two, for the keys before 'm' and from 'm' on. */
+  readonly points: readonly string[]
+  /** The ids of the shards in the order of their keys: one more than `points`. */
+  readonly shards: readonly string[]
+}
+
+type Ranges = readonly { readonly start: string; readonly shard: string }[]
 
 /**
  * Assigns ranges of keys to shards. Each shard owns the keys from its start to that of the next one, so a scan only
@@ -15,11 +24,14 @@ export class RangeSharding implements ShardingStrategy {
   readonly #starts: readonly string[]
 
   /**
-   * @param ranges the start of each shard, ascending; the first one is the empty string
+   * @param options may also list the start of each shard, ascending; the first one is the empty string
    * @throws {InvalidOptionError} when the first start is missing, the order is wrong, or a start or a shard is
    *   repeated
    */
-  constructor(ranges: readonly { readonly start: string; readonly shard: string }[]) {
+  constructor(options: RangeShardingOptions | Ranges) {
+    const ranges = hasOption(options, 'points')
+      ? rangesOf(checked('RangeSharding', options, 'points', 'shards'))
+      : options
     const ascending =
       Array.isArray(ranges) && ranges.every(({ start }, i) => (i === 0 ? start === '' : ranges[i - 1]!.start < start))
     if (!ascending || ranges.length === 0)
@@ -35,14 +47,9 @@ export class RangeSharding implements ShardingStrategy {
       throw new InvalidOptionError('RangeSharding', 'ranges', 'one range for each shard', ranges)
   }
 
-  /**
-   * Creates shards that are split at the given keys: `['m']` makes two, for the keys before 'm' and from 'm' on. The
-   * ids are in the same order.
-   */
+  /** The same as `new RangeSharding({ points, shards })`. */
   static split(points: readonly string[], shards: readonly string[]): RangeSharding {
-    if (shards.length !== points.length + 1)
-      throw new InvalidOptionError('RangeSharding', 'shards', `${points.length + 1} ids, one more than points`, shards)
-    return new RangeSharding(['', ...points].map((start, i) => ({ start, shard: shards[i]! })))
+    return new RangeSharding({ points, shards })
   }
 
   owner(key: string): string {
@@ -76,4 +83,11 @@ export class RangeSharding implements ShardingStrategy {
     }
     return low
   }
+}
+
+function rangesOf({ points, shards }: RangeShardingOptions): Ranges {
+  if (!Array.isArray(points)) throw new InvalidOptionError('RangeSharding', 'points', "keys, such as ['m']", points)
+  if (shards?.length !== points.length + 1)
+    throw new InvalidOptionError('RangeSharding', 'shards', `${points.length + 1} ids, one more than points`, shards)
+  return ['', ...points].map((start, i) => ({ start, shard: shards[i]! }))
 }

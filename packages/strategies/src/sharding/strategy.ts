@@ -1,3 +1,5 @@
+import { checkOptions, is } from '@troupe/core'
+
 /** Assigns keys to shards. A strategy is immutable: create another one for other shards. */
 export interface ShardingStrategy {
   readonly name: string
@@ -19,4 +21,15 @@ export interface ShardRange {
   readonly start: string
   /** The end of the range, exclusive; null for no end. */
   readonly end: string | null
+}
+
+/** Tells the options of a strategy from the list that programs of 0.4.0 and earlier pass instead. */
+export function hasOption<K extends string>(given: unknown, name: K): given is Readonly<Record<K, unknown>> {
+  return typeof given === 'object' && given !== null && Object.hasOwn(given, name)
+}
+
+/** Rejects other options than `names`. The strategy checks their values. @throws {UnknownOptionError} */
+export function checked<O extends object>(strategy: string, options: O, ...names: readonly (keyof O & string)[]): O {
+  checkOptions(strategy, options, Object.fromEntries(names.map((name) => [name, is.anything])))
+  return options
 }

@@ -14,10 +14,10 @@ export interface MemoryStoreOptions<V> {
   /** Returns the size of an entry in bytes, including the key if that matters. Default: 0 for each entry. */
   readonly sizeOf?: (value: V, key: string) => number
   /**
-   * The policy that selects the entry to evict: its name, or a function that makes one. Default `adaptive`, which
+   * The policy that selects the entry to evict: an object that no other store uses, its name, or a function that makes one. Default `new Adaptive()`, which
    * adapts to the load and comes close to the best of LRU, S3-FIFO and LIRS.
    */
-  readonly policy?: EvictionPolicyName | (() => KeyPolicy | EvictionPolicy)
+  readonly policy?: KeyPolicy | EvictionPolicy | EvictionPolicyName | (() => KeyPolicy | EvictionPolicy)
   /** An entry expires when it was neither read nor written for this long. Default: no limit. */
   readonly maxIdleMs?: number
   /** Called for each removed entry, after its removal. It may use the store. */
@@ -61,6 +61,18 @@ export function withoutSizes(where: string): InvalidOptionError {
   return new InvalidOptionError(where, 'sizeOf', 'set together with maxSizeBytes', undefined)
 }
 
+/** The policies that were given to a store as objects. */
+const taken = new WeakSet<object>()
+
+/** @throws {InvalidOptionError} for a policy that another store has, because it holds that store's entries */
+export function policyOf(choice: NonNullable<MemoryStoreOptions<unknown>['policy']>): KeyPolicy | EvictionPolicy {
+  if (typeof choice === 'string') return evictionPolicies[choice]()
+  if (typeof choice === 'function') return choice()
+  if (taken.has(choice)) throw new InvalidOptionError('MemoryStore', 'policy', 'a new policy for each store', choice)
+  taken.add(choice)
+  return choice
+}
+
 export function isSlotPolicy(policy: KeyPolicy | EvictionPolicy): policy is EvictionPolicy {
   return is.objectWith('a policy', 'evict', 'insert', 'touch')(policy) === null
 }
@@ -75,7 +87,7 @@ export function checkKeyPolicy(policy: KeyPolicy): KeyPolicy {
 }
 
 function isPolicy(value: unknown): string | null {
-  if (typeof value === 'function') return null
+  if (typeof value === 'function' || (typeof value === 'object' && value !== null)) return null
   const expected = is.oneOf(...Object.keys(evictionPolicies))(value)
-  return expected === null ? null : `${expected}, or a function that creates a policy`
+  return expected === null ? null : `${expected}, or a function that creates a policy, or a policy such as new Lru()`
 }

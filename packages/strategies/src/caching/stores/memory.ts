@@ -1,6 +1,5 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { invalidVictimError, KeySlots } from '../eviction/key-policy.ts'
-import { evictionPolicies } from '../eviction/policies.ts'
 import { type EvictionPolicy, FIRST_SLOT } from '../eviction/policy.ts'
 import { grown } from '../eviction/slot-lists.ts'
 import { type Expiring, Expiry } from './expiry.ts'
@@ -10,6 +9,7 @@ import {
   isSlotPolicy,
   type MemoryStoreOptions,
   memoryStoreSettings,
+  policyOf,
   withoutSizes,
 } from './memory-options.ts'
 import type { CacheStore, Removal, RemovalCause } from './store.ts'
@@ -70,7 +70,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
     this.#sizes = sizeOf === null ? null : new Sizes(sizeOf, maxSizeBytes)
     this.#expiry = new Expiry(maxIdleMs)
     this.#removals = new Removals(onRemoved)
-    const made = typeof policy === 'function' ? policy() : evictionPolicies[policy]()
+    const made = policyOf(policy)
     this.#policy = isSlotPolicy(made) ? made : new KeySlots(checkKeyPolicy(made), (slot) => this.#keys.keyOf(slot)!)
     this.#room = this.#maxEntries
     this.#policy.resize(this.#room)

@@ -33,18 +33,7 @@ export interface MultiWriterOptions<V> {
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
-export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): Replication {
-  const isRule = (value: unknown): string | null =>
-    typeof value === 'function'
-      ? null
-      : is.objectWith('lastWriter(), counters(), sets() or a function', 'merged')(value)
-  checkOptions('multiWriter', options, { copies: is.integer(1, 9), merge: isRule, onConflict: is.function })
-  const { copies = 3, merge = lastWriter(), onConflict = null } = options
-  const rule = typeof merge === 'function' ? mergedBy(merge as (earlier: unknown, later: unknown) => unknown) : merge
-  return new MultiWriter(copies, rule, onConflict)
-}
-
-class MultiWriter implements Replication {
+export class MultiWriter<V = unknown> implements Replication {
   readonly name: string
   readonly guarantee: Guarantee = {
     acknowledged: 'One replica has stored the write, and sends it to the others asynchronously.',
@@ -57,11 +46,14 @@ class MultiWriter implements Replication {
   readonly #rule: MergeRule
   readonly #report: ((conflict: MergeConflict) => void) | null
 
-  constructor(copies: number, rule: MergeRule, report: ((conflict: MergeConflict) => void) | null) {
+  constructor(options: MultiWriterOptions<V> = {}) {
+    checkOptions('multiWriter', options, { copies: is.integer(1, 9), merge: isRule, onConflict: is.function })
+    const { copies = 3, merge = lastWriter(), onConflict = null } = options
+    const rule = typeof merge === 'function' ? mergedBy(merge as (earlier: unknown, later: unknown) => unknown) : merge
     this.name = `multi-writer/${rule.name}`
     this.copies = copies
     this.#rule = rule
-    this.#report = report
+    this.#report = onConflict
   }
 
   copy(options: RowsCopyOptions): Actor<RowsClient> {
@@ -106,6 +98,16 @@ class MultiWriter implements Replication {
     const local = this.writers(system, group).find((ref) => nodeOf(ref) === system.uid)
     return local === undefined ? null : progressOf(await statusOf(local))
   }
+}
+
+/** The same as `new MultiWriter(options)`. */
+export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): Replication {
+  return new MultiWriter(options)
+}
+
+function isRule(value: unknown): string | null {
+  if (typeof value === 'function') return null
+  return is.objectWith('lastWriter(), counters(), sets() or a function', 'merged')(value)
 }
 
 function statusOf(writer: Ref<Writer>): Promise<WriterStatus> {

@@ -31,20 +31,11 @@ export interface VotingReplicationOptions<V> {
 
 /**
  * Every replica votes on each write, and a write is applied only with enough votes. Other writes fail with
- * {@link WriteRejectedError}. Otherwise it works like `consensus`, with two more round trips per write.
+ * {@link WriteRejectedError}. Otherwise it works like `Majority`, with two more round trips per write.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
-export function voting<V = unknown>(options: VotingReplicationOptions<V>): Replication {
-  const check = { copies: is.integer(1, 9), threshold: is.integer(1) }
-  requireOptions('voting', options, { validate: is.function }, check)
-  const { copies = 3, validate } = options
-  const { threshold = Math.floor(copies / 2) + 1 } = options
-  if (threshold > copies) throw new InvalidOptionError('voting', 'threshold', `at most "copies" (${copies})`, threshold)
-  return new Voting({ copies, threshold }, validate as Validator)
-}
-
-class Voting implements Replication {
+export class Voting<V = unknown> implements Replication {
   readonly name = 'voting'
   readonly hasFixedCopies = true
   readonly validatesWrites = true
@@ -54,13 +45,19 @@ class Voting implements Replication {
   readonly #validate: Validator
   readonly #consensus: Consensus
 
-  constructor(options: VotingOptions, validate: Validator) {
-    this.copies = options.copies
-    this.#options = options
-    this.#validate = validate
-    this.#consensus = new Consensus(options.copies)
+  constructor(options: VotingReplicationOptions<V>) {
+    const check = { copies: is.integer(1, 9), threshold: is.integer(1) }
+    requireOptions('voting', options, { validate: is.function }, check)
+    const { copies = 3, validate } = options
+    const { threshold = Math.floor(copies / 2) + 1 } = options
+    if (threshold > copies)
+      throw new InvalidOptionError('voting', 'threshold', `at most "copies" (${copies})`, threshold)
+    this.copies = copies
+    this.#options = { copies, threshold }
+    this.#validate = validate as Validator
+    this.#consensus = new Consensus(copies)
     const { acknowledged, reads, losesWhen } = this.#consensus.guarantee
-    const agreed = `${options.threshold} of ${options.copies} replicas have accepted the write after checking it against the values that it replaces.`
+    const agreed = `${threshold} of ${copies} replicas have accepted the write after checking it against the values that it replaces.`
     this.guarantee = { acknowledged: `${agreed} ${acknowledged}`, reads, losesWhen }
   }
 
@@ -83,6 +80,11 @@ class Voting implements Replication {
   hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
     return this.#consensus.hasCaughtUp(system, group, replica)
   }
+}
+
+/** The same as `new Voting(options)`. */
+export function voting<V = unknown>(options: VotingReplicationOptions<V>): Replication {
+  return new Voting(options)
 }
 
 interface Proposer extends RowsClient {
