@@ -41,11 +41,11 @@ export interface Flags extends Strategies {
 
 const BALANCING = {
   'round-robin': () => new RoundRobin(),
-  random: (random) => new RandomChoice(random),
+  random: () => new RandomChoice(),
   'least-connections': () => new LeastConnections(),
-  'least-loaded': (random) => new LeastLoaded(random),
-  'two-choices': (random) => new TwoChoices(random),
-  'peak-ewma': (random) => new PeakEwma(random),
+  'least-loaded': () => new LeastLoaded(),
+  'two-choices': () => new TwoChoices(),
+  'peak-ewma': () => new PeakEwma(),
   hash: () => new HashBalancing(),
 } satisfies Record<string, BalancingChoice>
 const WRITES = { through: WriteThrough, around: WriteAround, behind: WriteBehind }

@@ -1,5 +1,5 @@
 import type { ActorSystem } from 'troupe'
-import { byColumn, keyspace, RevisionConflictError } from 'troupe/data'
+import { ByColumn, keyspace, RevisionConflictError } from 'troupe/data'
 
 export interface Order {
   readonly tea: string
@@ -20,7 +20,7 @@ export type Shop = ReturnType<typeof openShop>
  */
 export function openShop(system: ActorSystem) {
   // Open orders are in one partition, so a list of them is cheap.
-  const orders = keyspace<Order>(system, 'orders', { partition: byColumn('state'), shards: 4 })
+  const orders = keyspace<Order>(system, 'orders', { partition: new ByColumn({ column: 'state' }), shards: 4 })
   const stock = keyspace<Tea>(system, 'stock', { shards: 2 })
 
   async function pack(id: string, tea: string, revision: number): Promise<Order['state']> {
