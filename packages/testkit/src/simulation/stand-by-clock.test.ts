@@ -17,7 +17,9 @@ async function started() {
 
 test.serial('an awaited stop or boot advances time as far as during does', async (t) => {
   const [world, twin] = [await started(), await started()]
+  const realTimer = setTimeout
   await world.stop('a')
+  t.is(setTimeout, realTimer, 'the test continues outside of the run')
   t.false(world.nodes.has('a'))
   await world.boot('a')
   await Promise.all([world.stop('b'), world.stop('c')])

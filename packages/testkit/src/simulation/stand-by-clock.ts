@@ -35,7 +35,9 @@ export class StandByClock {
       isSettled = true
     }
     step.then(settled, settled)
-    return Noticing.of(step, (fail) => inNextHostTurn(() => void this.#advance(isOver, advance).catch(fail)))
+    // Inside the run, the test's timers and other ambient calls would be trapped.
+    const afterRun = step.finally(() => this.#advancing)
+    return Noticing.of(afterRun, (fail) => inNextHostTurn(() => void this.#advance(isOver, advance).catch(fail)))
   }
 
   async #advance(isOver: () => boolean, advance: Advance): Promise<void> {
