@@ -104,7 +104,7 @@ const historyTest = existsSync(join(root, '.git')) ? test : test.skip
 
 historyTest('each page and section of a released manual still leads somewhere', (t) => {
   const previews = readFileSync(join(manual, 'upgrading.md'), 'utf8').match(/(?<=^\| \d \| )\w+/gm)!
-  const releases = [RELEASE, '438be059']
+  const releases = [RELEASE, '8ad03b66', '438be059']
   const addresses = [
     ...[...releases, ...previews].flatMap(
       (commit) => git('ls-tree', '-r', '--name-only', commit, 'docs').match(/^docs\/(?!decisions\/).+\.md$/gm)!,

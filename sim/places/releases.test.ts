@@ -72,7 +72,7 @@ async function joinWithDefaults(t, released, minMembers) {
   t.is(updated.members.length, 2)
 }
 
-for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE, '438be059'])
+for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE, '8ad03b66', '438be059'])
   test.serial(
     `nodes and pages of ${commit} exchange offers and streams with this version, in both directions, and accept a member with defaults`,
     async (t) => {

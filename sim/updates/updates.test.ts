@@ -1,5 +1,4 @@
 // [slow] [release] [real time]
-import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { startProcesses } from '@troupe/server'
@@ -12,8 +11,8 @@ import type { Commands } from './node.ts'
 import { buildProgram, PATIENT_MS, until } from './processes.ts'
 
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
-/** The release before the previous one: 0.2.0. */
-const OUTDATED_RELEASE = '438be059'
+/** The release before the previous one: 0.3.0. */
+const OUTDATED_RELEASE = '8ad03b66'
 const run = commandRunner<Commands>()
 
 let built = null
@@ -77,14 +76,15 @@ async function updateWithRollback(t, DATABASE_URL) {
   for (const node of [a, b]) await replace(node, NEW)
   for (const node of [b, a]) await replace(node, OLD)
   for (const node of [a, b, c]) await replace(node, NEW)
-  await replace(c, OLD)
+  t.like(await run(a, 'status'), { release: { name: '0.3', canRollBack: true, rollbackTo: '0.4' } })
+  for (const node of [c, b, a]) await replace(node, OLD)
+  for (const node of [a, b]) await replace(node, NEW)
   const numbers = await load.stop()
-  t.like(await run(a, 'status'), { release: { name: '0.3' } })
 
   const losesNothing = () => checkLists(t, a, numbers)
   await losesNothing()
   await c.kill('SIGTERM')
-  return { node: c, OUTDATED, losesNothing }
+  return { updated: [a, b], node: c, OUTDATED, losesNothing }
 }
 
 function untilWhole(node) {
@@ -117,7 +117,7 @@ async function updateFromOutdated(t, DATABASE_URL) {
 
   await c.kill('SIGTERM')
   await c.restart(NEW)
-  const advice = /before 0\.3\.0, .* or stop all nodes and start them with this version/
+  const advice = /before 0\.4\.0, .* or stop all nodes and start them with this version/
   await until(
     () => run(c, 'status'),
     ({ nodes }) => nodes.some(({ problem }) => advice.test(problem)),
@@ -129,17 +129,18 @@ async function updateFromOutdated(t, DATABASE_URL) {
 }
 
 const TITLE =
-  'a rolling update from the previous release and its rollbacks lose nothing, and an outdated node is refused'
+  'a rolling update from the previous release and its rollbacks lose nothing, and an outdated node is noticed'
 const OUTDATED_TITLE = 'a node refuses to work beside outdated ones, and opens their data after a stop of all'
 
 slowTest(`on disks, ${TITLE}`, async (t) => {
-  const { node, OUTDATED, losesNothing } = await updateWithRollback(t, '')
-  await node.restart(OUTDATED)
-  await node.waitFor(/run the newer version again/)
-  await node.kill('SIGTERM')
-  rmSync(node.folder, { recursive: true })
-  await node.restart(OUTDATED)
-  await node.waitFor(/needs Troupe 0\.3 or later: update this node/)
+  const { updated, node, OUTDATED, losesNothing } = await updateWithRollback(t, '')
+  // The node may never become a member.
+  node.restart(OUTDATED).catch(() => {})
+  await until(
+    async () => updated.map(({ output }) => output).join(),
+    (output) => /before 0\.4\.0, .* is marked as down/.test(output),
+  )
+  await node.kill()
   await losesNothing()
 })
 
@@ -148,12 +149,11 @@ slowTest(`on disks, ${OUTDATED_TITLE}`, (t) => updateFromOutdated(t, ''))
 if (noPostgres !== null) test.skip(`on PostgreSQL, ${TITLE} [${noPostgres}]`, () => {})
 else {
   slowTest(`on PostgreSQL, ${TITLE}`, async (t) => {
-    const { node, OUTDATED, losesNothing } = await updateWithRollback(t, await databaseFor(t))
-    // The node never joins.
-    node.restart(OUTDATED).catch(() => {})
+    const { updated, node, OUTDATED, losesNothing } = await updateWithRollback(t, await databaseFor(t))
+    await node.restart(OUTDATED)
     await until(
-      async () => node.output,
-      (output) => output.includes('run the newer version again'),
+      () => run(updated[0], 'status'),
+      ({ nodes }) => nodes.some(({ problem }) => /before 0\.4\.0/.test(problem)),
     )
     await node.kill()
     await losesNothing()

@@ -188,8 +188,26 @@ test('status says whether a rollback is possible', async (t) => {
   const status = async () => (await called(['status', '--url', url])).out
   report('kept', { name: '0.2', canRollBack: true, waitingFor: ['c', 'b'] })
   t.regex(await status(), /^release 0\.2: a rollback to 0\.2 is possible; the raise waits for b, c$/m)
-  report('raised', { name: '0.3', canRollBack: false, waitingFor: [] })
+  report('raised', { name: '0.3', canRollBack: true, rollbackTo: '0.4', waitingFor: [] })
+  t.regex(await status(), /^release 0\.3: a rollback to 0\.4 is possible$/m)
+  const group = { strategy: 'majority', copies: 1, primary: 'a', replicas: [], problem: null, version: 2 }
+  system.extension(statusParts).add({ kind: 'replicas', name: 'seats', read: () => group })
   t.regex(await status(), /^release 0\.3: no rollback to an earlier release is possible$/m)
+})
+
+test('status and the manual name the same release for a rollback', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  await keyspace(system, 'rows', { shards: 1 }).put('k', 1, { timeoutMs: 60_000 })
+  const { url } = await serveConsole(system)
+  const [line, release] = (await called(['status', '--url', url])).out.match(
+    /^release .* rollback to (\S+) is possible$/m,
+  )
+  const pageOf = (path) => readFileSync(new URL(`../../../docs/${path}`, import.meta.url), 'utf8')
+
+  t.true(pageOf('operate/update.md').includes(line))
+  for (const path of ['operate/update.md', 'upgrading.md'])
+    t.is(pageOf(path).match(/can return to (\S+) at any time/)[1], `${release}.0`, path)
 })
 
 test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {

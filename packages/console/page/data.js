@@ -44,8 +44,10 @@ export function dataPage(view) {
 }
 
 /** @param {NonNullable<ClusterView['release']>} status */
-function release({ name, canRollBack, waitingFor }) {
-  const rollback = canRollBack ? `A rollback to ${name} is possible.` : 'No rollback to an earlier release is possible.'
+function release({ name, canRollBack, rollbackTo = name, waitingFor }) {
+  const rollback = canRollBack
+    ? `A rollback to ${rollbackTo} is possible.`
+    : 'No rollback to an earlier release is possible.'
   const held = waitingFor.length === 0 ? '' : ` The raise waits for ${waitingFor.join(', ')}.`
   return html`<p class="dim">The cluster has release ${name}. ${rollback}${held}</p>`
 }

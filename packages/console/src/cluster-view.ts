@@ -1,6 +1,7 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import type { ReleaseStatus } from '@troupe/data/internal'
+import { releaseBeside } from '@troupe/data/internal'
 import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'
@@ -76,11 +77,17 @@ function releaseOf({ nodes }: Survey): ReleaseStatus | undefined {
   const [highest] = all.toSorted((a, b) => b.name.localeCompare(a.name, 'en', { numeric: true }))
   if (highest === undefined) return undefined
   const current = all.filter(({ name }) => name === highest.name)
-  return {
+  const rollbackTo = current.find((release) => release.rollbackTo !== undefined)?.rollbackTo
+  const release = {
     name: highest.name,
     canRollBack: current.some(({ canRollBack }) => canRollBack),
+    ...(rollbackTo !== undefined && { rollbackTo }),
     waitingFor: [...new Set(current.flatMap(({ waitingFor }) => waitingFor))].sort(),
   }
+  return releaseBeside(
+    release,
+    parts.flatMap(({ kind, status }) => (kind === 'replicas' ? status : [])),
+  )
 }
 
 /** @param own needs no message, so this node answers even when its actors are stopping */

@@ -108,7 +108,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
       return remoting.lagMs
     },
     declareDown: (uid: string) => remoting.declareDown(uid),
-    lacksRoomReports: (uid: string) => remoting.runs.book.byUid(uid)?.link?.has(Feature.roomReports) === false,
+    lacksWaitReports: (uid: string) => remoting.runs.book.byUid(uid)?.link?.has(Feature.waitReports) === false,
     linkTrouble(uid?: string) {
       // A member of a table is running while it renews its lease. With gossip, it is while any member reaches it.
       const isRunning = ({ state, reachable }: Member): boolean =>

@@ -24,6 +24,7 @@ export { nextTime } from './entities/turn/schedule.ts'
 export { outsideOfShards } from './shards/busy-time.ts'
 export { clusterRelease } from './shards/cluster-release.ts'
 export type { ReleaseStatus } from './shards/status.ts'
+export { releaseBeside } from './shards/status.ts'
 export { isRelease } from './shards/versions.ts'
 export type {
   BackupsView,

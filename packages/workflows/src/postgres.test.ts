@@ -398,7 +398,7 @@ slowTest('the outbox and the views are added while a node without them runs enti
   const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`)
   for (const key of keys) await old.carts.get(key).ask('add', 'before')
   const formats = () => rows(`SELECT version FROM ${schema}.troupe_format ORDER BY version`)
-  await until(async () => (await old.data.status()).release?.canRollBack === false)
+  await until(async () => (await old.data.status()).release?.name === '0.3')
   const formatsBefore = await formats()
   const updated = await Promise.all([1, 2].map(() => nodeOf(t, { schema, ...ALL }, { network })))
   await updated[1].system.stop()

@@ -137,8 +137,10 @@ function zoneRiskOf(replicas: readonly { readonly zone?: string }[]): string {
 
 function releaseLinesOf({ release }: ClusterView): readonly string[] {
   if (release === undefined) return []
-  const { name, canRollBack, waitingFor } = release
-  const rollback = canRollBack ? `a rollback to ${name} is possible` : 'no rollback to an earlier release is possible'
+  const { name, canRollBack, rollbackTo = name, waitingFor } = release
+  const rollback = canRollBack
+    ? `a rollback to ${rollbackTo} is possible`
+    : 'no rollback to an earlier release is possible'
   const held = waitingFor.length === 0 ? '' : `; the raise waits for ${waitingFor.join(', ')}`
   return [plain(`release ${name}: ${rollback}${held}`)]
 }

@@ -13,7 +13,7 @@ export type SystemInternals = Pick<
   | 'declareStore'
   | 'defaults'
   | 'hasMemberTable'
-  | 'lacksRoomReports'
+  | 'lacksWaitReports'
   | 'clientKey'
   | 'hiddenErrors'
   | 'holdsData'

@@ -94,7 +94,7 @@ interface Remote {
   readonly lagMs: number
   linkTrouble(uid?: string): string | null
   declareDown(uid: string): void
-  lacksRoomReports(uid: string): boolean
+  lacksWaitReports(uid: string): boolean
   stats(): RemoteStats
   stakeChanged(): void
   census(): Census | null
@@ -324,9 +324,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#remote?.declareDown(uid)
   }
 
-  /** Whether this node has a link to that one without the feature `roomReports`, which nodes have since 0.3.0. */
-  lacksRoomReports(uid: string): boolean {
-    return this.#remote?.lacksRoomReports(uid) ?? false
+  /** Whether this node has a link to that one without the feature `waitReports`, which nodes have since 0.4.0. */
+  lacksWaitReports(uid: string): boolean {
+    return this.#remote?.lacksWaitReports(uid) ?? false
   }
 
   get isolation(): string | null {

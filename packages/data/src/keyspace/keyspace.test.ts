@@ -606,7 +606,6 @@ test('withoutMajority counts a shard whose move has changed its voters, and has 
   t.is(count(leaderless, following), 1, 'a removed replica keeps its last leader')
   t.is(count({ leading: [2], leaderless: [] }, leaderless), 0)
   t.is(count(following, following), 0, 'an election')
-  t.is(count(leaderless, {}), 0, 'a node of 0.3.0 may lead')
 })
 
 test('one node leads the shards that it has copies of, until it has much to do', (t) => {

@@ -16,9 +16,9 @@ export interface ShardWork {
   readonly calls: number
   /** In ascending order. Empty unless they were requested. */
   readonly cuts: readonly Cut[]
-  /** See `HandlerCost`. Absent in 0.3.0. */
+  /** See `HandlerCost`. */
   readonly isCostly?: boolean
-  /** Whether it refuses optional moves, because it runs long jobs or handlers. Absent in 0.3.0. */
+  /** Whether it refuses optional moves, because it runs long jobs or handlers. */
   readonly isPinned?: boolean
 }
 

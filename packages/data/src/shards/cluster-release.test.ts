@@ -5,8 +5,8 @@ import { StoreCluster } from '../testing/store-cluster.ts'
 import { clusterRelease } from './cluster-release.ts'
 
 const KEPT = { store: () => ({ keepRelease: '0.2' }) }
-const RAISED = { name: '0.3', canRollBack: false, waitingFor: [] }
-const waitingFor = (...names) => ({ name: '0.2', canRollBack: true, waitingFor: names })
+const RAISED = { name: '0.3', canRollBack: true, rollbackTo: '0.4', waitingFor: [] }
+const waitingFor = (...names) => ({ name: '0.2', canRollBack: true, rollbackTo: '0.2', waitingFor: names })
 
 const releaseOn = async (cluster, node) => (await cluster.during(cluster.store(node).status())).release
 const allowsOn = (cluster, node) => cluster.system(node).extension(clusterRelease).allows('backup-2')

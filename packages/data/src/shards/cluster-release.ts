@@ -6,7 +6,7 @@
  */
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import type { ReleaseStatus } from './status.ts'
-import { CURRENT, FORMATS, type Format, releaseName } from './versions.ts'
+import { CURRENT, FORMATS, type Format, releaseName, rollbackFrom } from './versions.ts'
 
 /** Neither number ever decreases, and `enabled <= required`. */
 export interface StoredRelease {
@@ -78,7 +78,9 @@ export class ClusterRelease {
 
   get status(): ReleaseStatus | null {
     if (this.#required === null) return null
-    return { name: releaseName(this.#required), canRollBack: this.#required < CURRENT, waitingFor: this.waitingFor }
+    const rollbackTo = rollbackFrom(this.#required)
+    const rollback = rollbackTo === null ? { canRollBack: false } : { canRollBack: true, rollbackTo }
+    return { name: releaseName(this.#required), ...rollback, waitingFor: this.waitingFor }
   }
 
   /** Call it when the host of a keyspace has stopped. */

@@ -52,8 +52,10 @@ export interface KeyspaceStatus {
 export interface ReleaseStatus {
   /** Such as `0.3`. The store refuses the nodes of earlier releases. */
   readonly name: string
-  /** Whether this node runs a later release than `name`, and may still return to that one. */
+  /** Whether a node may still return to an earlier release than the one that it runs. */
   readonly canRollBack: boolean
+  /** That release, such as `0.4`. It is later than `name` if it has added no format. Absent unless `canRollBack`. */
+  readonly rollbackTo?: string
   /** The names of the nodes that hold the release back: they run the earlier one, have `keepRelease`, or are offline or starting. */
   readonly waitingFor: readonly string[]
 }
@@ -126,4 +128,10 @@ export interface Operations {
   status(options: AskOptions): Promise<KeyspaceStatus>
   drain(node: string, options: AskOptions): Promise<void>
   undrain(node: string, options: AskOptions): Promise<void>
+}
+
+/** @param groups the statuses of the replica groups. Only this release reads one whose version is above 1 */
+export function releaseBeside(release: ReleaseStatus, groups: readonly { readonly version?: number }[]): ReleaseStatus {
+  if (groups.every(({ version = 1 }) => version === 1)) return release
+  return { name: release.name, canRollBack: false, waitingFor: release.waitingFor }
 }

@@ -9,9 +9,9 @@ import { ASK } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 
 const message =
-  /node "o" uses keyspace "rows" with a version of Troupe before 0\.3\.0.* update all nodes to 0\.3\.0 first/
+  /node "o" uses keyspace "rows" with a version of Troupe before 0\.4\.0.* update all nodes to 0\.4\.0 first/
 
-/** Starts the node `o`, whose host introduces itself as those of 0.2.0 do. */
+/** Starts the node `o`, whose host introduces itself as those of 0.3.0 do. */
 async function startOutdated(cluster, minMembers) {
   await cluster.start('o', { minMembers, keyspaces: {} })
   const system = cluster.system('o')
@@ -21,7 +21,7 @@ async function startOutdated(cluster, minMembers) {
     uid: system.uid,
     name: 'o',
     holdsCopies: true,
-    allowsLargeValues: true,
+    release: 3,
     isStarting: false,
     broken: [],
     problem: null,
@@ -66,7 +66,7 @@ test('with an engine, a node takes no work while an outdated one that came first
   for (const name of 'oa')
     world.add(name, async (node) => {
       const system = await node.createSystem({ membership: { minMembers: 1 }, seeds: node.others })
-      if (name === 'a') internalsOf(system).lacksRoomReports = () => true
+      if (name === 'a') internalsOf(system).lacksWaitReports = () => true
       store(system, { engine: node.outside(memoryEngine), keepRelease: '0.2' })
       nodes[name] = { system, rows: keyspace(system, 'rows') }
     })

@@ -9,8 +9,8 @@ import { type Named, titleOf } from '../rows/errors.ts'
 
 /** The release whose formats this code writes. */
 export const CURRENT = 3
-/** The oldest release whose nodes work beside this one. */
-export const OLDEST = 3
+/** The oldest release whose nodes work beside this one. It reads the formats of `CURRENT` unless that is higher. */
+export const OLDEST = 4
 /** The release of all data that name none. `keepRelease` can keep it. */
 export const UNNAMED = 2
 
@@ -34,26 +34,35 @@ export function releaseName(release: number): string {
   return `0.${release}`
 }
 
-/** @returns undefined unless this code can work as that release */
+const NAMED: readonly number[] = [UNNAMED, CURRENT, OLDEST]
+
+/** @returns the release of its formats; undefined unless this code can work as that release */
 export function releaseNamed(name: unknown): number | undefined {
-  return [UNNAMED, CURRENT].find((release) => releaseName(release) === name)
+  const release = NAMED.find((one) => releaseName(one) === name)
+  return release === undefined ? undefined : Math.min(release, CURRENT)
 }
 
 /** Checks an option. @returns the expected values; null if it is valid */
 export function isRelease(value: unknown): string | null {
-  return releaseNamed(value) === undefined ? `"${releaseName(UNNAMED)}" or "${releaseName(CURRENT)}"` : null
+  return releaseNamed(value) === undefined ? NAMED.map((one) => `"${releaseName(one)}"`).join(' or ') : null
+}
+
+/** The release to which a node can return while its cluster requires these formats; null for none. */
+export function rollbackFrom(required: number): string | null {
+  if (required < CURRENT) return releaseName(required)
+  return required <= OLDEST ? releaseName(OLDEST) : null
 }
 
 // Nodes before `OLDEST`
 
 /** Whether a host of the embedded store is outdated. That field has been in its facts since `OLDEST`. */
-export function isOutdatedHost(facts: { readonly release?: unknown }): boolean {
-  return facts.release === undefined
+export function isOutdatedHost(facts: { readonly leading?: unknown }): boolean {
+  return facts.leading === undefined
 }
 
 /** Whether a connected node is outdated. The tables of an engine do not show that. */
 export function isOutdatedPeer(system: ActorSystem, uid: string): boolean {
-  return internalsOf(system).lacksRoomReports(uid)
+  return internalsOf(system).lacksWaitReports(uid)
 }
 
 /** The cause and the way out. */

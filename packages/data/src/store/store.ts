@@ -1,6 +1,7 @@
 import { type ActorSystem, type AskOptions, type Clock, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { checkSystem, internalsOf, storeActions } from '@troupe/core/internal'
+import { checkSystem, internalsOf, statusParts, storeActions } from '@troupe/core/internal'
 import { isZone, storeZone } from '@troupe/strategies/internal'
+import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
@@ -21,7 +22,13 @@ import { localData, type StoreOptions } from '../local/local-data.ts'
 import { nodeReadiness } from '../local/node-readiness.ts'
 import { mapChanged } from '../rows/errors.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
-import type { KeyspaceStatus, NodeStatus, ReleaseStatus, ZoneStatus } from '../shards/status.ts'
+import {
+  type KeyspaceStatus,
+  type NodeStatus,
+  type ReleaseStatus,
+  releaseBeside,
+  type ZoneStatus,
+} from '../shards/status.ts'
 import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
@@ -162,6 +169,8 @@ export class Store {
     const { engine } = this.#system.extension(localData)
     const outbox = engine === null ? null : await backlogOf(engine.lease)
     const release = this.#system.extension(clusterRelease).status
+    const groups = [...this.#system.extension(statusParts)].filter(({ kind }) => kind === 'replicas')
+    const groupStatuses = (await Promise.all(groups.map((group) => group.read()))) as readonly ReplicaGroupStatus[]
     const dropped = await droppedTypesOf(this.#system).list()
     const all = [...keyspaces.values()]
     const sum = (count: (status: KeyspaceStatus) => number): number => all.reduce((sum, one) => sum + count(one), 0)
@@ -179,7 +188,7 @@ export class Store {
       nodes: nodesIn(keyspaces).map(summaryOf),
       keyspaces: Object.fromEntries(keyspaces),
       ...(dropped.length > 0 && { dropped }),
-      ...(release !== null && { release }),
+      ...(release !== null && { release: releaseBeside(release, groupStatuses) }),
       ...(outbox !== null && { outbox }),
     }
   }

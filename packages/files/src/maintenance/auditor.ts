@@ -21,7 +21,7 @@ export interface Auditor {
   latest: () => Audit
   changed: () => void
   /** A file was stored without all its replicas. */
-  shortWrite: (file: NamedFile | undefined) => void
+  shortWrite: (file: NamedFile) => void
   check: () => void
   checked: (audit: Audit) => void
   failed: (error: Error) => void

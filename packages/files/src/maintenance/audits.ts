@@ -80,9 +80,8 @@ export class Audits {
     this.#paths = new Paths(((key) => options.names.get(key)) as Get)
   }
 
-  /** @param file undefined from a gateway of 0.3.0 */
-  addShortWrite(file: NamedFile | undefined): void {
-    if (file === undefined || this.#shortWrites?.length === MAX_SHORT_WRITES) this.#shortWrites = null
+  addShortWrite(file: NamedFile): void {
+    if (this.#shortWrites?.length === MAX_SHORT_WRITES) this.#shortWrites = null
     else this.#shortWrites?.push(file)
   }
 

@@ -137,7 +137,7 @@ export class Collection {
   async catchUp(stores: LivingStores): Promise<void> {
     const reports = await stores.reports()
     if (this.#references?.isLost === true) this.close()
-    if (areStoredUnder(await createdMsOf(this.#options.names), reports) && canFree(reports))
+    if (areStoredUnder(await createdMsOf(this.#options.names), reports))
       await this.#freeDue({ stores, failures: new Map() })
   }
 
@@ -153,10 +153,8 @@ export class Collection {
     const unbound = reports.filter(({ namesCreatedMs }) => namesCreatedMs === null)
     await Promise.allSettled(unbound.map(({ node }) => stores.ref(node).ask('bind', createdMs)))
     await this.#index().load()
-    if (canFree(reports)) {
-      await this.#freeDue(round)
-      await this.#freeExpired(round, reports)
-    }
+    await this.#freeDue(round)
+    await this.#freeExpired(round, reports)
     await this.#stepSweep(stores)
   }
 
@@ -352,11 +350,6 @@ export class Collection {
 /** Without a creation time, names of an earlier version may be missing. Under other names, all blocks would seem unknown. */
 export function areStoredUnder(createdMs: number | null, reports: readonly StoreReport[]): createdMs is number {
   return createdMs !== null && reports.every(({ namesCreatedMs }) => (namesCreatedMs ?? createdMs) === createdMs)
-}
-
-/** A node of 0.3.0 cannot free blocks, and would copy them back. The records wait for its update. */
-export function canFree(reports: readonly StoreReport[]): boolean {
-  return reports.every(({ hasJournal }) => hasJournal)
 }
 
 /** The blocks that list those of a large file. Its record is useless without them. */

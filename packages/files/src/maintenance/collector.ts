@@ -27,7 +27,7 @@ export interface Collector {
 
 export const Collector: Protocol<Collector> = protocol<Collector>('file-system.collector')
 
-/** The collector that works for all nodes; undefined if its node runs 0.3.0. */
+/** The collector that works for all nodes; undefined while its node starts, and without storage nodes. */
 export function activeCollector(system: ActorSystem): Ref<Collector> | undefined {
   const { first } = LivingStores.of(system)
   return system.findAll(Collector).findLast((ref) => nodeOf(ref) === first)

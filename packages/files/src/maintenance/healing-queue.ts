@@ -52,10 +52,10 @@ export class HealingQueue {
     this.#seen = new Map(reports.map(({ node, changes }) => [node, changes]))
   }
 
-  async #changesOf(stores: LivingStores, { node, changes, hasJournal }: StoreReport): Promise<Uint8Array | null> {
+  async #changesOf(stores: LivingStores, { node, changes }: StoreReport): Promise<Uint8Array | null> {
     const seen = this.#seen.get(node)!
     if (seen === changes) return new Uint8Array()
-    return hasJournal === true ? stores.ref(node).ask('changedSince', seen) : null
+    return stores.ref(node).ask('changedSince', seen)
   }
 
   /** Removes the blocks of a round. Each one that needs another check must be postponed. */

@@ -8,7 +8,7 @@ import { whileMajority } from '../names/majority.ts'
 import type { Entry } from '../names/names.ts'
 import { createdMsOf, type NameRow } from '../names/rows.ts'
 import { type Audit, Auditor, NO_FINDINGS } from './auditor.ts'
-import { areStoredUnder, canFree } from './collection.ts'
+import { areStoredUnder } from './collection.ts'
 import { activeCollector } from './collector.ts'
 import { Healer } from './healer.ts'
 import { countReplicas } from './replica-count.ts'
@@ -123,8 +123,7 @@ async function answersOf<T>(asks: readonly Promise<T>[]): Promise<readonly T[]> 
 export async function purge(system: ActorSystem, names: Keyspace<NameRow>): Promise<void> {
   const collector = activeCollector(system)
   const reports = await LivingStores.of(system).reports()
-  if (collector === undefined || !canFree(reports))
-    throw new FileSystemError('UNAVAILABLE', 'no storage node can purge', 'Start them, or complete their update.')
+  if (collector === undefined) throw new FileSystemError('UNAVAILABLE', 'no storage node can purge', 'Start them.')
   if (reports.every(({ blocks }) => blocks === 0)) return
   if (!areStoredUnder(await createdMsOf(names), reports)) {
     const why = 'the blocks were stored under other names than this cluster has, so none is purged'

@@ -225,7 +225,7 @@ export class Host {
       history,
       conflict,
       local: this.#replica.member?.recent ?? null,
-      status: { ...status, problem, whyNotReady },
+      status: { ...status, ...(view?.state && { version: view.state.version }), problem, whyNotReady },
     })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }

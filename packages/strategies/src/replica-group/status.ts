@@ -30,6 +30,8 @@ export interface ReplicaGroupStatus {
   readonly drained?: readonly string[]
   /** The number of connected nodes that may hold a replica despite those drains. Absent without `drained`. */
   readonly usableNodes?: number
+  /** The version of the group's state. Absent while it is 1. */
+  readonly version?: number
   /** Why writes wait or fail, with the way out; null while the group takes them. */
   readonly problem: string | null
   /** Why this node is not ready; null if it is. */

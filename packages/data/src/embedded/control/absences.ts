@@ -41,7 +41,7 @@ export class Absences {
     }
     const connected = hosts.filter(({ isConnected }) => isConnected)
     const emptied = successorsOf(map, connected).keys()
-    const succeeded = new Set([...emptied, ...connected.flatMap(({ replaces = [] }) => replaces)])
+    const succeeded = new Set([...emptied, ...connected.flatMap(({ replaces }) => replaces)])
     const graceMs = (node: string): number =>
       succeeded.has(node) ? Math.min(this.#replaceAfterMs, SUCCESSOR_MS) : this.#replaceAfterMs
     return [...this.#sinceMs].filter(([node, sinceMs]) => clock.now() - sinceMs > graceMs(node)).map(([node]) => node)

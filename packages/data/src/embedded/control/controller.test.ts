@@ -11,7 +11,7 @@ import type { HostView } from './hosts.ts'
 const hostOf = (node: string): HostView => ({
   ...{ node, uid: node, name: node, version: { id: 'map', epoch: 1 }, problem: null },
   ...{ holdsCopies: true, hasDisk: true, isStarting: false, isConnected: true, isReachable: true, isAvailable: true },
-  ...{ copies: 1, priority: 1, behind: [], cpu: null, needsSpread: null },
+  ...{ copies: 1, priority: 1, behind: [], cpu: null, replaces: [] },
 })
 
 test('a leaving replica stays until its group confirms, although the group once had only the others', async (t) => {

@@ -128,7 +128,6 @@ export class Controller {
    */
   balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
-    for (const { needsSpread } of hosts.slice(1)) if (typeof needsSpread === 'boolean') this.#need.follow(needsSpread)
     this.#steps.watch('take over leadership', () => this.#executor.lead(map, this.#leaders.takeovers(map, leaderOf)))
     if (control !== null) return void this.#steps.run('balance shards', () => this.#balance(control, map, hosts, nodes))
     this.#steps.skip('balance shards')
@@ -226,10 +225,6 @@ export class Controller {
   /** Whether a node of the map is offline. */
   get hasAbsentNodes(): boolean {
     return !this.#absences.isEmpty
-  }
-
-  get needsSpread(): boolean {
-    return this.#leaders.needsSpread
   }
 
   /** Describes a step that keeps failing; null if there is none. */

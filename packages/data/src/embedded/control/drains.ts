@@ -4,7 +4,7 @@ import type { Clearance, ShardListener } from '../../shards/shards.ts'
 
 /** A node registers this when it or another node has the first job or slow handler of an entity type. */
 export interface Draining {
-  /** See `ShardListener.drain`. A node of 0.3.0 knows only the number of a shard, and answers any other request with true. */
+  /** See `ShardListener.drain`. The number of a shard announces a move that is not optional. */
   $drain: (request: number | OptionalMove) => boolean | Clearance
 }
 
@@ -57,7 +57,7 @@ export async function drainShards(
 
 async function askNode(node: Ref<Draining>, shard: number, isOptional: boolean): Promise<Clearance> {
   const options = { timeoutMs: withLag(node, ANSWER_MS) }
-  const answer = isOptional ? await node.ask('$drain', { shard }, options) : null
+  const answer = await node.ask('$drain', isOptional ? { shard } : shard, options)
   if (typeof answer === 'string') return answer
-  return (await node.ask('$drain', shard, options)) ? 'granted' : 'draining'
+  return answer ? 'granted' : 'draining'
 }

@@ -40,8 +40,6 @@ export interface HostFacts {
   readonly zone: string | null
   /** See `Location`. */
   readonly machine: string | null
-  /** Nodes of 0.2.0 take a host without it for outdated, and would give their operator the wrong advice. */
-  readonly allowsLargeValues: true
   /** Whether its controller leaves the replicas of a stopping node demoted. Absent in 0.4.0. */
   readonly keepsDemotions?: true
   /** See `ClusterRelease.accepted`. */
@@ -56,18 +54,18 @@ export interface HostFacts {
   readonly priority: number
   /** Whether its replicas are still reading their rows from the disk. */
   readonly isStarting: boolean
-  /** The absent nodes whose replicas must be rebuilt before this new node is ready. Absent in 0.3.0. */
-  readonly replaces?: readonly string[]
+  /** The absent nodes whose replicas must be rebuilt before this new node is ready. */
+  readonly replaces: readonly string[]
   /** Whether the node is about to stop. */
   readonly isStopping: boolean
   /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind: readonly number[]
   /** The numbers of the groups whose replica on that node has stopped itself. */
   readonly broken: readonly number[]
-  /** The numbers of the groups whose replica on that node is their leader. This field and the next are absent in 0.3.0. */
-  readonly leading?: readonly number[]
+  /** The numbers of the groups whose replica on that node is their leader. */
+  readonly leading: readonly number[]
   /** The numbers of the groups whose replica on that node has known no leader for 10 s. */
-  readonly leaderless?: readonly number[]
+  readonly leaderless: readonly number[]
   /** The replicas on other nodes that lag behind its leaders. */
   readonly lagging: readonly LaggingReplica[]
   /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
@@ -87,10 +85,6 @@ export interface HostFacts {
   readonly moves: readonly SlowMove[]
   /** Null if its runtime does not measure the load. */
   readonly cpu: CpuLoad | null
-  /** Nodes of 0.3.0 send `$usage` and `$reserve` only to a host that has it. */
-  readonly reportsUsage: true
-  /** `ShardMap.isSpread`, which a controller of 0.3.0 neither reads nor writes; null unless it is the controller. */
-  readonly needsSpread: boolean | null
   /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null
 }

@@ -50,8 +50,7 @@ export function statusOf(
   /** The map does not show the voters of a group during a move, nor whether its replicas work. A missing leader shows both. */
   const lacksLeader = (group: Group): boolean => {
     const hosts = group.copies.flatMap(({ node }) => (runs(group, node) ? present.get(node)! : []))
-    // A node of 0.3.0 does not say what it leads.
-    if (hosts.some(({ leading }) => leading?.includes(group.number) ?? true)) return false
+    if (hosts.some(({ leading }) => leading?.includes(group.number))) return false
     return hosts.some(({ leaderless }) => leaderless?.includes(group.number))
   }
   const lacksQuorum = (group: Group): boolean =>

@@ -110,7 +110,7 @@ export class Peers {
   isCurrent({ id }: Ref<HostMessages>, known: MapVersion | null): boolean {
     const host = this.#known.get(id)
     if (host === undefined) return false
-    const { version, isStarting, behind, lagging, problem, moves, replaces = [], leaderless = [] } = host
+    const { version, isStarting, behind, lagging, problem, moves, replaces, leaderless } = host
     const hasWork = [behind, lagging, moves, replaces, leaderless].some(({ length }) => length > 0)
     const isSteady = !isStarting && !hasWork && problem === null
     return isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch

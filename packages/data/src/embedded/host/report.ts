@@ -48,7 +48,6 @@ export class HostReport {
       hasDisk: disk !== null,
       zone,
       machine: machineOf(address),
-      allowsLargeValues: true,
       keepsDemotions: true,
       release: this.#release.accepted,
       savedRelease: map.saved?.release?.required ?? UNNAMED,
@@ -72,8 +71,6 @@ export class HostReport {
       controllerProblem: controller.problem,
       moves: controller.slowMoves,
       cpu: cpuLoadOf(this.#system),
-      reportsUsage: true,
-      needsSpread: replicas.leads(0) ? controller.needsSpread : null,
       version: versionOf(map.saved),
       // Last, because V8 is slow to add properties to a spread object.
       ...identity.facts,

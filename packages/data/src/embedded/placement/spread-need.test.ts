@@ -27,14 +27,6 @@ test('a type with cheap handlers spreads after it has saturated its node for 3 s
     )
 })
 
-test('a new controller continues with the latest decision of one of 0.3.0', (t) => {
-  const need = new SpreadNeed()
-  need.follow(true)
-  t.true(need.observe([IDLE, IDLE], 0))
-  need.follow(false)
-  t.false(need.observe([IDLE, IDLE], 1_000))
-})
-
 test('leaders stay together in a burst, with cheap messages, beside a busy neighbour, and if no node has room (P7)', (t) => {
   const bursts = spreadsAt((second) => [second % 4 < 3 ? loadOf(1, 0.5) : IDLE, IDLE, IDLE])
   const cheap = spreadsAt(() => [loadOf(1, 0.5, 0.02), IDLE, IDLE])

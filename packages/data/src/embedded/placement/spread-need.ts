@@ -35,16 +35,10 @@ export interface TypeLoad extends BusyNode {
 export class SpreadNeed {
   /** The time since which the load has called for more nodes; null while it does not. */
   #sinceMs: number | null = null
-  #isInherited = false
-
-  /** Adopts the latest decision of another controller. One of 0.3.0 does not put it in the shard map. */
-  follow(isSpread: boolean): void {
-    this.#isInherited = isSpread
-  }
 
   /** Call it every second. @returns whether to spread the type */
   observe(nodes: readonly TypeLoad[], nowMs: number): boolean {
-    if (this.#isInherited || nodes.some(({ isCostly }) => isCostly)) return true
+    if (nodes.some(({ isCostly }) => isCostly)) return true
     this.#sinceMs = isInDemand(nodes) ? (this.#sinceMs ?? nowMs) : null
     return this.#sinceMs !== null && nowMs - this.#sinceMs >= OVERLOAD_MS
   }
