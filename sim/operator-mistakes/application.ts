@@ -1,4 +1,4 @@
-import { type ActorSystem, type Disk, TroupeError } from '@troupe/core'
+import { type ActorSystem, type CreateSystemOptions, type Disk, TroupeError } from '@troupe/core'
 import {
   byHash,
   byRange,
@@ -9,6 +9,7 @@ import {
   type Keyspace,
   KeyspaceLimitError,
   type KeyspaceOptions,
+  KeyspaceUnavailableError,
   keyspace,
   primaryBackup,
   type Store,
@@ -51,27 +52,33 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const { deployed } = site
   if (!deployed.includes(node.name) || site.idle.includes(node.name)) return
   const system = await node.createSystem({
-    seeds: deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
-    membership: { ...HALF_DEFAULTS, minMembers: site.minMembers, foundAfterMs: 100 },
+    ...systemOptionsOf(node, site),
     exitWhenDown: true,
     runtime: withFullMemory(node),
   })
   site.applications.set(node.name, new Application(node, system, site))
 }
 
+export function systemOptionsOf(node: SimulatedNode, site: Site): Partial<CreateSystemOptions> {
+  return {
+    seeds: site.deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
+    membership: { ...HALF_DEFAULTS, minMembers: site.minMembers, foundAfterMs: 100 },
+  }
+}
+
 /** One process: a keyspace and accounts on one store, a watcher, and the requests of its users. */
 export class Application {
   readonly store: Store
   /** A keyspace that only some deployments have. */
-  readonly drafts: Keyspace<number> | null
+  drafts: Keyspace<number> | null = null
   /** The keys that the watcher knows of. */
   readonly watched: Set<string> = new Set()
   readonly #node: SimulatedNode
   readonly #system: ActorSystem
   readonly #site: Site
   readonly #ledger: Ledger
-  readonly #rows: Keyspace<number>
-  readonly #accounts: Entities<Account>
+  /** Null until the program has opened them. */
+  #types: { readonly rows: Keyspace<number>; readonly accounts: Entities<Account> } | null = null
   /** The mistake for which this node has to refuse its rows; null if it may serve. */
   readonly #wrong: string | null
   /** Until it has read its folder a node cannot know, and may answer with the data of the others. Only a slow disk allows that. */
@@ -107,13 +114,20 @@ export class Application {
           ? this.#pick([primaryBackup, synchronous])()
           : new Consensus(copies, 'index', BALLAST[ballast].snapshotEvery),
     }
-    this.#rows = keyspace<number>(system, 'rows', options)
+    if (site.opensAfterMs === 0) this.#open(options)
+    else system.after(site.opensAfterMs, () => this.#open(options))
+  }
+
+  #open(options: KeyspaceOptions): void {
+    const [node, system, site] = [this.#node, this.#system, this.#site]
+    const rows = keyspace<number>(system, 'rows', options)
     this.drafts = site.hasDrafts ? keyspace<number>(system, 'drafts', { shards: 1 }) : null
-    this.#accounts = entities(
+    const accounts = entities(
       system,
       account(site.ledger, node.name, () => this.#hasClockTie),
-      placementOf(node, shards),
+      placementOf(node, site.configuration.shards),
     )
+    this.#types = { rows, accounts }
     this.#rows.watch({ prefix: 'row/', initial: true, onLost: () => this.watched.clear() }, (change) =>
       this.#onChange(change),
     )
@@ -127,6 +141,14 @@ export class Application {
         () => PROBE_MS,
         () => this.#probe(),
       )
+  }
+
+  get #rows(): Keyspace<number> {
+    return (this.#types ?? notOpen()).rows
+  }
+
+  get #accounts(): Entities<Account> {
+    return (this.#types ?? notOpen()).accounts
   }
 
   /** A restarted process may meet only one peer, with another time. A first process has seen the clocks agree, and must keep that time. */
@@ -187,7 +209,7 @@ export class Application {
     return this.#accounts.get(key)
   }
 
-  statements(): Promise<Statement[]> {
+  async statements(): Promise<Statement[]> {
     return Promise.all(
       ACCOUNTS.map((key) => this.#statement(key, this.#accounts.get(key).ask('statement', undefined, ASK))),
     )
@@ -291,4 +313,8 @@ export class Application {
   #pick<T>(items: readonly T[]): T {
     return items[this.#node.random.below(Math.max(1, items.length))]!
   }
+}
+
+function notOpen(): never {
+  throw new KeyspaceUnavailableError('not-sent', 'the program has not opened its types yet')
 }

@@ -10,6 +10,9 @@ const CARGO = { rows: 12, bytes: 150_000, bytesPerSecond: 150_000 } as const
 /** Those links recover after this time, because each corrupt row file makes a copy start over. */
 const NARROW_MS = 30_000
 
+/** A program may connect to other services before it opens its types. */
+const OPENS_AFTER_MS = [0, 0, 3_000, 8_000] as const
+
 /** Replaces three nodes under new names, or adds two nodes and takes away two old ones in a row. It happens at most once in a run. */
 export async function replaceMachines(cluster: SimulatedCluster): Promise<void> {
   const operator = await Inspector.of(cluster)
@@ -55,7 +58,7 @@ async function replace(operator: Inspector, old: string, next: string): Promise<
   if (!isSurge) await add(operator, [next])
 }
 
-async function add(operator: Inspector, names: readonly string[]): Promise<void> {
+export async function add(operator: Inspector, names: readonly string[]): Promise<void> {
   const { cluster, site } = operator
   const { world } = cluster
   // The large ballast is 20 times as much.
@@ -68,11 +71,13 @@ async function add(operator: Inspector, names: readonly string[]): Promise<void>
     }
   }
   site.deployed = [...site.deployed, ...names]
+  site.opensAfterMs = OPENS_AFTER_MS[randomOf(cluster).below(OPENS_AFTER_MS.length)]!
   start(operator, names)
   await untilReady(operator)
+  site.opensAfterMs = 0
 }
 
-async function retire(operator: Inspector, name: string): Promise<void> {
+export async function retire(operator: Inspector, name: string): Promise<void> {
   const { cluster, site } = operator
   const { world } = cluster
   site.deployed = site.deployed.filter((other) => other !== name)
@@ -84,7 +89,7 @@ async function retire(operator: Inspector, name: string): Promise<void> {
   await untilReady(operator)
 }
 
-async function untilReady(operator: Inspector): Promise<void> {
+export async function untilReady(operator: Inspector): Promise<void> {
   for (const name of operator.site.deployed)
     await operator.until('a platform sees each node ready', name, async (node) => (await node.unreadiness())[0])
 }

@@ -37,6 +37,8 @@ export class Site {
   bucket: MemoryBucket | null = null
   /** Whether the nodes that start now open a second keyspace. */
   hasDrafts = false
+  /** The time between `store` and the first type on the nodes that a platform adds. */
+  opensAfterMs = 0
   /** Whether users send requests. */
   isOpen = true
   /** Keeps `minMembers` while nodes come and go, because running members must agree on it. */

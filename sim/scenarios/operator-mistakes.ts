@@ -2,15 +2,18 @@ import { storeScenario } from '../checks/true-status.ts'
 import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
 import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
+import { addBystanders } from '../operator-mistakes/bystanders.ts'
 import { dropType } from '../operator-mistakes/dropped-type.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
 import { damageLog, deleteFiles, loseWrites } from '../operator-mistakes/last-copy.ts'
 import { replaceMachines } from '../operator-mistakes/platform.ts'
 import { loseZone, recover, remove, resize, restore } from '../operator-mistakes/procedures.ts'
 import { FAULTS_MS, Site } from '../operator-mistakes/site.ts'
+import { replaceSmallCluster } from '../operator-mistakes/small-clusters.ts'
 
 /** The nemesis starts few procedures, so some runs also end with a replacement. Row files and memory still have their faults then. */
 const PLATFORM_ONE_IN = 4
+const BYSTANDERS_ONE_IN = 8
 
 /**
  * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, doubtful row files,
@@ -46,6 +49,8 @@ export const operatorMistakes = storeScenario({
     'lose-writes': loseWrites,
     'drop-type': dropType,
     'replace-machines': replaceMachines,
+    'replace-small-cluster': replaceSmallCluster,
+    'add-bystanders': addBystanders,
   },
   start: startNode,
   // The ledger judges each answer when it arrives.
@@ -54,7 +59,11 @@ export const operatorMistakes = storeScenario({
     return null
   },
   async settle(cluster) {
-    if (cluster.world.random.stream('platform').below(PLATFORM_ONE_IN) === 0) await replaceMachines(cluster)
+    if (cluster.world.random.stream('platform').below(PLATFORM_ONE_IN) === 0) {
+      await replaceMachines(cluster)
+      await replaceSmallCluster(cluster)
+    }
+    if (cluster.world.random.stream('bystanders').below(BYSTANDERS_ONE_IN) === 0) await addBystanders(cluster)
     const inspector = await Inspector.of(cluster)
     inspector.site.isOpen = false
     await inspector.untilHealthy()
