@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { type StatusPart, statusParts, within } from '@troupe/core/internal'
+import { logRetry, type StatusPart, statusParts, within } from '@troupe/core/internal'
 import type {
   BackupsView,
   DroppedView,
@@ -66,7 +66,7 @@ export async function findRunTrouble(
   const trouble = part.inspect({ show: 'trouble' }, timeoutMs) as Promise<RunTrouble>
   // The faults of its keyspace name the cause.
   return within(system, timeoutMs, trouble, () => null).catch((error: unknown) => {
-    system.log.debug(`cannot count the blocked runs of workflow "${workflow}"`, error)
+    logRetry(system, error, { what: `cannot count the blocked runs of workflow "${workflow}"`, isExpected: true })
     return null
   })
 }
@@ -81,7 +81,7 @@ export async function findQueueOverview(
   if (part?.inspect === undefined) return null
   const overview = part.inspect({ show: 'overview' }, timeoutMs) as Promise<QueueOverview>
   return overview.catch((error: unknown) => {
-    system.log.debug(`cannot count the jobs of queue "${queue}"`, error)
+    logRetry(system, error, { what: `cannot count the jobs of queue "${queue}"`, isExpected: true })
     return null
   })
 }

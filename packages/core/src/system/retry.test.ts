@@ -1,7 +1,7 @@
 import test from 'ava'
 import { AskError, actor, createSystem, protocol } from '../index.ts'
 import { manualRuntime } from '../runtime/manual.ts'
-import { retry } from './retry.ts'
+import { logRetry, retry } from './retry.ts'
 
 async function start() {
   const runtime = manualRuntime()
@@ -82,4 +82,20 @@ test('retry in an actor ends when the actor stops', async (t) => {
   void system.stop(ref)
   await runtime.advance(1_000)
   t.is(times.length, 2)
+})
+
+test('an expected failure is a warning once it has lasted a minute, and not when it recurs after a pause', async (t) => {
+  const { runtime, system, lines } = await start()
+  const failEvery = async (gapMs, times, options) => {
+    for (let i = 0; i < times; i++) {
+      logRetry(system, new Error('no leader'), { isExpected: true, ...options })
+      await runtime.advance(gapMs)
+    }
+    return lines.splice(0).filter((line) => line.startsWith('warn'))
+  }
+  t.deepEqual(await failEvery(1_000, 60, { what: 'cannot save' }), [])
+  t.deepEqual(await failEvery(1_000, 1, { what: 'cannot save' }), ['warn: cannot save; still retrying after 60 s'])
+  t.true((await failEvery(1_000, 500, { what: 'cannot save' })).length < 10)
+  t.deepEqual(await failEvery(90_000, 9, { what: 'cannot read' }), [])
+  t.is((await failEvery(600_000, 3, { what: 'cannot compare', maxDelayMs: 600_000 })).length, 1)
 })

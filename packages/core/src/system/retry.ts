@@ -18,13 +18,27 @@ export interface RetryOptions {
   readonly untilMs?: number
   /** Whether another attempt is pointless after an error. Default: never. */
   readonly isFinal?: (error: unknown) => boolean
-  /** Whether an error is normal in a failover, or is logged elsewhere. It is logged at level `debug`. Default: any `AskError`. */
-  readonly isExpected?: (error: unknown) => boolean
+  /** Whether an error is normal in a failover. It is logged at level `debug` until it has lasted a minute. Default: any `AskError`. */
+  readonly isExpected?: true | ((error: unknown) => boolean)
   /** Whether nobody needs the result any more. It is asked after each failure, and after each pause. */
   readonly isOver?: () => boolean
 }
 
 const DELAY_MS = 50
+/** An expected failure becomes a warning when it has recurred for this long, and at least `LASTING_FAILURES` times. */
+const LASTING_MS = 60_000
+const LASTING_FAILURES = 3
+const MAX_STREAKS = 1_000
+
+/** The failures of one piece of work, between which less than a minute, or two of its pauses, have passed. */
+interface Streak {
+  readonly sinceMs: number
+  readonly lastMs: number
+  readonly count: number
+}
+
+/** By host and line, the latest one last. */
+const streaks = new WeakMap<object, Map<string, Streak>>()
 
 /**
  * Repeats `work` until it succeeds. An attempt starts only after the one before has failed, so slow work is never doubled. Each error
@@ -61,12 +75,28 @@ export async function retry<T>(host: RetryHost, work: () => Promise<T>, options:
 export function logRetry(
   host: Pick<RetryHost, 'clock' | 'log'>,
   error: unknown,
-  { what, isExpected }: Pick<RetryOptions, 'what' | 'isExpected'>,
+  { what, isExpected, maxDelayMs = 0 }: Pick<RetryOptions, 'what' | 'isExpected' | 'maxDelayMs'>,
 ): void {
-  const line = `${what}; retrying`
-  if (isExpected?.(error) ?? error instanceof AskError) host.log.debug(line, error)
   // Lines that differ only in numbers, such as those of shards, are of one kind.
-  else warnLimited(host, line, error, what.replace(/\d+/g, ''))
+  const kind = what.replace(/\d+/g, '')
+  const isNormal = isExpected === true || (isExpected?.(error) ?? error instanceof AskError)
+  if (!isNormal) return void warnLimited(host, `${what}; retrying`, error, kind)
+  const { sinceMs, lastMs, count } = extendStreak(host, what, maxDelayMs)
+  if (lastMs - sinceMs < LASTING_MS || count < LASTING_FAILURES) host.log.debug(`${what}; retrying`, error)
+  else warnLimited(host, `${what}; still retrying after ${Math.round((lastMs - sinceMs) / 1_000)} s`, error, kind)
+}
+
+function extendStreak(host: Pick<RetryHost, 'clock'>, what: string, maxDelayMs: number): Streak {
+  const own = streaks.get(host) ?? new Map<string, Streak>()
+  streaks.set(host, own)
+  const lastMs = host.clock.now()
+  const known = own.get(what)
+  const continues = known !== undefined && lastMs - known.lastMs < Math.max(LASTING_MS, 2 * maxDelayMs)
+  const streak = continues ? { ...known, lastMs, count: known.count + 1 } : { sinceMs: lastMs, lastMs, count: 1 }
+  own.delete(what)
+  own.set(what, streak)
+  if (own.size > MAX_STREAKS) own.delete(own.keys().next().value!)
+  return streak
 }
 
 function pause(host: RetryHost, delayMs: number): Promise<void> {

@@ -107,7 +107,7 @@ class EntityRestoration {
       what: `cannot restore ${this.#path}`,
       delayMs: 200,
       isFinal: (error) => !(error instanceof Interruption),
-      isExpected: () => true,
+      isExpected: true,
     })
   }
 

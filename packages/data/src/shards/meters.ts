@@ -1,5 +1,5 @@
 import { type ActorSystem, type Clock, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
-import { diskFolders } from '@troupe/core/internal'
+import { diskFolders, logRetry } from '@troupe/core/internal'
 import type { DiskView, Durations, RequestCounts } from './views.ts'
 
 const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]
@@ -233,12 +233,12 @@ export class DiskMeter {
   }
 
   async #measureRoom(): Promise<void> {
-    const { clock, log } = this.#system
+    const { clock } = this.#system
     this.#roomAtMs = Number.POSITIVE_INFINITY
     try {
       this.#room = await this.#real.room!()
     } catch (error) {
-      log.debug('cannot read the free disk space', error)
+      logRetry(this.#system, error, { what: 'cannot read the free disk space', isExpected: true })
     }
     this.#roomAtMs = clock.now()
   }

@@ -10,7 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal'
 import { sleep } from './sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
@@ -270,7 +270,7 @@ export class ClusterClock implements Clock {
         this.#correct(this.#clock.wall() - this.now())
         this.#isCompared = true
       },
-      (error) => ctx.log.debug('a node did not report its time; retrying later', error),
+      (error) => logRetry(ctx, error, { what: `${ref.address} does not report its time`, isExpected: true }),
     )
   }
 }

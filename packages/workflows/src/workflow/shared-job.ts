@@ -1,3 +1,4 @@
+import { logRetry } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
 import { PERMIT, type Permit } from '@troupe/data/internal'
 import type { RunMessages } from './messages.ts'
@@ -61,7 +62,7 @@ export class SharedJob {
         })
       } catch (error) {
         // A failed turn restarts the entity, which aborts the job.
-        if (!job.signal.aborted) this.#ctx.log.debug('cannot save the end of a step, which will run again', error)
+        if (!job.signal.aborted) logRetry(this.#ctx, error, { what: 'cannot save the end of a step', isExpected: true })
       }
       own.revoke()
       if (--running === 0) this.#wake()

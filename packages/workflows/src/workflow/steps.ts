@@ -1,4 +1,4 @@
-import { Attempt } from '@troupe/core/internal'
+import { Attempt, logRetry } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
 import { PERMIT, type Permit, RESUMED } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
@@ -105,7 +105,9 @@ export class Steps {
     system.after(0, () =>
       run
         .ask('$stepEnded', { id, value }, { timeoutMs: HAND_IN_MS })
-        .catch((error) => system.log.debug('cannot hand in the result of a step, which may run again', error)),
+        .catch((error) =>
+          logRetry(system, error, { what: `cannot hand in the result of a step of ${runs.name}`, isExpected: true }),
+        ),
     )
   }
 

@@ -1,6 +1,7 @@
 import type { Logger } from '../../actor/logger.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
+import { logRetry, type RetryHost } from '../../system/retry.ts'
 import { Deferrals } from './deferrals.ts'
 import type { Deferred, MemberChanges, MemberTable, Renewal } from './member-table.ts'
 
@@ -31,6 +32,7 @@ export class Renewals {
   readonly #table: MemberTable
   readonly #renew: (renewal: Renewal) => Promise<MemberChanges | Deferred>
   readonly #log: Logger
+  readonly #retries: Pick<RetryHost, 'clock' | 'log'>
   readonly #renewer: Renewer
   readonly #deferrals: Deferrals
   #serial = 0
@@ -50,6 +52,7 @@ export class Renewals {
     this.#table = table
     this.#renew = table.connect(system)
     this.#log = log
+    this.#retries = { clock: system.runtime.clock, log }
     this.#renewer = renewer
     this.#deferrals = new Deferrals(system, table)
   }
@@ -111,7 +114,7 @@ export class Renewals {
       // The lease counts from the sending, so a slow renewal has used up the period.
       if (changes !== 'no-lease' && clock.now() - sentMs > this.periodMs) waitMs = Math.min(waitMs, GATHER_MS)
     } catch (error) {
-      this.#log.debug('cannot renew the membership lease of this node; retrying', error)
+      logRetry(this.#retries, error, { what: 'cannot renew the membership lease of this node', isExpected: true })
       this.#hasFailed = true
       waitMs = Math.min(waitMs, RETRY_MS)
     }

@@ -278,7 +278,7 @@ class Schedule {
         what,
         delayMs: 5_000,
         maxDelayMs: MAX_PAUSE_MS,
-        isExpected: () => true,
+        isExpected: true,
       })
       this.#failure = null
       await (wait === 'stand-by' ? this.#standBy() : sleep(system, Math.min(wait, CHECK_MS)))

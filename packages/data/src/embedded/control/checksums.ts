@@ -1,5 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import { neverRefused } from '@troupe/core/internal'
+import { logRetry, neverRefused } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Digest } from '../../rows/operations.ts'
 import { groupName, isMoving, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
@@ -50,13 +50,19 @@ export class Checksums {
   }
 
   async #pass({ shards }: ShardMap, current: () => ClusterView | null, read: ReadDigest): Promise<void> {
+    const startMs = this.#system.clock.now()
     this.#dueMs = Number.POSITIVE_INFINITY
     for (const { number } of shards) {
       try {
         for (let start: string | null = ''; start !== null; await sleep(this.#system, PAGE_MS))
           start = await this.#compare(current(), number, start, read)
       } catch (error) {
-        this.#log.debug(`the replicas of shard ${number} could not be compared; retrying in the next pass`, error)
+        const what = `cannot compare the replicas of shard ${number} of ${titleOf(this.#options)}`
+        logRetry(this.#system, error, {
+          what,
+          isExpected: true,
+          maxDelayMs: PASS_MS + this.#system.clock.now() - startMs,
+        })
       }
     }
     this.#dueMs = this.#system.clock.now() + (this.#unresolved.size > 0 ? FIRST_MS : PASS_MS)

@@ -1,5 +1,5 @@
 import type { ActorSystem, AskOptions, Context, Ref } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
@@ -100,7 +100,9 @@ export class MapEditor {
     if (this.#client === null || this.#proposed.has(purpose)) return
     this.#proposed.add(purpose)
     changeMap(this.#client, change)
-      .catch((error) => this.#ctx.log.debug(`retrying a change of the shard map (${purpose})`, error))
+      .catch((error) =>
+        logRetry(this.#ctx, error, { what: `cannot change the shard map (${purpose})`, isExpected: true }),
+      )
       .finally(() => this.#proposed.delete(purpose))
   }
 }

@@ -650,7 +650,7 @@ export class Replicas {
       if (isLeader(running) && running.number !== 0)
         this.#ctx.task(() =>
           this.#pollShard(running).catch((error) =>
-            this.#ctx.log.debug('cannot measure the size of a shard; retrying', error),
+            logRetry(this.#ctx, error, { what: `cannot measure shard ${running.number}`, isExpected: true }),
           ),
         )
       else running.meter = null

@@ -8,7 +8,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, Deferrals, internalsOf, statusParts } from '@troupe/core/internal'
+import { type ActorRef, Deferrals, internalsOf, logRetry, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
@@ -211,7 +211,7 @@ export class EngineNode {
       if (this.#nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(POLL_MS, this.#nextExpiryMs + 1))
       if (this.#entitySpaces.some(({ isDraining }) => isDraining)) waitMs = Math.min(waitMs, LOOKUP_MS)
     } catch (error) {
-      this.#system.log.debug('a heartbeat failed; retrying', error)
+      logRetry(this.#system, error, { what: 'a heartbeat failed', isExpected: true })
       waitMs = Math.min(waitMs, Math.max(POLL_MS, breakers.waitMs('heartbeat'), breakers.waitMs('open')))
     }
     this.#timer?.cancel()

@@ -1,4 +1,5 @@
 import { SystemStoppedError } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../../rows/errors.ts'
 import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'
@@ -110,7 +111,7 @@ export abstract class EngineSpace {
     try {
       space = await lease.breakers.call('open', (database) => database.open(name, shards, partition.name, this.#takes))
     } catch (error) {
-      return lease.system.log.debug(`${titleOf(this)} is not open yet; retrying`, error)
+      return logRetry(lease.system, error, { what: `${titleOf(this)} is not open yet`, isExpected: true })
     }
     // A backup may have opened it meanwhile.
     if (this.isOpen || lease.phase !== 'running') return

@@ -1,4 +1,4 @@
-import { warnLimited } from '@troupe/core/internal'
+import { logRetry, warnLimited } from '@troupe/core/internal'
 import { EngineError, titleOf } from '../../rows/errors.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'
 import type { Clearance, ShardListener } from '../../shards/shards.ts'
@@ -271,9 +271,8 @@ export class EntitySpace extends EngineSpace {
       const isLasting = error.reason === 'privilege' || error.reason === 'query'
       this.#orders.delete(shard)
       this.#splitsFromMs = clock.now() + (isLasting ? SPLIT_RETRY_MS : engine.leaseMs)
-      const line = `cannot split a shard of ${titleOf(this)}: ${error.message}`
-      if (isLasting) warnLimited(system, line)
-      else system.log.debug(line)
+      const what = `cannot split a shard of ${titleOf(this)}: ${error.message}`
+      logRetry(system, error, { what, isExpected: () => !isLasting })
     }
   }
 

@@ -1,3 +1,4 @@
+import { logRetry } from '@troupe/core/internal'
 import type { Lease } from './lease.ts'
 
 /** The pauses before each check. The database may notice the end of a process a moment later than this node. */
@@ -29,7 +30,9 @@ export function watchLostNodes(lease: Lease, expired: () => void): void {
       system.after(delayMs, () => {
         check(uid)
           .then(() => checkAfter(later))
-          .catch((error) => system.log.debug('cannot check the connections of a lost node; its lease decides', error))
+          .catch((error) =>
+            logRetry(system, error, { what: 'cannot check the connections of a lost node', isExpected: true }),
+          )
       })
     }
     checkAfter(CHECKS_MS)

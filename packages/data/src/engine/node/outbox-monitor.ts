@@ -1,5 +1,5 @@
 /** Reports the calls that stay in the outbox: in the status, to consoles and in the log. */
-import { statusParts } from '@troupe/core/internal'
+import { logRetry, statusParts } from '@troupe/core/internal'
 import type { OutboxBacklog, OutboxView } from '../../shards/views.ts'
 import { type Backlog, RELAYS } from '../engine.ts'
 import { Queue, type Queued } from '../queue.ts'
@@ -27,7 +27,7 @@ export async function backlogOf(lease: Lease): Promise<readonly OutboxBacklog[] 
       return { ...calls, hasRelay, problem: problemOf({ ...calls, hasRelay }) }
     })
   } catch (error) {
-    system.log.debug('cannot count the calls in the outbox', error)
+    logRetry(system, error, { what: 'cannot count the calls in the outbox', isExpected: true })
     return null
   }
 }

@@ -1,3 +1,4 @@
+import { logRetry } from '@troupe/core/internal'
 import type { Lease } from './lease.ts'
 
 /** A node deletes the old changes of one keyspace in this time, of each in turn. */
@@ -72,6 +73,6 @@ export class Sweeper {
   }
 
   #failed(error: unknown): void {
-    this.#lease.system.log.debug('cannot delete expired rows; retrying after the next heartbeat', error)
+    logRetry(this.#lease.system, error, { what: 'cannot delete expired rows', isExpected: true })
   }
 }

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { logRetry, warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import { pause } from '../../time/sleep.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
@@ -209,7 +209,9 @@ export class Queries {
   async #cancelAbandoned(): Promise<void> {
     if (this.#uncancelled.length === 0) return
     this.#cancelling ??= this.#sendCancellations()
-      .catch((error) => this.#system.log.debug('cannot cancel the queries that have timed out; retrying', error))
+      .catch((error) =>
+        logRetry(this.#system, error, { what: 'cannot cancel the queries that have timed out', isExpected: true }),
+      )
       .finally(() => {
         this.#cancelling = null
       })

@@ -1,4 +1,5 @@
 import { AskError, type Cancellable } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import type { EntitySpace } from '../../engine/node/entity-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'
 import { OutboxMonitor } from '../../engine/node/outbox-monitor.ts'
@@ -141,7 +142,7 @@ export class Relay {
       for (const target of this.#targets) if (target.awaited.size > 0) await this.#readAwaited(target)
       hasMore = await this.#read(served.filter((target) => hasRoom(target, clock.now())))
     } catch (error) {
-      system.log.debug('cannot read or update the outbox; retrying', error)
+      logRetry(system, error, { what: 'cannot read or update the outbox', isExpected: true })
     }
     void this.#monitor.check()
     const periodMs = served.length === 0 ? STANDBY_MS : this.#pollMs

@@ -31,7 +31,7 @@ export function retried<T>(lease: Lease, untilMs: number, query: () => Promise<T
     untilMs,
     isFinal: (error) => !(error instanceof EngineError) || isOverload(error),
     // The circuit breakers log the error.
-    isExpected: () => true,
+    isExpected: true,
   })
 }
 

@@ -1,5 +1,5 @@
 import { type Context, is, requireOptions } from '@troupe/core'
-import { patiently, tellAhead } from '@troupe/core/internal'
+import { logRetry, patiently, tellAhead } from '@troupe/core/internal'
 import { type Configuration, committedBy, type QuorumSizes } from './core/configuration.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
@@ -181,7 +181,7 @@ export class Views {
   #run(work: () => Promise<void>): void {
     this.#isBusy = true
     work()
-      .catch((error) => this.#ctx.log.debug('the arbiter is not responding', error))
+      .catch((error) => logRetry(this.#ctx, error, { what: 'the arbiter is not responding', isExpected: true }))
       .finally(() => {
         this.#isBusy = false
         if (!this.#ctx.signal.aborted) this.#wake()
@@ -284,7 +284,7 @@ export class Views {
     const { term } = this.#core
     this.#isSent = true
     const valid = await this.#arbiter.views.replace(next).catch((error) => {
-      this.#ctx.log.debug('the arbiter is not responding', error)
+      logRetry(this.#ctx, error, { what: 'the arbiter is not responding', isExpected: true })
       return null
     })
     if (this.#ctx.signal.aborted || this.#core.role !== 'leader' || this.#core.term !== term) return

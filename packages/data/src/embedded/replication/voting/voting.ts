@@ -116,7 +116,7 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
             throw new Error('the replicas did not finish voting in time', { cause })
           }
         }
-        return retry(ctx, askNext, { what: 'a write has no outcome yet', delayMs: 20, untilMs, isExpected: () => true })
+        return retry(ctx, askNext, { what: 'a write has no outcome yet', delayMs: 20, untilMs, isExpected: true })
       }
       const write = async (operation: RowOperation, timeoutMs: number): Promise<RowResult> => {
         const untilMs = ctx.clock.now() + timeoutMs
