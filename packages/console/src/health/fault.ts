@@ -43,6 +43,7 @@ export type FaultKind =
   | 'dead-letters'
   | 'backups-failing'
   | 'type-dropped'
+  | 'type-lost'
   | 'outbox-stuck'
   | 'mixed-rehearsal'
   | 'files-lost'

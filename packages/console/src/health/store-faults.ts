@@ -14,6 +14,7 @@ const STUCK_MS = 30_000
 export function storeFaults(survey: Survey): readonly Fault[] {
   const keyspaces = [...keyspacesOf(survey)]
   return [
+    ...lostTypes(survey),
     ...keyspaces.flatMap(([name, status]) => lackOfReplicas(survey, name, status)),
     ...keyspaces.flatMap(([name, status]) => lackOfQuorum(name, status)),
     ...keyspaces.flatMap(([name, status]) => stuckMoves(name, status)),
@@ -22,6 +23,19 @@ export function storeFaults(survey: Survey): readonly Fault[] {
     ...problemsOfNodes(survey),
     ...survey.nodes.flatMap(failingRequests),
   ]
+}
+
+/** The types that programs open, and whose data no running node has. `type-dropped` covers the others. */
+function lostTypes({ nodes }: Survey): readonly Fault[] {
+  const opened = nodes.flatMap(keyspacesOn).filter(([, { isKept }]) => isKept !== true)
+  const losses = new Map(opened.flatMap(([name, { loss }]) => (loss == null ? [] : [[name, loss] as const])))
+  return Array.from(losses, ([subject, loss]) => ({
+    severity: 'critical',
+    kind: 'type-lost',
+    subject,
+    cause: `no running node serves the data of ${subject}: ${loss}`,
+    remedy: `start those nodes with their folders and a program that opens it; if the data is lost, run "troupe delete-type ${subject} --yes" to start empty`,
+  }))
 }
 
 function lackOfReplicas(survey: Survey, subject: string, status: KeyspaceView): readonly Fault[] {

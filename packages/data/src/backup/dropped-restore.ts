@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { keeper } from '../dropped/node.ts'
 import { partitionNamed } from '../dropped/strategies.ts'
+import { catalog } from '../embedded/folder/catalog.ts'
 import { localData } from '../local/local-data.ts'
 import { BackupError } from '../rows/errors.ts'
 import { contentsOf } from './contents.ts'
@@ -28,9 +29,11 @@ export async function makeRoomForDropped(system: ActorSystem, head: BackupHead):
   const node = system.extension(keeper)
   const unkept: string[] = []
   for (const { name, partition, replicate = 'consensus' } of dropped) {
-    if (node.usersOf(name).length > 0) continue
+    if (node.runsElsewhere(name)) continue
     const terms = { partition, replicate, copies: defaults?.copies ?? 3 }
-    if (!node.keep({ name, terms, shards: SHARDS })) unkept.push(name)
+    const type = { name, terms, shards: SHARDS }
+    if (node.keep(type)) system.extension(catalog).plan(type)
+    else unkept.push(name)
   }
   return unkept
 }

@@ -37,7 +37,8 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   const joined = new Map<string, KnownKeyspace>()
   for (const keyspace of known.filter(({ name }) => !omit.includes(name))) {
     const id = joined.get(keyspace.name)?.id ?? null
-    if (id === null) joined.set(keyspace.name, keyspace)
+    // A type counts as dropped only if no program opens it.
+    if (id === null || (id === keyspace.id && keyspace.isKept === false)) joined.set(keyspace.name, keyspace)
     else if (keyspace.id !== null && keyspace.id !== id)
       return `the nodes have two different keyspaces named "${keyspace.name}"`
   }

@@ -128,7 +128,7 @@ for (const hasEngine of [false, true]) {
   })
 }
 
-test('deleteType names an offline node, whose files a second call deletes', async (t) => {
+test('deleteType names an offline node, which erases its files when it returns', async (t) => {
   const site = await start('abc')
   await site.add('a', 7)
   site.open = null
@@ -138,7 +138,7 @@ test('deleteType names an offline node, whose files a second call deletes', asyn
   t.deepEqual(await site.done(site.on.a.data.deleteType('old')), { missed: ['c'] })
   await site.done(site.world.boot('c'))
   await site.world.advance(15_000)
-  t.deepEqual((await site.status('c')).dropped, [{ name: 'old', risk: 'its replicas have no quorum' }])
+  t.notRegex((await site.done(site.on.c.disk.list())).join(), /old/)
   t.deepEqual(await site.done(site.on.a.data.deleteType('old')), { missed: [] })
   await site.world.advance(5_000)
   for (const name of 'abc') t.is((await site.status(name)).dropped, undefined)

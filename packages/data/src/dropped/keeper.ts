@@ -5,99 +5,111 @@ import {
   alwaysResume,
   type Disk,
   type Protocol,
-  protocol,
   type Ref,
   Serial,
 } from '@troupe/core'
-import { internalsOf, nodeOf } from '@troupe/core/internal'
+import { internalsOf, logRetry, neverRefused, nodeOf } from '@troupe/core/internal'
+import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
 import { type NodeRecord, nodeRecordFile } from '../embedded/folder/node-record.ts'
-import { nodeWitness } from '../embedded/folder/witness.ts'
-import { type Host, hostProtocol } from '../embedded/host/protocol.ts'
+import { type NodeWitness, nodeWitness } from '../embedded/folder/witness.ts'
+import { hostProtocol } from '../embedded/host/protocol.ts'
 import { byEntity } from '../entities/format/row-keys.ts'
 import { keepKeyspace } from '../keyspace/join-keyspace.ts'
 import { type LocalData, localData } from '../local/local-data.ts'
-import type { Terms } from '../rows/partition.ts'
 import { replyWith } from '../shards/replies.ts'
 import { nodesOf, plainTerms } from '../shards/shard-map.ts'
 import type { DroppedType } from '../shards/views.ts'
-import { type DeletionReport, DroppedTypes, notStored, stillOpen } from './dropped-types.ts'
+import { Agent, type Deletion, deleteEverywhere, type Inspection, marksOf } from './deletion.ts'
+import { type DeletionReport, DroppedTypes, stillOpen } from './dropped-types.ts'
+import { announce, listTypesOfOldNodes, oldNodes } from './previous-release.ts'
 import { partitionNamed, replicationNamed } from './strategies.ts'
 
-/** All that a node needs to run the replicas of a type. */
-export interface StoredType {
-  readonly name: string
-  readonly terms: Terms
-  readonly shards: number
+interface Inner extends Agent {
+  $agents: (refs: readonly Ref<Agent>[]) => void
 }
 
-/** A node registers one for each type that it keeps, so that nodes without its files take their share. */
-interface Announcement {
-  $type: () => StoredType
-}
-
-interface Agent {
-  /** `holders` are the names of the nodes with replicas, as far as this node knows them. */
-  $inspect: (name: string) => { readonly isOpen: boolean; readonly holders: readonly string[] }
-  $erase: (name: string) => void
-  $announced: (refs: readonly Ref<Announcement>[]) => void
-}
-
-const Announcement: Protocol<Announcement> = /* @__PURE__ */ protocol<Announcement>('troupe/kept-type')
-const Agent: Protocol<Agent> = /* @__PURE__ */ protocol<Agent>('troupe/keeper')
-
-const PEER = { timeoutMs: 2_000 } as const
-const ERASE_MS = 60_000
+/** How often a starting node checks whether its catalog is complete. */
+const START_POLL_MS = 500
+const NO_DATA = 'no running node has its data'
 
 /**
- * Runs the replicas of the dropped types on disks, without their entities. So they keep their quorum during the rolling update, and are
- * repaired, moved, compacted and backed up afterwards. The program takes a type over by opening it.
+ * Runs a host for each type of the cluster that the program of this node does not open, without its entities. So a type keeps its
+ * replicas whichever nodes open it, and is repaired, moved, compacted and backed up. The program takes a type over by opening it.
  */
 export class Keeper extends DroppedTypes {
   readonly #data: LocalData
+  readonly #catalog: Catalog
+  readonly #witness: NodeWitness
   /** Serializes searches and deletions. */
   readonly #serial = new Serial()
-  /** The announcements of this node, by type. */
-  readonly #own = new Map<string, Ref<Announcement>>()
-  /** Those of other nodes, by ref id. The type is null once it is deleted. */
-  readonly #others = new Map<string, { readonly uid: string; readonly type: StoredType | null }>()
+  /** The announcements of the types that this node keeps, by name. */
+  readonly #announced = new Map<string, ReturnType<typeof announce>>()
+  /** The number of deletions of each type for which this node has erased its files. */
+  readonly #swept = new Map<string, number>()
   /** The types whose files this node leaves alone. */
   #unkept: readonly DroppedType[] = []
-  /** The types in the folders at the start; null after the first search. */
-  #found: readonly string[] | null = []
+  /** The types in the folders at the start; null until they are listed. */
+  #found: readonly string[] | null = null
+  /** Whether this node has started all types that it had to find at its start. It stays true. */
+  #hasStarted = false
 
   constructor(system: ActorSystem) {
     super(system)
     this.#data = system.extension(localData)
-    const agent = actor(Agent, (ctx) => {
-      ctx.register(Agent)
-      ctx.subscribe(Announcement, '$announced')
+    this.#catalog = system.extension(catalog)
+    this.#witness = system.extension(nodeWitness)
+    this.#catalog.onChange = () => this.#catalogChanged()
+    const token: Protocol<Inner> = { id: Agent.id }
+    const agent = actor(token, (ctx) => {
+      ctx.register(token)
+      ctx.subscribe(Agent, '$agents')
       // The search reports a disk that cannot be read.
       this.#noteFiles().catch(() => {})
       return {
         $inspect: (name) => replyWith(ctx, this.#inspect(name)),
-        $erase: (name) => replyWith(ctx, this.#erase(name)),
-        $announced: (refs) => {
-          if (refs.length + this.#others.size > 0) this.searchAfter(0)
+        $delete: (deletion) => replyWith(ctx, this.#delete(deletion)),
+        $erase: (name) => replyWith(ctx, this.#deleteForOldNode(name)),
+        $agents: () => {
+          if (oldNodes(system).length > 0) this.searchAfter(0)
         },
       }
     })
-    system.spawn(agent, { name: 'troupe-keeper', supervise: alwaysResume })
-    // A large cluster sends registrations only to nodes that have looked them up.
-    system.findAll(Agent)
+    system.spawn(neverRefused(agent), { name: 'troupe-keeper', supervise: alwaysResume })
+    this.#updateStatus()
   }
 
   get isReady(): boolean {
-    return this.#found === null || this.#found.every((name) => this.#data.keyspaces.has(name))
+    if (this.#hasStarted || this.#found === null || !this.#catalog.isComplete) return this.#hasStarted
+    const isJoined = (name: string): boolean => this.#data.keyspaces.has(name)
+    this.#hasStarted = this.#found.every(isJoined) && this.#unjoined.length + oldNodes(this.system).length === 0
+    return this.#hasStarted
+  }
+
+  /** The listed types without a host on this node. */
+  get #unjoined(): readonly StoredType[] {
+    return this.#catalog.types.filter(({ name }) => !this.#data.keyspaces.has(name))
   }
 
   async #noteFiles(): Promise<void> {
-    const names = await this.system.extension(nodeWitness).unjoined()
-    if (this.#found !== null) this.#found = names
+    this.#found = await this.#witness.unjoined()
     this.#updateStatus()
   }
 
   #updateStatus(): void {
-    this.show(!this.isReady || this.#own.size + this.#unkept.length > 0)
+    this.show(!this.isReady || this.#announced.size + this.#unkept.length + this.#unjoined.length > 0)
+  }
+
+  #catalogChanged(): void {
+    if (internalsOf(this.system).isStopping) return
+    this.#updateStatus()
+    if (this.#unjoined.length > 0) this.searchAfter(0)
+    if (this.#unswept.length === 0) return
+    this.#serial
+      .run(() => this.#sweep())
+      .catch((error: unknown) => {
+        logRetry(this.system, error, { what: 'cannot erase a deleted type' })
+        this.searchAgain()
+      })
   }
 
   async list(): Promise<readonly DroppedType[]> {
@@ -113,11 +125,21 @@ export class Keeper extends DroppedTypes {
         throw error
       }
     })
-    return [...(await Promise.all(described)).flat(), ...this.#unkept.filter(({ name }) => !keyspaces.has(name))]
+    const unkept = this.#unkept.filter(({ name }) => !keyspaces.has(name))
+    const others = this.#hasStarted
+      ? this.#unjoined.filter(({ name }) => unkept.every((type) => type.name !== name))
+      : []
+    const listed = others.map(({ name }) => ({ name, risk: this.runsElsewhere(name) ? null : NO_DATA }))
+    return [...(await Promise.all(described)).flat(), ...unkept, ...listed]
+  }
+
+  /** Whether another node has a host of a type. */
+  runsElsewhere(name: string): boolean {
+    return this.system.findAll(hostProtocol(name)).some((host) => nodeOf(host) !== this.system.uid)
   }
 
   override programChanged(): void {
-    for (const name of this.#own.keys()) if (this.#isOpen(name)) this.#withdraw(name)
+    for (const name of this.#announced.keys()) if (this.#isOpen(name)) this.#withdraw(name)
     this.#updateStatus()
     super.programChanged()
   }
@@ -130,32 +152,28 @@ export class Keeper extends DroppedTypes {
 
   protected search(): Promise<void> {
     return this.#serial.run(async () => {
+      const isComplete = this.#catalog.isComplete
       try {
-        await this.#readAnnouncements()
+        await this.#catalog.load()
+        await this.#sweep()
+        await listTypesOfOldNodes(this.system)
         await this.#keepFiles()
-        this.#keepAnnounced()
+        for (const type of this.#unjoined) if (this.#unkept.every(({ name }) => name !== type.name)) this.keep(type)
+        if (!isComplete && !this.#hasStarted) this.searchAfter(START_POLL_MS)
+        else if (oldNodes(this.system).length > 0) this.searchAgain()
+      } catch (error) {
+        this.#hasStarted = true
+        throw error
       } finally {
-        this.#found = null
+        this.#hasStarted ||= isComplete
         this.#updateStatus()
       }
     })
   }
 
-  async #readAnnouncements(): Promise<void> {
-    const refs = this.system.findAll(Announcement).filter((ref) => nodeOf(ref) !== this.system.uid)
-    const present = new Set(refs.map(({ id }) => id))
-    for (const id of this.#others.keys()) if (!present.has(id)) this.#others.delete(id)
-    const read = async (ref: Ref<Announcement>): Promise<void> => {
-      const type = await ref.ask('$type', undefined, PEER).catch(() => null)
-      if (type === null) this.searchAgain()
-      else this.#others.set(ref.id, { uid: nodeOf(ref), type })
-    }
-    await Promise.all(refs.filter(({ id }) => !this.#others.has(id)).map(read))
-  }
-
   async #keepFiles(): Promise<void> {
     const unkept: DroppedType[] = []
-    for (const [name, disk] of await this.system.extension(nodeWitness).unjoinedDisks()) {
+    for (const [name, disk] of await this.#witness.unjoinedDisks()) {
       const risk = await this.#keepOn(disk, name)
       if (!this.#data.keyspaces.has(name)) unkept.push({ name, risk })
     }
@@ -167,20 +185,19 @@ export class Keeper extends DroppedTypes {
     const record = await recordOn(disk, name)
     if (record?.map == null) {
       // A host repairs the folder from its peers.
-      const announced = [...this.#others.values()].find(({ type }) => type?.name === name)?.type
-      if (announced != null && this.keep(announced, disk)) return null
+      const listed = this.#unjoined.find((type) => type.name === name)
+      if (listed !== undefined && this.runsElsewhere(name) && this.keep(listed, disk)) return null
       this.searchAgain()
       return `the file keyspace-${name}.node cannot be read`
     }
-    if (this.#disk === null && !nodesOf(record.map).has(record.node)) return null
+    const hasReplicas = nodesOf(record.map).has(record.node)
+    if (this.#disk === null && !hasReplicas) return null
     if (record.log === undefined) return 'its files have the format of release 0.1'
-    if (!(await this.#owns(disk, record))) return 'its files may belong to another process'
-    if (await this.#wasReplaced(name, record.node)) {
-      this.searchAgain()
-      return null
-    }
+    const isOwn = (!hasReplicas && this.#catalog.isOnlyWriter) || (await this.#owns(disk, record))
+    if (!isOwn) return hasReplicas ? 'its files may belong to another process' : null
     const terms = plainTerms(record.map)
     if (this.keep({ name, terms, shards: record.map.shards.length }, disk)) return null
+    this.#catalog.add(name, record.map)
     return `only its program can run its replicas (${terms.replicate}, by ${terms.partition})`
   }
 
@@ -191,30 +208,7 @@ export class Keeper extends DroppedTypes {
     return false
   }
 
-  /** Whether other nodes use the type without this one. New replicas here would be of no use to their entities. */
-  async #wasReplaced(name: string, node: string): Promise<boolean> {
-    const answers = this.usersOf(name).map((host) => host.ask('$introduce', null, PEER).catch(() => null))
-    const maps = (await Promise.all(answers)).flatMap((answer) => (answer?.map?.shards.length ? answer.map : []))
-    return maps.length > 0 && maps.every((map) => !nodesOf(map).has(node))
-  }
-
-  #keepAnnounced(): void {
-    for (const { type } of this.#others.values()) {
-      if (type === null || this.#data.keyspaces.has(type.name)) continue
-      if (this.usersOf(type.name).length > 0) this.searchAgain()
-      else if (!this.#unkept.some(({ name }) => name === type.name)) this.keep(type)
-    }
-  }
-
-  /** The hosts on the other nodes whose programs open a type. */
-  usersOf(name: string): readonly Ref<Host>[] {
-    const keepers = [...this.#others.values()].filter(({ type }) => type?.name === name).map(({ uid }) => uid)
-    return this.system
-      .findAll(hostProtocol(name))
-      .filter((host) => ![this.system.uid, ...keepers].includes(nodeOf(host)))
-  }
-
-  /** Starts the replicas of a type on this node, unless they run. @returns false if it lacks a disk or the strategies */
+  /** Starts the host of a type on this node, unless it runs. @returns false if it lacks a disk or the strategies */
   keep(type: StoredType, disk: Disk | null = this.#disk): boolean {
     const { system } = this
     const { name, terms, shards } = type
@@ -222,10 +216,9 @@ export class Keeper extends DroppedTypes {
     const partition = partitionNamed(terms.partition)
     const replicate = replicationNamed(terms.replicate, terms.copies)
     if (disk === null || partition === null || replicate === null) return false
-    keepKeyspace(system, name, partition === byEntity ? 'entities' : 'keyspace', { disk, partition, replicate, shards })
-    const announcement = system.spawn(actor(Announcement, () => ({ $type: () => type })))
-    system.register(Announcement, announcement)
-    this.#own.set(name, announcement)
+    const kind = partition === byEntity ? 'entities' : 'keyspace'
+    keepKeyspace(system, name, kind, { disk, partition, replicate, shards })
+    this.#announced.set(name, announce(system, type))
     this.#updateStatus()
     system.log.info(`the program does not open "${name}"; its data is kept until "troupe delete-type ${name}"`)
     return true
@@ -234,69 +227,91 @@ export class Keeper extends DroppedTypes {
   /** The disk for a type of which this node has no files; null if the node stores no replicas. */
   get #disk(): Disk | null {
     const { defaults, keyspaces } = this.#data
-    const holding = [...keyspaces.values()].map(({ options }) => options).filter(({ holdsCopies }) => holdsCopies)
-    if (holding.length === 0 && keyspaces.size > 0) return null
+    const opened = [...keyspaces.values()].filter(({ isKept }) => !isKept).map(({ options }) => options)
+    const holding = opened.filter(({ holdsCopies }) => holdsCopies)
+    if (holding.length === 0 && opened.length > 0) return null
     return defaults?.disk ?? holding.find(({ disk }) => disk !== null)?.disk ?? null
   }
 
   #withdraw(name: string): void {
-    const announcement = this.#own.get(name)
-    this.#own.delete(name)
+    const announcement = this.#announced.get(name)
+    this.#announced.delete(name)
     if (announcement !== undefined) void this.system.stop(announcement)
   }
 
   // Deletion
 
-  async delete(name: string, options: AskOptions): Promise<DeletionReport> {
-    const { system } = this
-    const nameOf = (uid: string): string => system.members.find((member) => member.uid === uid)?.name ?? system.name
-    const inspect = async (agent: Ref<Agent>) => ({
-      agent,
-      uid: nodeOf(agent),
-      ...(await agent.ask('$inspect', name, options)),
-    })
-    const nodes = await Promise.all(system.findAll(Agent).map(inspect))
-    const users = nodes.filter(({ isOpen }) => isOpen).map(({ uid }) => uid)
-    if (users.length > 0) throw stillOpen(name, users.map(nameOf))
-    const holders = new Set(nodes.flatMap((node) => node.holders))
-    if (holders.size === 0) throw notStored(name)
-    for (const { uid } of nodes) holders.delete(nameOf(uid))
-    // An error would hide that the other nodes have deleted their replicas.
-    const erase = ({ agent, uid }: (typeof nodes)[number]): Promise<void> =>
-      agent.ask('$erase', name, { timeoutMs: ERASE_MS, ...options }).catch((error: unknown) => {
-        system.log.warn(`${nameOf(uid)} has not deleted the stored type "${name}"`, error)
-        holders.add(nameOf(uid))
-      })
-    await Promise.all(nodes.map(erase))
-    return { missed: [...holders].sort() }
+  delete(name: string, options: AskOptions): Promise<DeletionReport> {
+    return deleteEverywhere(this.system, name, options)
   }
 
-  async #inspect(name: string): Promise<ReturnType<Agent['$inspect']>> {
-    const witness = this.system.extension(nodeWitness)
+  async #inspect(name: string): Promise<Required<Inspection>> {
+    await this.#catalog.load()
     const joined = this.#data.keyspaces.get(name)
-    const disk = (await witness.unjoinedDisks()).get(name)
-    const map = disk === undefined ? joined?.map() : (await recordOn(disk, name))?.map
-    const hasFiles = joined !== undefined || (await witness.traces()).some(({ keyspace }) => keyspace === name)
-    const holders = [...new Map(map?.names).values(), ...(hasFiles ? [this.system.name] : [])]
-    return { isOpen: this.#isOpen(name), holders }
+    const disk = await this.#witness.diskOf(name)
+    const map = joined?.map() ?? (disk === null ? null : (await recordOn(disk, name))?.map)
+    const holders = [
+      ...new Map(map?.names).values(),
+      ...(joined === undefined && disk === null ? [] : [this.system.name]),
+    ]
+    const ids = [...this.#catalog.idsOf(name), ...(map == null ? [] : [map.id])]
+    const isOpen = this.#isOpen(name)
+    const isLost = isOpen && (await joined!.host.ask('health', undefined)).loss !== null
+    return { isOpen, holders, ids, isLost }
   }
 
-  #erase(name: string): Promise<void> {
+  async #deleteForOldNode(name: string): Promise<void> {
+    const { isOpen, ids } = await this.#inspect(name)
+    if (isOpen) throw stillOpen(name, [this.system.name])
+    await this.#delete({ name, ids })
+  }
+
+  #delete(deletion: Deletion): Promise<void> {
+    this.#catalog.merge(marksOf(deletion))
     return this.#serial.run(async () => {
-      const { keyspaces, closing, deleted } = this.#data
-      await this.#readAnnouncements()
-      if (this.#isOpen(name)) throw stillOpen(name, [this.system.name])
-      for (const [id, { uid, type }] of this.#others) if (type?.name === name) this.#others.set(id, { uid, type: null })
-      this.#withdraw(name)
-      const erased = this.system.extension(nodeWitness).erase(name, keyspaces.get(name)?.stop())
-      closing.set(name, Promise.allSettled([erased]))
-      deleted.add(name)
-      // The search finds the files that a failure has left.
-      this.searchAfter(0)
-      await erased
-      this.#unkept = this.#unkept.filter((type) => type.name !== name)
-      this.system.log.info(`the stored type "${name}" is deleted`)
+      await this.#catalog.save()
+      await this.#eraseDeleted(deletion.name, true)
     })
+  }
+
+  get #unswept(): readonly string[] {
+    return this.#catalog.deletedNames.filter((name) => this.#swept.get(name) !== this.#catalog.deletions(name))
+  }
+
+  /** Applies the deletions in the catalog. They are saved first, so that a crash cannot leave a type listed without its files. */
+  async #sweep(): Promise<void> {
+    for (const name of this.#unswept) {
+      const deletions = this.#catalog.deletions(name)
+      await this.#catalog.save()
+      await this.#eraseDeleted(name, false)
+      this.#swept.set(name, deletions)
+    }
+  }
+
+  /** @param erasesUnknown whether to erase files that do not say to which incarnation they belong */
+  async #eraseDeleted(name: string, erasesUnknown: boolean): Promise<void> {
+    const { keyspaces, closing, deleted } = this.#data
+    const disk = await this.#witness.diskOf(name)
+    const id = keyspaces.get(name)?.map()?.id ?? (disk === null ? undefined : (await recordOn(disk, name))?.map?.id)
+    const joined = keyspaces.get(name)
+    const isDeleted = id !== undefined && this.#catalog.isDeleted(name, id)
+    if (joined?.isKept === false) return isDeleted ? this.#logged(name, joined.reset()) : undefined
+    const isUnlisted = this.#catalog.idsOf(name).length === 0
+    if (isUnlisted) deleted.add(name)
+    const isLeftOver = id === undefined && isUnlisted && (joined !== undefined || (erasesUnknown && disk !== null))
+    if (!isDeleted && !isLeftOver) return this.#updateStatus()
+    this.#withdraw(name)
+    const erased = this.#witness.erase(name, joined?.stop())
+    closing.set(name, Promise.allSettled([erased]))
+    // The search finds the files that a failure has left, and a later incarnation.
+    this.searchAfter(0)
+    await this.#logged(name, erased)
+    this.#unkept = this.#unkept.filter((type) => type.name !== name)
+  }
+
+  async #logged(name: string, erased: Promise<void>): Promise<void> {
+    await erased
+    this.system.log.info(`the stored type "${name}" is deleted`)
   }
 }
 

@@ -5,11 +5,13 @@ import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Growth } from '../embedded/host/growth.ts'
 import { host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
-import type { HostListener, HostOptions } from '../embedded/host/protocol.ts'
+import { KEPT_PREFIX } from '../embedded/host/peers.ts'
+import type { Host, HostListener, HostOptions } from '../embedded/host/protocol.ts'
 import { handoverMsAfter } from '../embedded/host/shutdown.ts'
 import type { ShardLoad } from '../embedded/placement/snapshot.ts'
 import { Revisions } from '../embedded/replicas/revisions.ts'
 import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
+import { termsOf } from '../embedded/replication/replication.ts'
 import { connections } from '../engine/breakers.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { backupNode } from '../local/backup-agent.ts'
@@ -22,7 +24,7 @@ import type { FrozenRows } from '../rows/operations.ts'
 import { byHash, type Partition } from '../rows/partition.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
 import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
-import type { ShardMap } from '../shards/shard-map.ts'
+import { firstMap, type ShardMap } from '../shards/shard-map.ts'
 import type { Operations } from '../shards/status.ts'
 import { stopWithCluster } from '../shards/stop-barrier.ts'
 import { type KeyspaceView, whyNotReady } from '../shards/views.ts'
@@ -43,6 +45,8 @@ export interface KeyspaceListener
   readonly kind: JoinedKeyspace['kind']
   /** See `JoinedKeyspace`. Default false. */
   readonly isKept?: boolean
+  /** Called when the keyspace was deleted. The next map belongs to a new, empty one. */
+  readonly reset?: () => void
   /** Whether the keyspace has only one shard until it needs its `shards`. */
   readonly startsWithOneShard: boolean
   /** Called when this node gains or loses the leadership of a shard. */
@@ -74,7 +78,7 @@ export function keepKeyspace(
 ): void {
   // It gets no requests.
   const { front, ...partition } = options.partition
-  joinKeyspace(system, name, { ...options, partition }, { ...PLAIN, kind, isKept: true })
+  joinKeyspace(system, name, { ...options, partition }, { ...PLAIN, kind, isKept: true, priority: -1 })
 }
 
 /** Starts the parts of a keyspace on this node. @param listener of a feature that is built on the keyspace, such as entities */
@@ -120,7 +124,7 @@ export function joinKeyspace<V>(
     throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   if (owner !== undefined) closing.set(name, owner.stop())
   deleted.delete(name)
-  const prefix = isKept ? 'troupe-kept' : 'keyspace'
+  const prefix = isKept ? KEPT_PREFIX : 'keyspace'
   const partition = options.partition ?? byHash()
   const replicate = replicationOf(options.replicate, defaults?.copies)
   const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
@@ -139,6 +143,8 @@ export function joinKeyspace<V>(
     revisions: new Revisions(system.clock),
     rows: system.extension(rowStores).of(options.rows ?? defaults?.rows, disk),
     holdsCopies: options.holdsCopies ?? true,
+    isKept,
+    startsDrained: isKept && keyspaces.size > 0 && [...keyspaces.values()].every((other) => other.isDraining()),
     zone: defaults?.zone ?? null,
     growth,
     predecessor: closing.get(name) ?? null,
@@ -178,10 +184,32 @@ export function joinKeyspace<V>(
   if (!settings.holdsCopies) system.extension(nodeWitness).declareWorker()
   const release = system.extension(clusterRelease)
   release.report(name, { stored: null, waitingFor: [], isLoading: true })
-  const admit = (): void => watches.open()
-  const ref = system.spawn(neverRefused(host(system, settings, { follow, admit, refuse })), {
-    name: `${prefix}-host-${name}`,
-  })
+  let node: string | null = null
+  const admit = (id: string): void => {
+    node = id
+    watches.open()
+  }
+  const spawnHost = (options: HostOptions, suffix: string): Ref<Host> =>
+    system.spawn(neverRefused(host(system, options, { follow, admit, refuse })), {
+      name: `${prefix}-host-${name}${suffix}`,
+    })
+  let ref = spawnHost(settings, '')
+  let resets = 0
+  const reset = (): Promise<void> => {
+    const witness = system.extension(nodeWitness)
+    const erased = witness.erase(name, system.stop(ref))
+    witness.add(disk, name)
+    refusal = null
+    isReady = false
+    latest = null
+    client.tell('$map', firstMap('', termsOf(partition, replicate), []))
+    watches.reset()
+    listener.reset?.()
+    const fresh = { ...settings, predecessor: Promise.allSettled([erased]) }
+    ref = spawnHost(fresh, `:${++resets}`)
+    keyspaces.set(name, { ...joined, host: ref })
+    return erased
+  }
   const internals = internalsOf(system)
   internals.declareStore(settings.holdsCopies)
   stopWithCluster(system)
@@ -229,7 +257,18 @@ export function joinKeyspace<V>(
     await system.stop(client)
     if (!keyspaces.has(name)) release.forget(name)
   }
-  keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest, isKept, stop })
+  const isDraining = (): boolean => node !== null && latest?.draining.includes(node) === true
+  const joined: JoinedKeyspace = {
+    kind,
+    options: settings,
+    host: ref,
+    map: () => latest,
+    isKept,
+    isDraining,
+    stop,
+    reset,
+  }
+  keyspaces.set(name, joined)
   const operations: Operations = {
     status: (options) => ref.ask('status', undefined, options),
     drain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: true }, options)),

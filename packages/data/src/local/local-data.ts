@@ -52,6 +52,10 @@ export interface JoinedKeyspace {
   readonly isKept: boolean
   /** Takes a kept type out of `keyspaces`, and stops its replicas. */
   stop(): Promise<void>
+  /** Erases the files of a deleted type that the program opens, and starts a new host. */
+  reset(): Promise<void>
+  /** Whether this node is drained in its map. */
+  isDraining(): boolean
 }
 
 export interface LocalData {

@@ -89,6 +89,8 @@ export interface ShardListener {
    * @param storage identifies the storage. Fencing tokens may restart only under another name
    */
   layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void
+  /** The storage was deleted. The next layout belongs to a new one, whose shard numbers and fencing tokens start again. */
+  reset?(): void
   /** Tells this node to claim a shard, or to release it. A shard is usually assigned to one node; safety relies on fencing. */
   assigned(shard: number, isAssigned: boolean): void
   /** A claim of this node may have ended. A storage calls this where an idle node would not notice otherwise. */

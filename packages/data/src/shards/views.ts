@@ -19,6 +19,8 @@ export interface KeyspaceView {
   readonly storage?: 'disk' | 'memory' | 'engine'
   /** The same for all keyspaces of a node; null until it has read the release. */
   readonly release?: ReleaseStatus | null
+  /** Set if no running node has its data. It says where the data was. */
+  readonly loss?: string | null
   /** Set if the program of this node has dropped it, and the store runs its replicas. */
   readonly isKept?: boolean
   readonly missing: number

@@ -247,9 +247,10 @@ export class Store {
 
   /**
    * Permanently deletes a keyspace, entity type, workflow or queue that no running program opens. Existing backups keep their copies.
+   * It also ends the fault `type-lost`: the programs that open such a type continue with an empty one.
    *
    * @param name as in `dropped` of `status`
-   * @returns rejects with {@link InvalidOptionError} if a node opens the type, or none stores it
+   * @returns rejects with {@link InvalidOptionError} if a node opens the type and its data is not lost, or if none stores it
    */
   deleteType(name: string, options: AskOptions = {}): Promise<DeletionReport> {
     return droppedTypesOf(this.#system).delete(name, options)

@@ -31,14 +31,15 @@ export class Absences {
     for (const node of absent) if (!this.#sinceMs.has(node)) this.#sinceMs.set(node, this.#system.clock.now())
   }
 
-  /** The nodes whose replicas are to be rebuilt on other nodes. */
-  lost(map: ShardMap, hosts: readonly HostView[]): readonly string[] {
+  /** The nodes whose replicas are to be rebuilt on other nodes. @param isUrgent whether requests wait for that */
+  lost(map: ShardMap, hosts: readonly HostView[], isUrgent: boolean): readonly string[] {
     const { members, uid, clock } = this.#system
     if (!hosts.some(({ hasDisk }) => hasDisk)) {
       // A node that rejoins does not know all members yet.
       const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
       return isJoining ? [] : namedIn(map).filter((node) => hasEnded(node, this.#system))
     }
+    if (isUrgent) return [...this.#sinceMs.keys()]
     const connected = hosts.filter(({ isConnected }) => isConnected)
     const emptied = successorsOf(map, connected).keys()
     const succeeded = new Set([...emptied, ...connected.flatMap(({ replaces }) => replaces)])

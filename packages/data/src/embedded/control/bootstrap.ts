@@ -3,6 +3,7 @@ import { internalsOf, nodeOf, pledges } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
+import { type Catalog, catalog } from '../folder/catalog.ts'
 import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
 import { controlReplicas } from '../placement/rules/replicas.ts'
 import { creators, SEED_WAIT_MS } from './creators.ts'
@@ -13,12 +14,12 @@ import { Rollout } from './rollout.ts'
  * A keyspace is bootstrapped exactly once, even if messages are lost and nodes crash:
  *
  * 1. The oldest member proposes a map without shards. Each node without a map adopts it, and keeps it.
- * 2. The first shards are created when a majority of the `Creators` has the same map, so no second map gets that far. In a rolling
- *    update, members that lack the keyspace count if they have promised that map: through their witness, or through a pledge for an
- *    in-memory keyspace.
+ * 2. The first shards are created when a majority of the `Creators` has the same map, so no second map gets that far. Members
+ *    that lack the keyspace count if they have promised that map: through their witness, or in a rolling update through a pledge for
+ *    an in-memory keyspace.
  * 3. A map with shards replaces one without, in which nothing can have been stored.
  *
- * Steps 1 and 2 wait while a member may hold data of the keyspace.
+ * Steps 1 and 2 wait while a member may hold data of the keyspace, or lists it in its catalog.
  */
 
 /** How long to wait for members that have not joined the keyspace yet. */
@@ -50,12 +51,16 @@ export class Bootstrap {
   /** The uids of the members at the last tick, including those that are down. */
   #known = new Set<string>()
   #isAsking = false
+  readonly #catalog: Catalog
+  /** The number of deletions of the keyspace at the last tick. */
+  #deletions = 0
 
   constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
     this.#system = system
     this.#keyspace = keyspace
     this.#isDurable = isDurable
     this.#log = log
+    this.#catalog = system.extension(catalog)
     this.rollout = new Rollout(system)
     this.#startedMs = system.clock.now()
     this.#completeMs = this.#startedMs
@@ -66,13 +71,14 @@ export class Bootstrap {
     const { rollout } = this
     const isDone = map !== null && map.shards.length > 0
     const wasDeferred = rollout.isDeferred
-    const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#reports.get(uid)?.objection != null)
+    const isHeldUp = !isDone && this.#isObjected(hosts)
     rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#offlineCreators(map, hosts) !== null))
     if (rollout.isDeferred !== wasDeferred)
       this.#log.info(
         `${titleOf(this.#keyspace)} is new: continue the rolling update with ${rollout.pending.join(', ')}`,
       )
     if (isDone) return null
+    this.#forgetIfDeleted()
     const nowMs = this.#system.clock.now()
     const lacking = this.#lacking(hosts)
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
@@ -81,6 +87,24 @@ export class Bootstrap {
     const overdue = this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
+  }
+
+  /** Whether a node without the shards lists the keyspace, or has files of it. */
+  isKnown(hosts: readonly HostView[]): boolean {
+    return hosts.some(({ isListed }) => isListed) || this.#isObjected(hosts)
+  }
+
+  #isObjected(hosts: readonly HostView[]): boolean {
+    return this.#lacking(hosts).some(({ uid }) => this.#reports.get(uid)?.objection != null)
+  }
+
+  /** A deletion also covers the data of members that have stopped. */
+  #forgetIfDeleted(): void {
+    const deletions = this.#catalog.deletions(this.#keyspace.name)
+    if (deletions === this.#deletions) return
+    this.#deletions = deletions
+    this.#suspects.clear()
+    this.#reports.clear()
   }
 
   /** A member must not clear the way for an empty keyspace by stopping. */
@@ -121,7 +145,7 @@ export class Bootstrap {
   }
 
   get #advice(): string {
-    return `If the data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start without data`
+    return `If the data is lost, run "troupe delete-type ${this.#keyspace.name} --yes" to start without data`
   }
 
   #lateMembers(lacking: readonly Member[]): string | null {
@@ -155,6 +179,13 @@ export class Bootstrap {
           `start the nodes that stored the data, with a program that uses that data. ${this.#advice}`,
         )
     }
+    const listing = hosts.find(({ isListed }) => isListed)
+    if (listing !== undefined)
+      return described(
+        listing.name,
+        'has it in its list of types',
+        `start the nodes that stored the data. ${this.#advice}`,
+      )
     const live = liveMembers(this.#system.members)
     for (const [name, untilMs] of this.#suspects)
       if (untilMs > this.#system.clock.now() && live.every((member) => member.name !== name))
@@ -162,8 +193,13 @@ export class Bootstrap {
     return null
   }
 
+  /** Whether the members that lack the keyspace vote. In a new cluster they first get some time to open it. */
+  get #countsPromises(): boolean {
+    return this.rollout.isDeferred || (this.#isDurable && this.#system.clock.now() - this.#startedMs >= SILENT_MS)
+  }
+
   #askMembers(lacking: readonly Member[], map: ShardMap | null): void {
-    const isPromise = this.rollout.isDeferred
+    const isPromise = this.#countsPromises
     if (this.#isAsking || !(isPromise || this.#isDurable)) return
     this.#isAsking = true
     const request: WitnessRequest = { keyspace: this.#keyspace.name, map, isPromise }
@@ -224,10 +260,12 @@ export class Bootstrap {
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
     if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
     if (holders.length === 1 && internalsOf(this.#system).census()?.awaitsDialers) return null
-    const witnesses = this.rollout.isDeferred ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
+    const witnesses = this.#countsPromises ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
     if (!this.#areEnough([...joined, ...witnesses], counted)) return null
+    // An id is never reused, although the same run may create the keyspace again after its deletion.
+    const deletions = this.#catalog.deletions(this.#keyspace.name)
     return firstMap(
-      uid,
+      this.#catalog.isDeleted(this.#keyspace.name, uid) ? `${uid}-${deletions}` : uid,
       terms,
       holders.slice(0, controlReplicas(holders.length)).map(({ node }) => node),
     )

@@ -36,11 +36,14 @@ import { withDeparted, withNames, withReplicaCount } from './map-notes.ts'
 import { Moves } from './moves.ts'
 import type { Reserve, Usage, UsageRequest } from './node-usage.ts'
 import { ReleaseRaise } from './release-raise.ts'
+import { awaitsOwnNode } from './stand-ins.ts'
 import { Steps } from './steps.ts'
 import { WorkBalance } from './work-balance.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SizeLimits {
   readonly replicate: Replication
+  /** Whether the program of this node does not open the keyspace. */
+  readonly isKept: boolean
   /** Null if the rows are in memory. */
   readonly rows: RowStore | null
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
@@ -129,17 +132,28 @@ export class Controller {
   balance({ map, hosts, control }: ClusterView, leaderOf: (shard: number) => string | null, nodes: Nodes): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
     this.#steps.watch('take over leadership', () => this.#executor.lead(map, this.#leaders.takeovers(map, leaderOf)))
-    if (control !== null) return void this.#steps.run('balance shards', () => this.#balance(control, map, hosts, nodes))
+    if (control !== null && !this.#awaitsTakeover(map, hosts))
+      return void this.#steps.run('balance shards', () => this.#balance(control, map, hosts, nodes))
     this.#steps.skip('balance shards')
     this.#isUneven = false
     this.#loads = null
+  }
+
+  /** A stand-in does not know the sizes and modes that the program asks for. */
+  #awaitsTakeover({ control }: ShardMap, hosts: readonly HostView[]): boolean {
+    const mayLead = ({ node, isAvailable }: HostView): boolean =>
+      isAvailable && control.copies.some((one) => one.node === node)
+    return this.#options.isKept && hosts.some((host) => host.isKept !== true && mayLead(host))
   }
 
   async #balance(control: ControlClient, map: ShardMap, hosts: readonly HostView[], nodes: Nodes): Promise<void> {
     const leaders = this.#leaders
     const answers = await nodes.measure({ withCuts: leaders.needsSpread, withWeight: hosts.length > map.terms.copies })
     const loads = answers.flatMap(ledShardsOf)
-    const usages = new Map(answers.flatMap(({ node, usage }) => (usage === null ? [] : [[node, usage] as const])))
+    const peers = new Set(this.#withoutStandIns(hosts).map(({ node }) => node))
+    const usages = new Map(
+      answers.flatMap(({ node, usage }) => (usage === null || !peers.has(node) ? [] : [[node, usage] as const])),
+    )
     const typeLoads = typeLoadsOf(this.#work.observe(usages), usages, loads, hosts)
     const { mode, needsSpread } = leaders
     this.#loads = loads
@@ -209,9 +223,14 @@ export class Controller {
     this.#system.log.warn(`${titleOf(this.#options)} has ${count}: ${why}`)
   }
 
+  /** Stand-ins take no work, however idle they are. */
+  #withoutStandIns(hosts: readonly HostView[]): readonly HostView[] {
+    return this.#options.isKept ? hosts : hosts.filter(({ isKept }) => isKept !== true)
+  }
+
   #needsMoreShards(map: ShardMap, hosts: readonly HostView[]): boolean {
     if (this.#options.replicate.hasFixedShards === true || !lacksShards(map, this.#options)) return false
-    return isGettingShards(map, this.#options) || this.#leavesNodesUnused(map, hosts)
+    return isGettingShards(map, this.#options) || this.#leavesNodesUnused(map, this.#withoutStandIns(hosts))
   }
 
   /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
@@ -246,14 +265,26 @@ export class Controller {
       map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const lost = this.#absences.lost(map, hosts)
+    const lost = this.#absences.lost(map, hosts, awaitsOwnNode(map, hosts))
     const mayReturn = new Set(lost.filter((node) => hasDisks && !successors.has(node) && !map.draining.includes(node)))
     const needsMajority = this.#options.replicate.neededCopies === undefined
     const { copies } = map.terms
     const order = present.length > copies ? rotated(present, this.#options.earlierReplicas) : present.toSorted()
     const pinned = this.#pinned(map)
     const mayImprove = this.#loads !== null || !runsJobs(this.#system, this.#options.name)
-    return { copies, present, order, pinned, mayImprove, lost: new Set(lost), successors, mayReturn, needsMajority }
+    const spared = new Map(hosts.flatMap(({ node, spared }) => (spared === undefined ? [] : [[node, spared] as const])))
+    return {
+      copies,
+      present,
+      spared,
+      order,
+      pinned,
+      mayImprove,
+      lost: new Set(lost),
+      successors,
+      mayReturn,
+      needsMajority,
+    }
   }
 
   /** See `PlanOptions`. The move of a replica cannot be given up if a long job starts, so a type with jobs moves followers if it has any. */
@@ -401,8 +432,17 @@ function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
     const { node, name, priority, isStarting, behind, problem, cpu } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
-    const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
-    return { node, name, priority, isHealthy, cpu }
+    const isCurrent = isUp && !isStarting && behind.length === 0
+    const canLead = isCurrent && host.isStalled !== true
+    return {
+      node,
+      name,
+      priority,
+      isHealthy: isCurrent && problem === null,
+      canLead,
+      isKept: host.isKept === true,
+      cpu,
+    }
   }
   return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

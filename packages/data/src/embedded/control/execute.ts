@@ -7,7 +7,7 @@ import { isOversized } from '../placement/rules/size.ts'
 import type { Snapshot } from '../placement/snapshot.ts'
 import { handoverStarted, mergeStarted, splitStarted } from '../placement/spans.ts'
 import type { Replication } from '../replication/replication.ts'
-import { type ControlClient, changeMap } from './control-group.ts'
+import { CONTROL, type ControlClient, changeMap } from './control-group.ts'
 import { drainShards } from './drains.ts'
 import type { Reserve } from './node-usage.ts'
 import { Transfers } from './transfers.ts'
@@ -91,9 +91,10 @@ export class Executor {
       if (clearance === 'granted') this.log([move], map)
       return clearance === 'granted'
     }
+    const strategyOf = ({ shard }: LeadMove): Replication => (shard === 0 ? CONTROL : replicate)
     await Promise.all(
       moves.map((move) =>
-        replicate.lead?.(this.#system, groupName(name, map, move.shard), move.copy, () => drain(move)),
+        strategyOf(move).lead?.(this.#system, groupName(name, map, move.shard), move.copy, () => drain(move)),
       ),
     )
   }

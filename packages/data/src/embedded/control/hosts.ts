@@ -32,6 +32,12 @@ export interface HostFacts {
   readonly keyspace: string | null
   /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
   readonly elsewhere: string | null
+  /** Whether its catalog lists the keyspace as created. This field and the next two are absent in 0.4.0. */
+  readonly isListed?: boolean
+  /** Whether its program does not open the keyspace. */
+  readonly isKept?: boolean
+  /** Whether such a host would hold replicas. In its answers, `holdsCopies` also says that it is needed, for controllers of 0.4.0. */
+  readonly standsBy?: boolean
   readonly holdsCopies: boolean
   /** Whether it will hold replicas once it is admitted, and nothing has gone wrong so far. */
   readonly isArriving: boolean
@@ -97,6 +103,8 @@ export interface HostView extends HostFacts {
   readonly isReachable: boolean
   /** Whether it may get replicas: it has `holdsCopies`, and is not about to stop. */
   readonly isAvailable: boolean
+  /** The replicas for which this stand-in is not needed: those of the shards, or also that of the map. See `withStandIns`. */
+  readonly spared?: 'shards' | 'all'
 }
 
 export function versionOf(map: MapVersion | null): MapVersion | null {

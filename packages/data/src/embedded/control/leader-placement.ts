@@ -1,5 +1,5 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
-import type { ShardMap } from '../../shards/shard-map.ts'
+import { groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { LeadMove } from '../placement/move.ts'
 import { leaders, takeovers } from '../placement/rules/leaders.ts'
 import type { LeaderMode, LedShard } from '../placement/snapshot.ts'
@@ -35,6 +35,10 @@ export interface Holder {
   readonly priority: number
   /** Whether it is reachable, has caught up, has no problem and is not about to stop. */
   readonly isHealthy: boolean
+  /** The same, but a problem counts only if its disk hangs. */
+  readonly canLead: boolean
+  /** Whether its program does not open the keyspace. */
+  readonly isKept: boolean
   /** Null if it does not report its load. */
   readonly cpu: CpuLoad | null
 }
@@ -115,11 +119,21 @@ export class LeaderPlacement {
     }
   }
 
-  /** The moves by which this node takes leadership from nodes with a lower priority. @param leaderOf see `takeovers` */
+  /**
+   * The moves by which this node takes leadership from nodes with a lower priority. From stand-ins it also takes the control group,
+   * because they lack the options of the program. And it does so despite a problem, because they run no entities.
+   *
+   * @param leaderOf see `takeovers`
+   */
   takeovers(map: ShardMap, leaderOf: (shard: number) => string | null): readonly LeadMove[] {
-    const lower = this.#holders.filter(({ priority }) => priority < this.#options.priority).map(({ node }) => node)
-    const isHealthy = this.#holders.some(({ node, isHealthy }) => node === this.#own && isHealthy)
-    return isHealthy ? takeovers(map, this.#own, lower, leaderOf) : []
+    const own = this.#holders.find(({ node }) => node === this.#own)
+    if (own === undefined || !own.canLead || own.isKept || map.draining.includes(own.node)) return []
+    const kept = this.#holders.filter(({ isKept }) => isKept).map(({ node }) => node)
+    const lower = this.#holders.filter(({ priority, isKept }) => priority < own.priority && !isKept && own.isHealthy)
+    return [
+      ...takeovers(groupsOf(map), { own: own.node, from: kept, reason: 'opened' }, leaderOf),
+      ...takeovers(map.shards, { own: own.node, from: lower.map(({ node }) => node), reason: 'priority' }, leaderOf),
+    ]
   }
 
   #count(shards: number): void {

@@ -3,11 +3,12 @@ import { nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { PlanOptions } from '../placement/rules/replicas.ts'
 import { type HostView, successorsOf } from './hosts.ts'
 
-/** Changes the number of replicas when all `awaited` nodes are online, and all nodes request the same new number. */
+/** Changes the number of replicas when all `awaited` nodes are online, and all programs request the same new number. */
 export function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
-  const copies = hosts[0]!.copies
-  if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
+  const asking = following.filter(({ isKept }) => isKept !== true)
+  const copies = asking[0]?.copies ?? map.terms.copies
+  if (copies === map.terms.copies || asking.some((host) => host.copies !== copies)) return map
   const areAll = awaited.every((node) => following.some((host) => host.node === node))
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
 }

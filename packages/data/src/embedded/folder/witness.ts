@@ -13,6 +13,7 @@ import { nodeOf } from '@troupe/core/internal'
 import { clusterRelease } from '../../shards/cluster-release.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
+import { catalog } from './catalog.ts'
 import { nodeFolderOf } from './node-folder.ts'
 import { keyspacesIn, MARKER } from './node-record.ts'
 import { Section } from './section.ts'
@@ -107,7 +108,10 @@ export class NodeWitness {
   /** Call it for the store of the node, and for each keyspace that the node joins. */
   add(disk: Disk | null, keyspace?: string): void {
     this.#joinedMs = this.#system.clock.now()
-    if (disk !== null) this.#disks.add(disk)
+    if (disk !== null) {
+      this.#disks.add(disk)
+      this.#system.extension(catalog).use(disk)
+    }
     if (keyspace !== undefined) this.#joined.add(keyspace)
   }
 
@@ -147,6 +151,12 @@ export class NodeWitness {
     return found
   }
 
+  /** The first disk with files of a keyspace, whether or not this node has joined it; null if there is none. */
+  async diskOf(keyspace: string): Promise<Disk | null> {
+    for (const disk of this.#disks) if (keyspacesIn(await disk.list()).includes(keyspace)) return disk
+    return null
+  }
+
   /** Deletes the files of a keyspace. @param stopped resolves when its host has stopped, if it has one */
   erase(keyspace: string, stopped: Promise<void> | undefined): Promise<void> {
     this.#joined.delete(keyspace)
@@ -169,9 +179,13 @@ export class NodeWitness {
   }
 
   async #objectionTo({ keyspace, map, isPromise }: WitnessRequest): Promise<string | null> {
+    const listed = this.#system.extension(catalog)
+    await listed.load()
     const earlier = this.#promised.get(keyspace)
-    if (earlier !== undefined && earlier !== map?.id) return RIVAL
-    const file = await this.find(keyspace, { id: map?.id })
+    if (earlier !== undefined && earlier !== map?.id && !listed.isDeleted(keyspace, earlier)) return RIVAL
+    if (map !== null && listed.isDeleted(keyspace, map.id)) return RIVAL
+    const file =
+      (await this.find(keyspace, { id: map?.id })) ?? (listed.has(keyspace) ? 'it in its list of types' : null)
     if (file !== null || map === null || !isPromise) return file
     const [disk] = this.#disks
     if (disk !== undefined) return this.#promise(new Section(this.#system, disk, keyspace), map)

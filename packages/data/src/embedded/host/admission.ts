@@ -83,7 +83,7 @@ export class Admission {
       return false
     }
     identity.admit()
-    listener.admit()
+    listener.admit(identity.node)
     return true
   }
 
@@ -128,7 +128,7 @@ export class Admission {
     if (identity.refusal !== null) problems.report(REFUSED, identity.refusal)
     if (identity.standing !== 'loading' || !this.#isLate) return
     // A node with a failed disk still uses the replicas of the others.
-    listener.admit()
+    listener.admit(identity.node)
     if (problems.current === null) problems.record('this node is still reading its data folder')
   }
 

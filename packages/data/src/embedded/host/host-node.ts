@@ -8,6 +8,7 @@ import { Feeds } from '../replicas/feeds.ts'
 import { Replicas } from '../replicas/replicas.ts'
 import { Identity } from './identity/identity.ts'
 import { LocalMap } from './local-map.ts'
+import { Loss } from './loss.ts'
 import { Peers } from './peers.ts'
 import { Problems } from './problems.ts'
 import type { HostListener, HostOptions, Inner } from './protocol.ts'
@@ -31,6 +32,9 @@ export class HostNode {
   readonly controller: Controller
   readonly usage: KeyspaceUsage
   readonly report: HostReport
+  readonly loss: Loss
+  /** Whether this node has yet to drain itself. See `HostOptions.startsDrained`. */
+  awaitsDrain: boolean
   /** Null until the node is about to stop. */
   shutdown: Shutdown | null = null
 
@@ -47,6 +51,8 @@ export class HostNode {
     this.peers = new Peers(ctx)
     this.editor = new MapEditor(ctx)
     this.problems = new Problems(ctx)
+    this.loss = new Loss(ctx.clock)
+    this.awaitsDrain = options.startsDrained
     this.replicas = new Replicas(
       ctx,
       options,

@@ -5,6 +5,7 @@ import type { ShardMap } from '../../shards/shard-map.ts'
 import { describeOutdated, hasJoinedBefore, isOutdatedHost } from '../../shards/versions.ts'
 import { replaces } from '../control/bootstrap.ts'
 import { type MapVersion, versionOf } from '../control/hosts.ts'
+import { catalog } from '../folder/catalog.ts'
 import type { EndedReplica } from '../replicas/replicas.ts'
 import type { Admission } from './admission.ts'
 import type { HostNode } from './host-node.ts'
@@ -33,6 +34,8 @@ export class MapExchange {
       map.stored = null
       replicas.restarted()
     }
+    const { system, options } = this.#node
+    if (options.disk !== null && map.latest !== null) system.extension(catalog).add(options.name, map.latest)
     map.save()
   }
 
@@ -46,7 +49,18 @@ export class MapExchange {
   introduce(known: MapVersion | null): Introduction {
     const { latest } = this.#node.map
     const isKnown = latest === null || (known?.id === latest.id && known.epoch >= latest.epoch)
-    return { ...this.#node.report.facts, map: isKnown ? null : latest }
+    const { report, options } = this.#node
+    const { facts } = report
+    const map = isKnown ? null : latest
+    if (!options.isKept) return { ...facts, map }
+    const { holdsCopies, isArriving, spared } = report.hosts[0]!
+    return {
+      ...facts,
+      standsBy: facts.holdsCopies,
+      holdsCopies: holdsCopies && latest !== null && spared !== 'shards',
+      isArriving,
+      map,
+    }
   }
 
   /** @returns whether the host may have news for the controller */
@@ -74,7 +88,9 @@ export class MapExchange {
 
   /** Adopts a newer map, and sends it to the other hosts if this one leads. */
   adopt(next: ShardMap): void {
-    const { map, identity, bootstrap, listener, replicas, peers, controller, report } = this.#node
+    const { system, options, map, identity, bootstrap, listener, replicas, peers, controller, report } = this.#node
+    const listed = system.extension(catalog)
+    if (listed.isDeleted(options.name, next.id)) return
     const old = map.latest
     if (identity.standing === 'waiting' || identity.standing === 'refused' || !replaces(next, old)) return
     try {
@@ -85,6 +101,7 @@ export class MapExchange {
     }
     if (old === null) bootstrap.rollout.firstMap(next)
     map.replace(next)
+    if (options.disk !== null && identity.standing === 'admitted') listed.add(options.name, next)
     controller.release.observe(next, () => report.hosts)
     listener.follow(next)
     map.save()

@@ -37,6 +37,8 @@ export interface HostHealth {
   readonly lag: number
   /** See `NodeStatus`. */
   readonly problem: string | null
+  /** See `Loss.cause`. */
+  readonly loss: string | null
 }
 
 export interface Inner extends Host, Rival {
@@ -55,6 +57,8 @@ export interface Inner extends Host, Rival {
 
 export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
+  /** Whether the node was drained before it got this host. It then drains itself in this keyspace too. */
+  readonly startsDrained: boolean
   readonly zone: string | null
   readonly growth: Growth
   /** See `ShardListener.work`. */
@@ -68,7 +72,7 @@ export interface HostListener {
   /** Called with each new map. */
   readonly follow: (map: ShardMap) => void
   /** Called when this node's folder is accepted, or has been unreadable for a long time. A refusal may follow. May be called again. */
-  readonly admit: () => void
+  readonly admit: (node: string) => void
   /** Called when this node is excluded from the keyspace. */
   readonly refuse: (refusal: Refusal) => void
 }

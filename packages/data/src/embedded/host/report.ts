@@ -6,7 +6,9 @@ import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
 import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
+import { hasAbsentNodes, withStandIns } from '../control/stand-ins.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
+import { type Catalog, catalog } from '../folder/catalog.ts'
 import { isGettingShards } from '../placement/first-shards.ts'
 import { cpuLoadOf } from '../placement/spread-need.ts'
 import type { HostNode } from './host-node.ts'
@@ -21,6 +23,7 @@ export class HostReport {
   readonly #readiness: Readiness
   readonly #release: ClusterRelease
   readonly #capacity: Capacity
+  readonly #catalog: Catalog
   readonly #diskSpace: DiskSpace | null
 
   constructor(system: ActorSystem, options: HostOptions, parts: HostNode) {
@@ -29,6 +32,7 @@ export class HostReport {
     this.#parts = parts
     this.#readiness = new Readiness(system, options.disk !== null, options.replicate.neededCopies)
     this.#release = system.extension(clusterRelease)
+    this.#catalog = system.extension(catalog)
     this.#capacity = system.extension(capacity)
     this.#capacity.add(() => parts.replicas.footprint)
     this.#diskSpace = options.diskMeter === null ? null : diskSpaceOf(system, options.diskMeter)
@@ -37,7 +41,8 @@ export class HostReport {
 
   get facts(): HostFacts {
     const { uid, name, address } = this.#system
-    const { holdsCopies, zone, priority, disk, replicate, diskMeter, revisions } = this.#options
+    const holdsCopies = this.#options.holdsCopies && !this.#parts.awaitsDrain
+    const { isKept, zone, priority, disk, replicate, diskMeter, revisions } = this.#options
     const { identity, replicas, controller, map, shutdown } = this.#parts
     const isAdmitted = this.#isAdmitted
     return {
@@ -46,6 +51,8 @@ export class HostReport {
       holdsCopies: holdsCopies && isAdmitted,
       isArriving: holdsCopies && !isAdmitted && identity.refusal === null && this.#parts.problems.current === null,
       hasDisk: disk !== null,
+      isListed: !map.hasShards && disk !== null && this.#catalog.has(this.#options.name),
+      isKept,
       zone,
       machine: machineOf(address),
       keepsDemotions: true,
@@ -79,6 +86,11 @@ export class HostReport {
 
   /** The nodes that have the keyspace, this one first. */
   get hosts(): readonly HostView[] {
+    return withStandIns(this.#parts.map.latest, this.#candidates)
+  }
+
+  /** The same, as if each node that could stand in were needed. */
+  get #candidates(): readonly HostView[] {
     return this.#parts.peers.views(this.facts, this.#system.members)
   }
 
@@ -127,7 +139,9 @@ export class HostReport {
 
   get health(): HostHealth {
     const { map, replicas, bootstrap } = this.#parts
-    const { isDeferred } = bootstrap.rollout
+    const loss = this.#parts.loss.cause
+    // A node that waits for lost data would stop a rolling update, and the other types would lose their nodes.
+    const isDeferred = bootstrap.rollout.isDeferred || loss !== null
     const isWhole = this.#isAdmitted && !replicas.isStarting && replicas.broken.length === 0
     // A node that was ready before the bootstrap stays ready.
     const catchingUp = isDeferred ? null : this.#waiting()
@@ -137,6 +151,7 @@ export class HostReport {
       isReady: isWhole && (map.hasShards || isDeferred) && waiting === null,
       waiting,
       lag,
+      loss,
       problem: this.#problem ?? this.#parts.controller.problem,
     }
   }
@@ -162,7 +177,10 @@ export class HostReport {
   #waiting(): string | null {
     const { replicas, map } = this.#parts
     if (!this.#isAdmitted || !map.hasShards || replicas.isStarting) return null
-    return this.#readiness.waiting(map.latest!, this.hosts, this.#parts.peers.hasMetAll, map.wasEmpty)
+    // A new node waits until the replicas of absent nodes are rebuilt, also if other nodes get them.
+    const candidates = this.#candidates
+    const hosts = hasAbsentNodes(map.latest!, candidates) ? candidates : this.hosts
+    return this.#readiness.waiting(map.latest!, hosts, this.#parts.peers.hasMetAll, map.wasEmpty)
   }
 
   get #awaitsRelease(): boolean {

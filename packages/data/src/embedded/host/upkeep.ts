@@ -1,11 +1,20 @@
 import type { Deferred } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
-import { type Group, groupName, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
+import {
+  type Group,
+  groupName,
+  isChanging,
+  isVoter,
+  type ShardMap,
+  withDraining,
+  withLeaving,
+} from '../../shards/shard-map.ts'
 import { POLL_MS } from '../../time/quiescence.ts'
 import type { ClusterView } from '../control/control-group.ts'
 import type { Nodes } from '../control/controller.ts'
 import { type HostView, versionOf } from '../control/hosts.ts'
+import { catalog } from '../folder/catalog.ts'
 import { isDemoted } from '../replication/consensus.ts'
 import { termsOf } from '../replication/replication.ts'
 import type { Admission } from './admission.ts'
@@ -16,6 +25,9 @@ import type { MapExchange } from './map-exchange.ts'
 import { Shutdown } from './shutdown.ts'
 import { Succession, withoutRelieved } from './succession.ts'
 
+/** The other store nodes start their hosts of a new type within this time. */
+const STAND_IN_MS = 4_000
+
 /** The periodic work of a host. Each tick or poll lets the other parts take their next step. */
 export class Upkeep {
   readonly #node: HostNode
@@ -24,6 +36,8 @@ export class Upkeep {
   readonly #succession = new Succession()
   /** The last map in which nothing moved. */
   #calmMap: ShardMap | null = null
+  /** The time at which this node first had a map with shards. */
+  #shardsMs: number | null = null
   /** Null without a disk. */
   readonly #compaction: Compaction | null
 
@@ -42,13 +56,13 @@ export class Upkeep {
 
   /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
   isBusy(): boolean {
-    const { replicas, peers, feeds, controller, bootstrap, map, usage } = this.#node
+    const { replicas, peers, feeds, controller, bootstrap, map, usage, loss } = this.#node
     const hasCalls = usage.hasCalls()
     const hasWork = replicas.hasWork(2 * POLL_MS) || hasCalls || !this.#isSteady
     if (hasWork) peers.wake()
     const hasWaiters =
       feeds.hasWaiters || controller.isBusy || controller.release.isBusy || bootstrap.rollout.isUndecided
-    return hasWork || hasWaiters || peers.needPolling(versionOf(map.latest))
+    return hasWork || hasWaiters || loss.isSuspected || peers.needPolling(versionOf(map.latest))
   }
 
   /** Whether the next step should not wait for the next poll. Requests to rows alone never make it so. */
@@ -64,7 +78,7 @@ export class Upkeep {
     if (latest === null || latest !== map.saved) return false
     if (latest !== this.#calmMap && isChanging(latest)) return false
     this.#calmMap = latest
-    return report.isSteady && shutdown === null
+    return report.isSteady && shutdown === null && !this.#node.awaitsDrain
   }
 
   /** Takes the next step of the start, of the stop, and of the controller. */
@@ -80,6 +94,8 @@ export class Upkeep {
     const { hosts } = report
     const overdue = bootstrap.observe(hosts, map.latest)
     if (overdue !== null) problems.report(overdue)
+    this.#node.loss.observe(map.latest, hosts, !map.hasShards && bootstrap.isKnown(hosts))
+    this.#drainIfAwaited()
     report.checkReadiness()
     if (map.latest !== null && bootstrap.isAbandoned(map.latest)) this.#maps.forget()
     const { latest } = map
@@ -93,6 +109,13 @@ export class Upkeep {
     this.#succession.observe(map, system.clock.now())
     if (replicas.leads(0) && withoutRelieved(map, hosts) !== map)
       editor.propose('succession', (latest) => withoutRelieved(latest, hosts))
+  }
+
+  #drainIfAwaited(): void {
+    const { awaitsDrain, identity, map, editor } = this.#node
+    if (!awaitsDrain || map.saved === null) return
+    if (map.saved.draining.includes(identity.node)) this.#node.awaitsDrain = false
+    else editor.propose('drain', (latest) => withDraining(latest, identity.node, true))
   }
 
   #proposeFirstMap(hosts: readonly HostView[]): void {
@@ -190,7 +213,7 @@ export class Upkeep {
     const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<boolean>()
     this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, {
-      stepDown: (map, staying, isLate) => replicas.stepDown(system, map, staying, isLate),
+      stepDown: (map, staying, isLate) => replicas.stepDown(system, map, this.#heirsAmong(staying), isLate),
       isReplaced: (hosts) => this.#succession.isReplaced(hosts, ctx.clock.now()),
       hasNoVote: (map, number, id) => isDemoted(system, groupName(options.name, map, number), id),
     })
@@ -198,8 +221,32 @@ export class Upkeep {
     return reply
   }
 
+  /** A stand-in runs no entities, so it gets no leadership while it stands in for a node that stays. */
+  #heirsAmong(staying: readonly string[]): readonly string[] {
+    const { hosts } = this.#node.report
+    const own = staying.filter((node) => hosts.some((host) => host.node === node && host.isKept !== true))
+    const hasAll = ({ copies }: Group): boolean =>
+      copies.some((replica) => isVoter(replica) && own.includes(replica.node))
+    return this.#node.map.latest?.shards.every(hasAll) === true ? own : staying
+  }
+
+  /** Whether other store nodes are about to learn of a new type, whose only replicas may be on this node. */
+  get #awaitsStandIns(): boolean {
+    const { ctx, system, options, map, report } = this.#node
+    const ageMs = ctx.clock.now() - (this.#shardsMs ?? Number.NEGATIVE_INFINITY)
+    if (options.disk === null || !map.wasEmpty || ageMs >= STAND_IN_MS) return false
+    const { hosts } = report
+    if (hosts.some(({ isAvailable }) => isAvailable)) return false
+    const stores = system.extension(catalog).nodes
+    const isLate = (uid: string): boolean =>
+      hosts.every((host) => host.uid !== uid || (host.version === null && !host.isStopping))
+    return system.members.some(({ uid, state }) => state === 'up' && stores.has(uid) && isLate(uid))
+  }
+
   #stepShutdown(): void {
     const { shutdown, replicas, map, report } = this.#node
-    shutdown?.step(() => ({ map: replicas.size === 0 ? null : map.latest, hosts: report.hosts }))
+    if (map.hasShards) this.#shardsMs ??= this.#node.ctx.clock.now()
+    if (shutdown === null || this.#awaitsStandIns) return
+    shutdown.step(() => ({ map: replicas.size === 0 ? null : map.latest, hosts: report.hosts }))
   }
 }

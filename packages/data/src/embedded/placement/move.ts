@@ -59,6 +59,7 @@ export interface Merge extends Planned {
 const REASONS = {
   lost: 'its node is lost',
   drained: 'its node is being drained',
+  'stood-in': 'its node does not open the type, and enough other nodes do',
   missing: 'the group has too few replicas',
   surplus: 'the group has too many replicas',
   separation: 'replicas share a zone or a machine',
@@ -69,6 +70,7 @@ const REASONS = {
   'write-rate': 'it gets too many writes',
   small: 'both are small and get few writes',
   priority: 'the new leader has a higher priority',
+  opened: 'the new leader opens the type',
   batching: 'one node batches the writes of all shards',
   'request-rate': 'its leader gets too many requests',
   'leader-count': 'the nodes lead unequal numbers of shards',

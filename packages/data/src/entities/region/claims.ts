@@ -75,6 +75,11 @@ export class Claims implements ShardListener, ShardOwner {
     for (const number of this.#assigned) this.#claimSoon(number, 0)
   }
 
+  reset(): void {
+    for (const byShard of [this.#lent, this.#borrowed, this.#newest]) byShard.clear()
+    this.#type.router.reset()
+  }
+
   fenced(number: number): void {
     this.#shardOf(number)?.confirm()
   }

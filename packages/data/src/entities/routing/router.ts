@@ -371,6 +371,13 @@ export class Router {
     }
   }
 
+  /** Forgets the claims and the refusal of a deleted storage. */
+  reset(): void {
+    for (const shard of this.#routes.keys()) if (shard !== null) this.#routeTo(shard).claim = null
+    if (this.#phase === 'refused') this.#phase = 'open'
+    this.#refusal = null
+  }
+
   applyClaim(claim: Claim): void {
     const route = this.#routeTo(claim.shard)
     if (route.claim !== null && route.claim.fence >= claim.fence) return

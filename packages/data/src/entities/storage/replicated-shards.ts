@@ -85,6 +85,7 @@ export class ReplicatedShards implements Shards {
           this.#refusal = refusal
           this.#listener?.refused(refusal)
         },
+        reset: () => this.#reset(),
         lead: (shard, isLeading) => {
           if (isLeading) this.#led.add(shard)
           else this.#led.delete(shard)
@@ -114,6 +115,15 @@ export class ReplicatedShards implements Shards {
     if (this.#refusal !== null) listener.refused(this.#refusal)
     if (this.#map !== null) this.#apply(this.#map)
     for (const shard of this.#led) listener.assigned(shard, true)
+  }
+
+  #reset(): void {
+    this.#refusal = null
+    for (const shard of this.#led) this.#listener?.assigned(shard, false)
+    this.#led.clear()
+    if (this.#map !== null) this.#apply({ ...this.#map, shards: [], ranges: [] })
+    this.#map = null
+    this.#listener?.reset?.()
   }
 
   #apply(map: ShardMap): void {

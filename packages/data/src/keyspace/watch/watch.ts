@@ -65,6 +65,12 @@ export class Watches {
     if (this.#map !== null) this.apply(this.#map)
   }
 
+  /** Forgets a deleted keyspace. The watchers start again with the next map. */
+  reset(): void {
+    this.#refusal = null
+    this.#map = null
+  }
+
   /** Ends all current and future watches with the error. */
   refuse(refusal: Refusal): void {
     this.#refusal = refusal

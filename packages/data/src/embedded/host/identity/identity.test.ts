@@ -285,7 +285,7 @@ test('an entity on a node with an incomplete folder fails with the cause', async
 test('the errors of an entity type name it and entities(...), not its keyspace', async (t) => {
   const cluster = await StoreCluster.start('abc', { keyspaces: {} })
   const counter = entity(protocol<{ get: () => number }>('counter'), () => ({ get: () => 0 }))
-  const counters = entities(cluster.system('a'), counter)
+  const counters = entities(cluster.system('a'), counter, { inMemory: true })
   await cluster.world.advance(20_000)
 
   await t.throwsAsync(cluster.during(counters.drain('b')), {

@@ -5,6 +5,7 @@ import { assert, CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, 
 import { plainTerms, releaseOf, type ShardMap } from '../../../shards/shard-map.ts'
 import { CURRENT, releaseName } from '../../../shards/versions.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
+import { catalog } from '../../folder/catalog.ts'
 import { Section } from '../../folder/section.ts'
 import { nodeWitness } from '../../folder/witness.ts'
 import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
@@ -84,6 +85,7 @@ export class Identity {
       const { node, map } = await section.open(this.node)
       this.node = node
       if (map === null) {
+        await this.#system.extension(catalog).load()
         this.#elsewhere = await this.#system.extension(nodeWitness).find(name, { disk })
         return null
       }

@@ -1,5 +1,5 @@
 /* Places the leaders of the shards, until the rules of load take over. */
-import { isMoving, type Replica, type ShardMap } from '../../../shards/shard-map.ts'
+import { type Group, isMoving, type Replica, type ShardMap } from '../../../shards/shard-map.ts'
 import type { LeadMove, Reason } from '../move.ts'
 import { type LedShard, pinnedShards, type ShardLoad, type Snapshot } from '../snapshot.ts'
 
@@ -21,23 +21,27 @@ export function leaders(
 }
 
 /**
- * Takes leadership from nodes with a lower priority. Every node runs this rule, because the controller may be on such a node.
+ * Takes the leadership of some groups from other nodes. Every node runs this rule, because the controller may be on such a node.
  *
- * @param lower the nodes with a lower priority than `own`
- * @param leaderOf the leader known to a shard's local replica; null without one, or until the replica has caught up
+ * @param leaderOf the leader known to a group's local replica; null without one, or until the replica has caught up
  */
 export function takeovers(
-  map: ShardMap,
-  own: string,
-  lower: readonly string[],
-  leaderOf: (shard: number) => string | null,
+  groups: readonly Group[],
+  { own, from, reason }: Takeover,
+  leaderOf: (group: number) => string | null,
 ): readonly LeadMove[] {
-  if (lower.length === 0 || map.draining.includes(own)) return []
-  return map.shards.flatMap(({ number: shard, copies }) => {
+  if (from.length === 0) return []
+  return groups.flatMap(({ number: shard, copies }) => {
     const replica = copies.find(({ node, isJoining, isLeaving }) => node === own && !isJoining && !isLeaving)
-    const leader = copies.find(({ id, node }) => id === leaderOf(shard) && lower.includes(node))?.node
-    return replica === undefined || leader === undefined ? [] : leadMove({ shard, leader }, replica, 'priority')
+    const leader = copies.find(({ id, node }) => id === leaderOf(shard) && from.includes(node))?.node
+    return replica === undefined || leader === undefined ? [] : leadMove({ shard, leader }, replica, reason)
   })
+}
+
+interface Takeover {
+  readonly own: string
+  readonly from: readonly string[]
+  readonly reason: Reason
 }
 
 export function leadMove({ shard, leader }: Pick<LedShard, 'shard' | 'leader'>, to: Replica, reason: Reason): LeadMove {

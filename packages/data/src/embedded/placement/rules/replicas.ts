@@ -25,6 +25,8 @@ export interface PlanOptions {
   readonly present: readonly string[]
   /** Nodes whose data is permanently lost, or that were offline for too long. */
   readonly lost: ReadonlySet<string>
+  /** The stand-ins that are to hold no shards, or no replicas at all. They give those up, as draining nodes do. */
+  readonly spared?: ReadonlyMap<string, 'shards' | 'all'>
   /** The new ids of the nodes that have restarted with an empty folder, by their earlier ids. */
   readonly successors?: ReadonlyMap<string, string>
   /** The lost nodes that may return with their replicas: they have a disk, were not emptied, and are not being removed. */
@@ -47,7 +49,7 @@ export function replicas(map: ShardMap, options: PlanOptions): readonly ReplicaM
   const { copies, present, lost, successors = new Map(), mayReturn = NO_NODES, needsMajority = true } = options
   const usable = usableNodes(map, options)
   if (usable.length === 0) return []
-  const placement = new Placement(map, usable, lost, successors)
+  const placement = new Placement(map, usable, lost, successors, options.spared)
   const control = placement.repaired(map.control, controlReplicas(placement.nodes), mayReturn)
   let shards: readonly Shard[] = map.shards.map((shard) =>
     placement.repaired(shard, copies, needsMajority ? mayReturn : NO_NODES),
@@ -76,7 +78,7 @@ export function placed(
   const usable = usableNodes(map, options)
   if (usable.length === 0) return map
   const moved = withReplicaMoves(map, moves)
-  const { nodes } = new Placement(map, usable, lost, successors)
+  const { nodes } = new Placement(map, usable, lost, successors, options.spared)
   // A lost node without replicas is fully drained. If it comes back, it counts as a new node.
   const holders = nodesOf(moved)
   const draining = map.draining.filter((node) => holders.has(node) || !lost.has(node))
@@ -147,8 +149,8 @@ function afterMove(copies: readonly Replica[], { from, to }: ReplicaMove, number
   return to === null ? old : [...old, { node: to, id: replicaId(to, number), isJoining: true }]
 }
 
-function usableNodes({ draining }: ShardMap, { order, present }: PlanOptions): readonly string[] {
-  return (order ?? present.toSorted()).filter((node) => !draining.includes(node))
+function usableNodes({ draining }: ShardMap, { order, present, spared }: PlanOptions): readonly string[] {
+  return (order ?? present.toSorted()).filter((node) => !draining.includes(node) && spared?.get(node) !== 'all')
 }
 
 /** The number of replicas of the shard map. */
@@ -175,7 +177,8 @@ class Placement {
   readonly #draining: readonly string[]
   readonly #topology: Topology
   readonly #usable: readonly string[]
-  /** Nodes that are lost or draining. */
+  readonly #spared: ReadonlyMap<string, unknown>
+  /** Nodes that are lost, draining, or spared all replicas. */
   readonly #over: ReadonlySet<string>
   readonly #offline: readonly string[]
   readonly #successors: ReadonlyMap<string, string>
@@ -187,12 +190,14 @@ class Placement {
     usable: readonly string[],
     lost: ReadonlySet<string> = NO_NODES,
     successors: ReadonlyMap<string, string> = new Map(),
+    spared: NonNullable<PlanOptions['spared']> = new Map(),
   ) {
     const { control, shards, draining } = map
     this.#draining = draining
     this.#topology = new Topology(map)
     this.#usable = usable
-    this.#over = new Set([...draining, ...lost])
+    this.#over = new Set([...draining, ...lost, ...[...spared.keys()].filter((node) => spared.get(node) === 'all')])
+    this.#spared = spared
     const holders = [control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node))
     this.#successors = successors
     this.#offline = holders.filter((node) => !this.#over.has(node)).map((node) => successors.get(node) ?? node)
@@ -218,10 +223,10 @@ class Placement {
   repaired<G extends Group>(group: G, wanted: number, spareVoters: ReadonlySet<string>): G {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
     // A node that is briefly offline keeps its replicas.
-    const good = staying.filter(({ node }) => !this.#over.has(node))
+    const good = staying.filter(({ node }) => !this.#over.has(node) && this.#mayHold(group, node))
     const added: Replica[] = []
     for (let i = good.length; i < wanted; i++) {
-      const node = this.#best([...good, ...added], [...group.copies, ...added])
+      const node = this.#best(group, [...good, ...added], [...group.copies, ...added])
       if (node === undefined) break
       added.push({ node, id: '' })
       this.#count(node, 1)
@@ -246,9 +251,14 @@ class Placement {
     return repaired
   }
 
+  #mayHold({ number }: Group, node: string): boolean {
+    return number === 0 || !this.#spared.has(node)
+  }
+
   #repairReason(from: string | null): Reason {
     if (from === null) return 'missing'
     if (this.#draining.includes(from)) return 'drained'
+    if (this.#spared.has(from)) return 'stood-in'
     return this.#over.has(from) ? 'lost' : 'surplus'
   }
 
@@ -259,7 +269,7 @@ class Placement {
     if (copies.some(({ node, isJoining, isLeaving }) => isJoining || isLeaving || !this.#load.has(node))) return group
     for (const { node: from } of this.#worstFirst(copies)) {
       if (from === pinned) continue
-      const to = this.#best(without(copies, from), copies)
+      const to = this.#best(group, without(copies, from), copies)
       if (to !== undefined && this.#overlapChange(copies, from, to) < 0)
         return this.#moved(group, from, to, 'separation')
     }
@@ -272,7 +282,9 @@ class Placement {
    * @returns null if there is no such move
    */
   balanced(shards: readonly Shard[], pinned: PlanOptions['pinned']): readonly Shard[] | null {
-    const byLoad = [...this.#usable].sort((a, b) => this.#loadOf(a) - this.#loadOf(b))
+    const byLoad = this.#usable
+      .filter((node) => !this.#spared.has(node))
+      .sort((a, b) => this.#loadOf(a) - this.#loadOf(b))
     for (const from of byLoad.toReversed())
       for (const to of byLoad) {
         if (this.#loadOf(from) - this.#loadOf(to) < 2) break
@@ -315,9 +327,11 @@ class Placement {
   }
 
   /** The node for a further replica: the one that shares least with the `staying` replicas, and among those the emptiest. */
-  #best(staying: readonly Replica[], taken: readonly Replica[]): string | undefined {
+  #best(group: Group, staying: readonly Replica[], taken: readonly Replica[]): string | undefined {
     const overlapOf = (node: string): number => this.#topology.overlap(node, staying)
-    const untaken = this.#usable.filter((node) => taken.every((replica) => replica.node !== node))
+    const untaken = this.#usable.filter(
+      (node) => this.#mayHold(group, node) && taken.every((replica) => replica.node !== node),
+    )
     const free = withoutSuccessors(untaken, staying, this.#successors)
     return free.sort((a, b) => overlapOf(a) - overlapOf(b) || this.#loadOf(a) - this.#loadOf(b))[0]
   }
