@@ -105,6 +105,7 @@ export class Application {
       zone: site.zoneOf(node.name),
       ...rowFilesOf(node, system),
     })
+    site.notes.start(node.name, system)
     if (site.bucket !== null) void this.store.scheduleBackups({ to: site.bucket, ...SCHEDULE })
     const options: KeyspaceOptions = {
       shards,

@@ -5,6 +5,7 @@ import type { Violation } from '@troupe/testkit'
 export type Law =
   | 'an acknowledged write is lost'
   | 'a dropped type is lost'
+  | 'a type that comes and goes loses a write'
   | 'a value that nobody wrote'
   | 'a refused write is stored'
   | 'a restored entity differs from its backup'

@@ -4,6 +4,7 @@ import type { MemoryBucket } from '../../packages/data/src/testing/memory-bucket
 import { type FullPhase, fullPhaseOf } from '../faults/disk-space.ts'
 import type { Application } from './application.ts'
 import { Ledger } from './ledger.ts'
+import { Notes } from './notes.ts'
 
 /** The nemesis acts for this time. */
 export const FAULTS_MS = 9_000
@@ -26,6 +27,7 @@ export interface Configuration {
 /** The machines of a run as their operator sees them. It lives outside of all nodes. */
 export class Site {
   readonly ledger: Ledger
+  readonly notes: Notes = new Notes()
   /** The machines that run the application. The others stay idle when they start. */
   deployed: readonly string[] = []
   /** Deployed machines that stay idle for now. */

@@ -3,6 +3,7 @@ import { BAD_LINKS, SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
 import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
 import { addBystanders } from '../operator-mistakes/bystanders.ts'
+import { changeTypes } from '../operator-mistakes/changing-types.ts'
 import { dropType } from '../operator-mistakes/dropped-type.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
 import { damageLog, deleteFiles, loseWrites } from '../operator-mistakes/last-copy.ts'
@@ -14,10 +15,11 @@ import { replaceSmallCluster } from '../operator-mistakes/small-clusters.ts'
 /** The nemesis starts few procedures, so some runs also end with a replacement. Row files and memory still have their faults then. */
 const PLATFORM_ONE_IN = 4
 const BYSTANDERS_ONE_IN = 8
+const TYPES_ONE_IN = 4
 
 /**
  * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, doubtful row files,
- * damaged logs, deleted files, dropped types, partitions, lost zones, replaced machines and simultaneous stops. Nothing acknowledged is
+ * damaged logs, deleted files, types that come and go, partitions, lost zones, replaced machines and simultaneous stops. Nothing acknowledged is
  * lost or expires early, a wrong node does not serve, and the cluster recovers.
  */
 export const operatorMistakes = storeScenario({
@@ -63,6 +65,7 @@ export const operatorMistakes = storeScenario({
       await replaceMachines(cluster)
       await replaceSmallCluster(cluster)
     }
+    if (cluster.world.random.stream('types').below(TYPES_ONE_IN) === 0) await changeTypes(cluster)
     if (cluster.world.random.stream('bystanders').below(BYSTANDERS_ONE_IN) === 0) await addBystanders(cluster)
     const inspector = await Inspector.of(cluster)
     inspector.site.isOpen = false
