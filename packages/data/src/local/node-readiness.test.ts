@@ -38,9 +38,9 @@ for (const [where, program] of [
     const stopped = cluster.world.sleep(5_000).then(() => cluster.world.stop('a'))
     await cluster.untilReady('e')
 
-    const { nodes, missing } = await cluster.during(cluster.on('b').status())
+    const { nodes, atRisk } = await cluster.during(cluster.on('b').status())
     t.is(nodes.find(({ lastName }) => lastName === 'a')?.copies ?? 0, 0)
-    t.is(missing, 0)
+    t.is(atRisk, 0)
     await cluster.during(stopped)
   })
 }

@@ -125,8 +125,7 @@ export class Shutdown {
 
   #isDone(map: ShardMap, [own, ...peers]: readonly HostView[]): boolean {
     const { node } = own!
-    const staying = peers.filter((peer) => mayTakeOver(peer) && !map.draining.includes(peer.node))
-    if (staying.length === 0) return true
+    if (!peers.some((peer) => mayTakeOver(peer) && !map.draining.includes(peer.node))) return true
     if (!map.relieved?.includes(node) && !map.draining.includes(node) && this.#node.isReplaced([own!, ...peers])) {
       this.#editor.propose('relieve', (latest) => withRelieved(latest, node))
       return false
@@ -136,40 +135,37 @@ export class Shutdown {
       return false
     }
     if (this.#answered === null) return false
-    // A node that is slow to answer or to start may still take over, but does not count for a quorum.
-    const heirs = staying.filter(({ isConnected }) => isConnected).map(({ node }) => node)
-    const others = staying.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
-    const successors = successorsOf(map, [own!, ...peers.filter(({ isConnected }) => isConnected)])
-    const othersFor = ({ copies }: Group): readonly string[] => withoutSuccessors(others, copies, successors)
-    const online = [node, ...peers.filter((peer) => peer.isConnected && peer.isReachable).map(({ node }) => node)]
-    const hasQuorum = (group: Group): boolean => !hasTooFew(group, undefined, (one) => online.includes(one))
-    const mayYield = peers.every(({ keepsDemotions, isConnected }) => keepsDemotions === true || !isConnected)
-    const canYield = (group: Group): boolean => mayYield && (this.#canDemote || group.number === 0) && hasQuorum(group)
-    const isNeeded = (group: Group): boolean =>
-      isMissed(group, node, othersFor(group)) &&
-      needsCopy(group, withoutSuccessors(heirs, group.copies, successors), canYield(group))
+    const survivors = new Survivors(map, [own!, ...peers], this.#answered, this.#canDemote)
     const isLate = this.#clock.now() - this.#startMs >= DEMOTE_MS
-    // A draining node takes no replica, but still votes.
-    const running = peers.filter((peer) => peer.isAvailable && this.#answered!.has(peer.node)).map(({ node }) => node)
-    if (!groupsOf(map).some(isNeeded)) {
-      const mustYield = (group: Group): boolean => canYield(group) && isVoteMissed(group, node, running, heirs)
-      const yielded = <G extends Group>(group: G): G => (mustYield(group) ? withVotesOf(group, running) : group)
-      const changed = (old: ShardMap): ShardMap => withGroups(old, yielded)
-      if (isLate && changed(map) !== map) this.#editor.propose('yield', changed)
-      const waiting = groupsOf(map).filter(
-        (group) => mustYield(group) || (canYield(group) && this.#awaitsDemotion(map, group, node)),
-      )
-      return waiting.length === 0 && this.#node.stepDown(map, others, isLate)
-    }
-    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, othersFor(group))
-    const mayDemote = this.#canDemote && isLate
-    const shrunk = <G extends Group>(group: G): G =>
-      mayDemote && group.number > 0 && isNeeded(group) && isMissed(group, node, running)
-        ? demoted(group, node, heirs, others)
-        : group
-    const handedOver = (old: ShardMap): ShardMap => withGroups(withLeaving(old, node, mayLeave), shrunk)
-    if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
+    if (!groupsOf(map).some((group) => survivors.needsCopy(group)))
+      return this.#yieldVotes(map, survivors, isLate) && this.#node.stepDown(map, survivors.answering, isLate)
+    this.#handOver(map, survivors, isLate)
     return false
+  }
+
+  #handOver(map: ShardMap, survivors: Survivors, isLate: boolean): void {
+    const { own, heirs, answering, running } = survivors
+    const mayLeave = (group: Group): boolean =>
+      survivors.needsCopy(group) && hasReplacement(group, survivors.answeringFor(group))
+    const mayDemote = (group: Group): boolean =>
+      this.#canDemote && isLate && group.number > 0 && survivors.needsCopy(group) && isMissed(group, own, running)
+    const shrunk = <G extends Group>(group: G): G => (mayDemote(group) ? demoted(group, own, heirs, answering) : group)
+    const handedOver = (old: ShardMap): ShardMap => withGroups(withLeaving(old, own, mayLeave), shrunk)
+    if (handedOver(map) !== map) this.#editor.propose('hand-over', handedOver)
+  }
+
+  /** @returns whether no group needs the vote of this node any more */
+  #yieldVotes(map: ShardMap, survivors: Survivors, isLate: boolean): boolean {
+    const { own, heirs, running } = survivors
+    const mustYield = (group: Group): boolean => survivors.canYield(group) && isVoteMissed(group, own, running, heirs)
+    const yielded = (old: ShardMap): ShardMap =>
+      withGroups(old, (group) => (mustYield(group) ? withVotesOf(group, running) : group))
+    if (isLate && yielded(map) !== map) this.#editor.propose('yield', yielded)
+    // All groups are asked together.
+    const waiting = groupsOf(map).filter(
+      (group) => mustYield(group) || (survivors.canYield(group) && this.#awaitsDemotion(map, group, own)),
+    )
+    return waiting.length === 0
   }
 
   /** The map only requests a demotion, so the group itself has to confirm it. */
@@ -186,6 +182,59 @@ export class Shutdown {
   }
 }
 
+/** The other nodes, as a stopping node with a disk sees them. */
+class Survivors {
+  readonly own: string
+  /** The nodes that may take replicas. One that is slow to answer or to start is among them, but does not count for a quorum. */
+  readonly heirs: readonly string[]
+  /** The heirs that are known to run. */
+  readonly answering: readonly string[]
+  /** The same with the draining nodes, which take no replica, but still vote. */
+  readonly running: readonly string[]
+  /** Includes the nodes that are stopping. */
+  readonly #online: readonly string[]
+  readonly #successors: ReadonlyMap<string, string>
+  readonly #keepsDemotions: boolean
+  readonly #canDemote: boolean
+
+  /** @param hosts this node first @param canDemote see `Replication` */
+  constructor(map: ShardMap, hosts: readonly HostView[], answered: ReadonlySet<string>, canDemote: boolean) {
+    const idsOf = (some: readonly HostView[]): readonly string[] => some.map(({ node }) => node)
+    const connected = hosts.filter(({ isConnected }) => isConnected)
+    const peers = hosts.slice(1)
+    const staying = peers.filter((peer) => mayTakeOver(peer) && !map.draining.includes(peer.node))
+    const runs = ({ node, isAvailable }: HostView): boolean => isAvailable && answered.has(node)
+    this.own = hosts[0]!.node
+    this.heirs = idsOf(staying.filter(({ isConnected }) => isConnected))
+    this.answering = idsOf(staying.filter(runs))
+    this.running = idsOf(peers.filter(runs))
+    this.#online = idsOf(connected.filter(({ isReachable }) => isReachable))
+    this.#successors = successorsOf(map, connected)
+    this.#keepsDemotions = connected.every(({ keepsDemotions }) => keepsDemotions === true)
+    this.#canDemote = canDemote
+  }
+
+  answeringFor({ copies }: Group): readonly string[] {
+    return withoutSuccessors(this.answering, copies, this.#successors)
+  }
+
+  /** Whether a group can leave its votes to fewer replicas until the others are back. */
+  canYield(group: Group): boolean {
+    const hasQuorum = !hasTooFew(group, undefined, (node) => this.#online.includes(node))
+    return hasQuorum && this.#keepsDemotions && (this.#canDemote || group.number === 0)
+  }
+
+  /** Whether a group would lose its quorum without this node, and a further replica on an heir would help. */
+  needsCopy(group: Group): boolean {
+    if (!isMissed(group, this.own, this.answeringFor(group))) return false
+    const heirs = withoutSuccessors(this.heirs, group.copies, this.#successors)
+    const voting = group.copies.filter(({ isJoining }) => !isJoining)
+    const spares = heirs.filter((heir) => voting.every(({ node }) => node !== heir))
+    const hasNoReplica = spares.length === heirs.length
+    return spares.length > 0 && (2 * heirs.length > voting.length || (hasNoReplica && this.canYield(group)))
+  }
+}
+
 function mayTakeOver({ isAvailable, isArriving, isStopping, isReachable }: HostView): boolean {
   return isReachable && (isAvailable || (isArriving && !isStopping))
 }
@@ -197,18 +246,6 @@ function isMissed({ copies }: Group, node: string, others: readonly string[]): b
     return 2 * left <= voting.length && voting.some((replica) => replica.node === node)
   }
   return isMissedAmong(copies.filter(({ isJoining }) => !isJoining)) || isMissedAmong(copies.filter(isVoter))
-}
-
-/**
- * Whether moves could give these nodes a quorum of a group.
- *
- * @param canYield whether a single replica can become that quorum
- */
-function needsCopy({ copies }: Group, nodes: readonly string[], canYield: boolean): boolean {
-  const voting = copies.filter(({ isJoining }) => !isJoining)
-  const isSpare = nodes.some((node) => voting.every((replica) => replica.node !== node))
-  const hasNone = voting.every((replica) => !nodes.includes(replica.node))
-  return isSpare && (2 * nodes.length > voting.length || (canYield && hasNone))
 }
 
 /** Whether a group needs the vote of a node, and has a replica on the `heirs` that has a vote or will get one. */
