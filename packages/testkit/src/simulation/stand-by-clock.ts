@@ -36,7 +36,9 @@ export class StandByClock {
     }
     step.then(settled, settled)
     // Inside the run, the test's timers and other ambient calls would be trapped.
-    const afterRun = step.finally(() => this.#advancing)
+    const afterRun = Promise.allSettled([step])
+      .then(() => this.#advancing)
+      .then(() => step)
     return Noticing.of(afterRun, (fail) => inNextHostTurn(() => void this.#advance(isOver, advance).catch(fail)))
   }
 
