@@ -53,6 +53,30 @@ for (const [host, hosting] of Object.entries(HOSTS)) {
     t.deepEqual(handled, [9_000])
   })
 
+  test(`asks to ${host} wait for an async setup, which is retried and can be aborted`, async (t) => {
+    const { runtime, system } = await stage(0)
+    const log = []
+    let loadMs = 100
+    const setUp = async (ctx) => {
+      ctx.signal.onabort = () => log.push('aborted')
+      await ctx.sleep(loadMs)
+      if (runtime.clock.now() < 500) throw new Error('no model')
+      return { work: (n) => n }
+    }
+    const loading = hosting(threaded(import.meta.url, actor('worker', setUp)))
+    const ask = ending(system.spawn(loading).ask('work', 1))
+    await runtime.advance(3_000)
+    t.is(await ask, 1)
+    log.length = 0
+    const aborted = system.spawn(loading)
+    loadMs = Number.POSITIVE_INFINITY
+    await runtime.advance(50)
+    void system.stop(aborted).then(() => log.push('stopped'))
+    // A pool drains its workers first, for up to 4 s.
+    await runtime.advance(4_500)
+    t.deepEqual([...new Set(log)], ['aborted', 'stopped'])
+  })
+
   test(`asks to ${host} get the cause early if each thread exits at its start`, async (t) => {
     const { runtime, system, worker } = await stage(Infinity, { exits: true })
     const ask = ending(system.spawn(hosting(worker)).ask('work', 1, { timeoutMs: 60_000 }))
