@@ -68,7 +68,9 @@ export function stop(cell: Cell, isDraining = false, byItself = false): void {
       if (cell.state === STOPPING) cell.ending!.isDraining = true
       return false
     }
-    cell.put({ message: '', payload: undefined, own: true, last: true, origin: null, begin })
+    // No message needs the setup, which may never end.
+    if (cell.life?.isSettingUp && cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0) === 0) begin()
+    else cell.put({ message: '', payload: undefined, own: true, last: true, origin: null, begin })
   } else if (byItself && cell.options.restart === 'permanent') {
     // A permanent actor must not stop by itself. If it does so in its set-up, it waits before the next one.
     const minDelayMs = cell.handlers === NO_HANDLERS ? MIN_SETUP_BACKOFF_MS : 0

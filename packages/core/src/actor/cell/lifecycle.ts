@@ -95,11 +95,14 @@ export function afterQueued(cell: Cell, task: () => void): void {
 }
 
 function drain(cell: Cell, stopIt: (cell: Cell) => void): void {
-  afterQueued(cell, () => {
+  const drained = (): void => {
     stopIt(cell)
     const { ending } = cell
     if (ending !== null && cell.state === STOPPING) ending.draining = true
-  })
+  }
+  // No message needs the setup, which may never end.
+  if (cell.isSettingUp && cell.queued === 0) drained()
+  else afterQueued(cell, drained)
 }
 
 /** Queued behind everything sent so far. It ends the drain when its turn comes, and is never handled itself. */

@@ -93,6 +93,20 @@ test('a stop waits for a setup that ignores the abort, and closes what it has op
   t.deepEqual(log, ['close', 'stopped'])
 })
 
+test('a stop with drain lets a setup end only if a message waits for it', async (t) => {
+  const { runtime, system } = await world()
+  const log = []
+  const db = actor('db', (ctx) => ctx.sleep(100).then(() => ({ get: () => log.push('handled') })))
+  const refs = { asked: system.spawn(db), idle: system.spawn(db) }
+  refs.asked.tell('get')
+  await runtime.settle()
+  for (const [name, ref] of Object.entries(refs)) void system.stop(ref, { drain: true }).then(() => log.push(name))
+  await runtime.advance(1)
+  t.deepEqual(log, ['idle'])
+  await runtime.advance(100)
+  t.deepEqual(log, ['idle', 'handled', 'asked'])
+})
+
 test('a setup that never ends is killed after the stop timeout, also if it has stopped itself (law 9)', async (t) => {
   for (const stopsItself of [false, true]) {
     const { runtime, system, events } = await world()

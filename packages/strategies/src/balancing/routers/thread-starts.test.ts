@@ -72,8 +72,7 @@ for (const [host, hosting] of Object.entries(HOSTS)) {
     loadMs = Number.POSITIVE_INFINITY
     await runtime.advance(50)
     void system.stop(aborted).then(() => log.push('stopped'))
-    // A pool drains its workers first, for up to 4 s.
-    await runtime.advance(4_500)
+    await runtime.advance(200)
     t.deepEqual([...new Set(log)], ['aborted', 'stopped'])
   })
 
