@@ -357,3 +357,32 @@ test('a timeout behind a long round trip names overload as a possible cause', as
     /round trip of \d+ ms; check whether one of them is overloaded/,
   )
 })
+
+test('a queue whose only replica is gone is the fault type-lost, whose command ends it while the nodes run (law 2)', async (t) => {
+  const done = []
+  const { world, on, faults } = await start([...'abc'], (system, name) => {
+    rows(system)
+    if (name === 'b') return null
+    const jobs = queue(system, 'mail', name === 'a' ? { copies: 1 } : { copies: 1, runsEntities: false })
+    if (name === 'c') jobs.work((n) => void done.push(n))
+    return jobs
+  })
+  await world.during(on.c.add(1))
+  await world.advance(5_000)
+  t.true(isHealthy(await faults('b')))
+  world.crash('a')
+  world.wipe('a')
+  await world.during(world.boot('a'))
+  await world.advance(30_000)
+
+  const lost = (await faults('b')).find(({ kind }) => kind === 'type-lost')
+  t.like(lost, { severity: 'critical', cause: 'no running node serves the data of queue-mail: it was on a' })
+  const [, name] = /troupe delete-type (\S+) --yes/.exec(lost.remedy)
+  await world.during(store(world.nodes.get('b').system).deleteType(name))
+  await world.advance(20_000)
+  await world.during(on.c.add(2))
+  await world.advance(20_000)
+
+  t.deepEqual(done, [1, 2])
+  t.true(isHealthy(await faults('b')))
+})
