@@ -55,7 +55,7 @@ slowTest(
 
 slowTest('a data node holds back the release of keyspaces that it has not joined', async (t) => {
   const cluster = await StoreCluster.start('ab', KEPT)
-  await cluster.start('c', { ...KEPT, keyspaces: {} })
+  await cluster.start('c', { ...KEPT, keyspaces: {}, disk: () => undefined })
   for (const node of 'ab') {
     await cluster.restart(node)
     await cluster.settle()

@@ -50,7 +50,9 @@ class Cluster {
 
   /** The keyspaces of a node, as `/readyz` and `troupe status` read them. */
   #parts(node: string): Promise<readonly (KeyspaceStatus & HostHealth)[]> {
-    const parts = [...this.world.nodes.get(node)!.system.extension(statusParts)]
+    const parts = [...this.world.nodes.get(node)!.system.extension(statusParts)].filter(
+      ({ kind }) => kind === 'keyspace',
+    )
     return this.world.during(Promise.all(parts.map(async ({ read }) => (await read()) as KeyspaceStatus & HostHealth)))
   }
 
@@ -99,7 +101,8 @@ for (const [what, names, before, hasDisk] of [
       const rows = cluster.on(name, 'new')
       const { waitingFor } = await world.during(rows.status())
       // Members without a store are awaited only until they count as such.
-      if (before.length > 0 || i === 0) t.deepEqual(waitingFor, i < 2 ? names.slice(i + 1) : [])
+      // Nodes with a disk keep the keyspace, so nobody waits for them.
+      if (before.length > 0 ? !hasDisk : i === 0) t.deepEqual(waitingFor, i < 2 ? names.slice(i + 1) : [])
       const put = world.during(rows.put(name, i, { timeoutMs: 5_000 }))
       // A node without a store does not know its folder, which may hold the data. So it gets time to open one.
       if (before.length > 0 || !hasDisk || 2 * (i + 1) > names.length) await put
@@ -146,22 +149,23 @@ test('a majority of updated nodes that hold no replicas is ready', async (t) => 
 })
 
 slowTest(
-  'an added node with a new keyspace is ready soon with another appVersion, and after a minute without one',
+  'an added node with a new keyspace in memory is ready soon with another appVersion, and after a minute without one',
   async (t) => {
-    const cluster = await started(THREE, { keyspaces: ['old'] })
-    await cluster.start('d', { keyspaces: ['new'] })
+    const cluster = await started(THREE, { keyspaces: ['old'], hasDisk: false })
+    await cluster.start('d', { keyspaces: ['new'], hasDisk: false })
     await cluster.world.advance(50_000)
     t.false(await cluster.isReady('d'))
     await cluster.settle(20_000)
 
-    await cluster.start('e', { keyspaces: ['new'], appVersion: '2' })
+    await cluster.start('e', { keyspaces: ['new'], hasDisk: false, appVersion: '2' })
     await t.notThrowsAsync(cluster.settle(5_000))
   },
 )
 
-slowTest('a node of a new cluster is not ready while the others are late with a keyspace', async (t) => {
+slowTest('a node of a new cluster is not ready while the others are late with a keyspace in memory', async (t) => {
   const cluster = new Cluster()
-  for (const name of THREE) await cluster.start(name, { keyspaces: name === 'b' ? ['old', 'late'] : ['old'] })
+  for (const name of THREE)
+    await cluster.start(name, { keyspaces: name === 'b' ? ['old', 'late'] : ['old'], hasDisk: false })
   for (let i = 0; i < 40; i++, await cluster.world.advance(1_000)) t.false(await cluster.isReady('b'))
   t.like(await cluster.world.during(cluster.on('b', 'late').status()), { isReady: false, waitingFor: [] })
 })
