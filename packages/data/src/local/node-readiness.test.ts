@@ -1,4 +1,5 @@
 // [slow]
+import { readinessOf } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { keyspace } from '../index.ts'
@@ -51,6 +52,16 @@ test('the successor of a single node is not ready before it has opened and copie
   await cluster.untilReady('b')
 
   t.is((await cluster.during(cluster.on('a').status())).unreplicated, 0)
+})
+
+test('a probe does not pass over a type that is opened while it runs', async (t) => {
+  const cluster = await filled('a')
+  await cluster.start('b', { minMembers: 1, keyspaces: {} })
+  await cluster.world.advance(1_000)
+  const probe = readinessOf(cluster.system('b'), {})
+  keyspace(cluster.system('b'), 'rows', { shards: 1 })
+
+  t.false((await cluster.during(probe)).every(({ isReady }) => isReady))
 })
 
 test('a node whose program opens no type is ready at once beside a complete cluster', async (t) => {

@@ -74,7 +74,9 @@ export class NodeReadiness {
     const census = internalsOf(system).census()
     // The check of the membership fails meanwhile.
     if (census === null) return true
-    const hasTypes = this.#keyspaces.size > 0
+    // This probe does not check a type that is opened while it waits for the other nodes.
+    const opened = new Set(this.#keyspaces.keys())
+    const hasTypes = opened.size > 0
     if (hasTypes && [...this.#keyspaces.values()].every(({ options }) => !options.holdsCopies)) return true
     if (!hasTypes && census.awaitsDialers) return 'this node waits for a cluster that may have it as its seed'
     this.#upMs ??= system.clock.now()
@@ -93,7 +95,7 @@ export class NodeReadiness {
     const limitsMs = { missing: OPEN_MS, small: hasTypes ? BRIEF_MS : OPEN_MS, moving: hasTypes ? 0 : SURGE_MS }
     const awaited = answers
       .flatMap((needs) => needs ?? [])
-      .filter(([name, need]) => !this.#keyspaces.has(name) && waitedMs < limitsMs[need])
+      .filter(([name, need]) => !opened.has(name) && waitedMs < limitsMs[need])
     if (awaited.length === 0) return true
     const names = [...new Set(awaited.map(([name]) => `"${name}"`))].sort().join(', ')
     return `the cluster needs replicas of ${names} on this node, and the program has not opened that yet`

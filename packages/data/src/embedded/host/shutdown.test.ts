@@ -76,7 +76,7 @@ slowTest('a handover without progress ends with a warning [release]', async (t) 
   t.regex(cluster.log.join('\n'), /stopping before other nodes have taken over/)
 })
 
-const UNREPLACED = { isReplaced: () => false, stepDown: () => true }
+const UNREPLACED = { members: () => [], isReplaced: () => false, stepDown: () => true }
 const replicaOn = (node) => ({ node, id: `${node}.1` })
 
 /** Stops `a` while `c` rebuilds the third replica of a shard. @returns whether `a` gives up its own replica */

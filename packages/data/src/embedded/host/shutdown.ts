@@ -1,4 +1,4 @@
-import type { Clock, Deferred } from '@troupe/core'
+import type { Clock, Deferred, Member } from '@troupe/core'
 import {
   type Group,
   groupsOf,
@@ -23,6 +23,8 @@ const STOP_MS = 64_000
 const MIN_MS = 4_500
 /** The node demotes its replicas after this time of a handover. It is below `MIN_MS`, and below the 10 s after which Docker kills a process. */
 const DEMOTE_MS = 3_000
+/** A node restarts its host when its program opens a type that the store has kept. */
+const REOPEN_MS = 3_000
 /** A handover is stuck if the shard map has not changed for this time. */
 const STUCK_MS = 30_000
 
@@ -37,6 +39,8 @@ export interface Stopping {
   readonly stepDown: (map: ShardMap, staying: readonly string[], isLate: boolean) => boolean
   /** See `Succession.isReplaced`. */
   readonly isReplaced: (hosts: readonly HostView[]) => boolean
+  /** The members of the cluster. */
+  readonly members: () => readonly Member[]
   /** Whether a group has carried out the demotion of a replica. */
   readonly hasNoVote: (map: ShardMap, group: number, id: string) => Promise<boolean>
 }
@@ -66,6 +70,8 @@ export class Shutdown {
   /** The nodes that answered the latest poll; null until the first poll has finished. */
   #answered: ReadonlySet<string> | null = null
   #isAsking = false
+  /** The time since which a running node of the map has had no host; null while each has one. */
+  #reopeningMs: number | null = null
   /** The last time at which the shard map had a quorum, or the start of the stop. */
   #quorumMs: number
   #lastChange = { epoch: -1, atMs: 0 }
@@ -125,6 +131,7 @@ export class Shutdown {
 
   #isDone(map: ShardMap, [own, ...peers]: readonly HostView[]): boolean {
     const { node } = own!
+    if (this.#awaitsHost(map, [own!, ...peers])) return false
     if (!peers.some((peer) => mayTakeOver(peer) && !map.draining.includes(peer.node))) return true
     if (!map.relieved?.includes(node) && !map.draining.includes(node) && this.#node.isReplaced([own!, ...peers])) {
       this.#editor.propose('relieve', (latest) => withRelieved(latest, node))
@@ -141,6 +148,14 @@ export class Shutdown {
       return this.#yieldVotes(map, survivors, isLate) && this.#node.stepDown(map, survivors.answering, isLate)
     this.#handOver(map, survivors, isLate)
     return false
+  }
+
+  #awaitsHost({ names = [] }: ShardMap, hosts: readonly HostView[]): boolean {
+    const isReopening = ({ uid, name, state, reachable }: Member): boolean =>
+      state === 'up' && reachable && names.some(([, one]) => one === name) && hosts.every((host) => host.uid !== uid)
+    const nowMs = this.#clock.now()
+    this.#reopeningMs = this.#node.members().some(isReopening) ? (this.#reopeningMs ?? nowMs) : null
+    return this.#reopeningMs !== null && nowMs - this.#reopeningMs < REOPEN_MS
   }
 
   #handOver(map: ShardMap, survivors: Survivors, isLate: boolean): void {

@@ -44,6 +44,19 @@ test('a crash of one of two nodes stops writes, also after a graceful restart', 
   await t.throwsAsync(put(cluster, 'a', 'alone'))
 })
 
+test('a stopping node waits for a successor whose program opens the type just then', async (t) => {
+  const cluster = await filled('a')
+  await cluster.start('b', { ...SMALL, keyspaces: {} })
+  await cluster.untilReady('b')
+  const stopped = cluster.world.stop('a')
+  await cluster.world.advance(500)
+  cluster.world.setDisk('b', { minLatencyMs: 15, meanLatencyMs: 40 })
+  const rows = keyspace<number>(cluster.system('b'), 'rows', { shards: 1 })
+  await cluster.during(stopped)
+
+  await t.notThrowsAsync(cluster.during(rows.put('alone', 1, SOON)))
+})
+
 test('the last of three nodes takes writes after two have stopped together', async (t) => {
   const cluster = await filled('abc')
   await cluster.stop('ab')

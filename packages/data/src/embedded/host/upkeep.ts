@@ -215,6 +215,7 @@ export class Upkeep {
     this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, {
       stepDown: (map, staying, isLate) => replicas.stepDown(system, map, this.#heirsAmong(staying), isLate),
       isReplaced: (hosts) => this.#succession.isReplaced(hosts, ctx.clock.now()),
+      members: () => system.members,
       hasNoVote: (map, number, id) => isDemoted(system, groupName(options.name, map, number), id),
     })
     this.#stepShutdown()
