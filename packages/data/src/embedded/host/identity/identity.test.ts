@@ -341,13 +341,15 @@ slowTest(
   'a keyspace that one updated node has bootstrapped is not bootstrapped again while that node is away',
   async (t) => {
     const cluster = await StoreCluster.start('abc', { keyspaces: {} })
-    await cluster.restart('a')
+    // No other node can stand in for a keyspace with this strategy.
+    const program = { keyspaces: { rows: { replicate: primaryBackup() } } }
+    await cluster.restart('a', program)
     await cluster.fill('a', 30)
     await cluster.stop('a')
-    for (const node of 'bc') await cluster.restart(node)
+    for (const node of 'bc') await cluster.restart(node, program)
     await t.throwsAsync(cluster.count('b'), { message: /is not initialized/ })
     t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are offline/)
-    await cluster.start('a')
+    await cluster.start('a', program)
     t.is(await cluster.count('b'), 30)
   },
 )
