@@ -85,8 +85,9 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   files: {
     allowed: (specifier) =>
-      specifier === '@troupe/core/internal' || !/\/internal$|^@troupe\/(cli|server)/.test(specifier),
-    wayOut: 'the file system uses the public API and the timeouts of @troupe/core/internal, and neither cli nor server',
+      /^@troupe\/(core|console)\/internal$/.test(specifier) || !/\/internal$|^@troupe\/(cli|server)/.test(specifier),
+    wayOut:
+      'the file system uses the public API, the timeouts of core and the guard of the console, and neither cli nor server',
   },
   cli: {
     allowed: (specifier) =>
