@@ -55,9 +55,9 @@ test('the successor of a single node is not ready before it has opened and copie
 })
 
 test('a probe does not pass over a type that is opened while it runs', async (t) => {
-  const cluster = await filled('a')
-  await cluster.start('b', { minMembers: 1, keyspaces: {} })
-  await cluster.world.advance(1_000)
+  const cluster = await filled('a', IN_MEMORY)
+  await cluster.start('b', { ...IN_MEMORY, minMembers: 1, keyspaces: {} })
+  await cluster.world.advance(5_000)
   const probe = readinessOf(cluster.system('b'), {})
   keyspace(cluster.system('b'), 'rows', { shards: 1 })
 

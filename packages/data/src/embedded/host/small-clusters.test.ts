@@ -50,9 +50,10 @@ test('a stopping node waits for a successor whose program opens the type just th
   await cluster.untilReady('b')
   const stopped = cluster.world.stop('a')
   await cluster.world.advance(500)
-  cluster.world.setDisk('b', { minLatencyMs: 15, meanLatencyMs: 40 })
+  cluster.world.network.setModel({ minLatencyMs: 150, meanLatencyMs: 150 })
   const rows = keyspace<number>(cluster.system('b'), 'rows', { shards: 1 })
   await cluster.during(stopped)
+  cluster.world.network.setModel({})
 
   await t.notThrowsAsync(cluster.during(rows.put('alone', 1, SOON)))
 })
