@@ -1,5 +1,5 @@
 import type { Deferred } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import {
   type Group,
@@ -143,7 +143,9 @@ export class Upkeep {
     const present = report.hosts.filter(({ isConnected, isReachable }) => isConnected && isReachable)
     void replicas.checkLag(system, map.latest, new Set(present.map(({ node }) => node)))
     if (options.diskMeter?.isStalled === true)
-      this.#resign(map.latest).catch((error) => ctx.log.debug('retrying a leadership transfer', error))
+      this.#resign(map.latest).catch((error) =>
+        logRetry(ctx, error, { what: 'cannot transfer a leadership', isExpected: true }),
+      )
     controller.balance(this.#clusterView(map.latest, report.hosts), (shard) => replicas.leaderOf(shard), this.#nodes)
     const current = (): ClusterView | null => (map.latest === null ? null : this.#clusterView(map.latest, report.hosts))
     const difference = controller.checksums.check(current, (node, shard, round) =>
