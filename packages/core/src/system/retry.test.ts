@@ -99,3 +99,14 @@ test('an expected failure is a warning once it has lasted a minute, and not when
   t.deepEqual(await failEvery(90_000, 9, { what: 'cannot read' }), [])
   t.is((await failEvery(600_000, 3, { what: 'cannot compare', maxDelayMs: 600_000 })).length, 1)
 })
+
+test('work that succeeds after each expected failure causes no warning', async (t) => {
+  const { runtime, system, lines, times, failing } = await start()
+  for (let i = 0; i < 10; i++) {
+    times.length = 0
+    const result = retry(system, failing(1), { what: 'cannot save', isExpected: true })
+    await runtime.advance(20_000)
+    await result
+  }
+  t.notRegex(lines.join(), /warn/)
+})

@@ -58,7 +58,9 @@ export async function retry<T>(host: RetryHost, work: () => Promise<T>, options:
   const { delayMs = DELAY_MS, maxDelayMs = delayMs, untilMs = Number.POSITIVE_INFINITY, isFinal, isOver } = options
   for (let failures = 0; ; failures++) {
     try {
-      return await work()
+      const result = await work()
+      if (failures > 0) streaks.get(host)?.delete(options.what)
+      return result
     } catch (error) {
       if (isFinal?.(error) === true) throw error
       if (isOver?.() === true) return null
