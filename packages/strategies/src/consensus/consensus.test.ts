@@ -31,7 +31,7 @@ import { ConflictLostError, PaxosAcceptor, PaxosRegister, paxosAcceptor, paxosRe
 import { accept, promise, UNTOUCHED } from './paxos/acceptor.ts'
 import { sameData } from './paxos/paxos-register.ts'
 import { type Accepted, NOTHING, Proposal, succeeded } from './paxos/proposal.ts'
-import { raftClient } from './raft/client.ts'
+import { raftClient } from './raft/client-actor.ts'
 import { type RaftGroup, raftGroup } from './raft/group.ts'
 import { type RaftMachine, type RaftOptions, raft } from './raft/raft.ts'
 import { diskRaftStorage } from './raft/storage/disk.ts'

@@ -17,7 +17,7 @@ export { PaxosRegister, type PaxosRegisterOptions } from './paxos/paxos-register
 export type { Accepted, Ballot, Change, Changed } from './paxos/proposal.ts'
 export { ConflictLostError, type ProposerRuntime } from './paxos/proposer.ts'
 export { raftBackup, replayRaft, restoreRaft } from './raft/backup.ts'
-export { type RaftClient, type RaftClientOptions, raftClient } from './raft/client.ts'
+export { type RaftClient, type RaftClientOptions, raftClient } from './raft/client-actor.ts'
 export type { Configuration, ConfigurationChange, MemberChange } from './raft/core/configuration.ts'
 export type { SnapshotId } from './raft/core/message.ts'
 export type { Entry, EntryId } from './raft/core/raft-log.ts'
