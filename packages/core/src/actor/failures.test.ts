@@ -5,7 +5,7 @@ import test from 'ava'
 import { ActorFailedError, ReplyError } from '../errors.ts'
 import { alwaysResume, oneForOne } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
-import { isPage, refusal, timePasses, world } from '../testing/world.ts'
+import { isPage, nodeTest, refusal, timePasses, watchEnds, world } from '../testing/world.ts'
 import { actor } from './actor.ts'
 import type { Context } from './context.ts'
 import { protocol } from './protocol.ts'
@@ -557,4 +557,24 @@ test('1,000 asks with one signal add one listener, which goes with the last of t
   await runtime.advance(2_000)
   await Promise.all(asks)
   t.is(getEventListeners(signal, 'abort').length, 0)
+})
+
+nodeTest('a watched actor whose handler hangs after ctx.stop() is killed only with defaults 0.5 (law 9)', async (t) => {
+  const quitter = actor('quitter', (ctx) => ({
+    quit: () => {
+      ctx.stop()
+      return new Promise(() => {})
+    },
+  }))
+  for (const [defaults, kills] of [
+    ['0.4', 0],
+    ['0.5', 1],
+  ] as const) {
+    const { runtime, system, events } = await world({ defaults })
+    const ref = system.spawn(quitter, { stopTimeoutMs: 50 })
+    await watchEnds(system).watch(ref)
+    ref.tell('quit')
+    await runtime.advance(60)
+    t.is(events.filter(({ type }) => type === 'actor-killed').length, kills)
+  }
 })

@@ -18,6 +18,8 @@ export interface Defaults {
   readonly throwFailsReply: boolean
   /** The same for a failed pipe or task of that handler, and for a throw in the handler of the pipe's result. */
   readonly workFailsReply: boolean
+  /** Whether the stop timeout applies to each handler that calls `ctx.stop()` before its first await. */
+  readonly limitsOwnStop: boolean
   /** Whether `ctx.ask` after an await inherits the pending handler's deadline, although an interleaved handler may be the caller. */
   readonly sharesDeadline: boolean
   /** Whether a balancer, pool or group refuses `observe`, instead of logging a warning. */
@@ -59,6 +61,7 @@ const ORIGINAL: Defaults = {
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
   workFailsReply: false,
+  limitsOwnStop: false,
   sharesDeadline: true,
   refusesObservers: false,
   plainMembersRejoin: false,
@@ -85,6 +88,7 @@ const OF_0_3: Defaults = {
   superviseHosted: alwaysRestart,
   throwFailsReply: false,
   workFailsReply: false,
+  limitsOwnStop: false,
   sharesDeadline: true,
   refusesObservers: false,
   plainMembersRejoin: false,
@@ -122,6 +126,7 @@ const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   supervise: resumeAfterWork,
   superviseHosted: resumeAfterWork,
   workFailsReply: true,
+  limitsOwnStop: true,
   refusesObservers: true,
   strictDrills: true,
   strictCacheAge: true,

@@ -37,6 +37,7 @@ export interface CellHost {
     readonly superviseHosted: Supervision
     readonly throwFailsReply: boolean
     readonly workFailsReply: boolean
+    readonly limitsOwnStop: boolean
     readonly sharesDeadline: boolean
     readonly refusesObservers: boolean
     readonly strictCacheAge: boolean

@@ -221,8 +221,8 @@ export function turnEnded(cell: Cell): void {
 function step(cell: Cell): void {
   const { ending, incarnation } = cell
   if (ending === null || ending.phase !== WINDING) return
-  // A setup that stops its own actor becomes pending only after `windOn`.
-  if (cell.isSettingUp) limitEnding(cell, ending)
+  // A setup or a handler that stops its own actor becomes pending only after `windOn`.
+  if (cell.isSettingUp || (cell.busy && cell.host.defaults.limitsOwnStop)) limitEnding(cell, ending)
   if (cell.busy) return
   const child = nextToEnd(cell)
   if (child !== null) {
