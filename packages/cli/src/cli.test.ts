@@ -442,6 +442,8 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     const membership = { minMembers: 3, foundAfterMs: 100, appVersion }
     const system = await createSystem({ name, transport, seeds: ['memory://a'], membership, log: false })
     t.teardown(() => system.stop())
+    // A member without any data would not be waited for.
+    keyspace(system, 'prices')
     return { system, url: (await serveConsole(system)).url }
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
