@@ -100,3 +100,33 @@ test('an empty node with a new name is not ready while the shard map has no quor
   await cluster.start('a')
   await t.notThrowsAsync(cluster.untilReady('d'))
 })
+
+for (const [what, keyspaces] of [
+  ['opens', { rows: {}, later: {} }],
+  ['does not open', { rows: {} }],
+] as const)
+  test(`a cold start in order passes a known node without files of a type that it ${what}`, async (t) => {
+    const program = { minMembers: 1, keyspaces: { rows: {}, later: {} } }
+    const cluster = await StoreCluster.start('abcd')
+    await cluster.stop('b')
+    for (const name of 'acd') keyspace(cluster.system(name), 'later', { shards: 1 })
+    await cluster.world.advance(30_000)
+    await cluster.stop('acd')
+
+    await cluster.start('a', program)
+    await cluster.untilReady('a')
+    await cluster.start('b', { ...program, keyspaces })
+    await cluster.world.advance(5_000)
+    await t.notThrowsAsync(cluster.untilReady('b', 10_000))
+  })
+
+slowTest('an empty node waits a minute at most for the quorum of a type that it does not open', async (t) => {
+  const cluster = await filled('acd')
+  await cluster.stop('acd')
+  await cluster.start('a', { minMembers: 1 })
+  await cluster.untilReady('a')
+  await cluster.start('b', { minMembers: 1, keyspaces: {} })
+  await cluster.world.advance(10_000)
+  t.false(await cluster.isReady('b'))
+  await t.notThrowsAsync(cluster.untilReady('b', 60_000))
+})

@@ -1,7 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Extension, extension, type Protocol, protocol } from '@troupe/core'
 import { internalsOf, nodeOf, readinessState, within, withLag } from '@troupe/core/internal'
 import { JOINING_MS } from '../embedded/folder/witness.ts'
-import { SURGE_MS } from '../embedded/host/readiness.ts'
+import { OPEN_MS, SURGE_MS } from '../embedded/host/readiness.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
 
 /** `missing`: it lacks replicas that it has had. `small`: it has fewer nodes than `copies`. `moving`: it is rebalancing. */
@@ -15,9 +15,7 @@ interface Needy {
 
 const Needy: Protocol<Needy> = /* @__PURE__ */ protocol<Needy>('troupe/store-needs')
 
-/** The program may never open a type, and the store cannot hold each one without it. So the wait for a type ends. */
-const OPEN_MS = 60_000
-/** The same for a member that does not answer, and for a small type beside those that the program has opened. */
+/** The wait for a member that does not answer, and for a small type beside those that the program has opened. */
 const BRIEF_MS = 5_000
 const ASK_MS = 2_000
 /** A probe waits this long for the answers. Later ones serve the next probe. */

@@ -65,6 +65,8 @@ export const RIVAL = 'promised another proposal'
 
 /** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
 export class NodeWitness {
+  /** Whether this node has started with the stored map of any keyspace. */
+  hadData = false
   readonly #system: ActorSystem
   /** The disk of the store comes first. */
   readonly #disks = new Set<Disk>()

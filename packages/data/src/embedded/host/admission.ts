@@ -3,6 +3,7 @@ import { CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError } from '.
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { refusalOf, type Storage } from '../../shards/storage.ts'
 import { isUnreadable } from '../folder/watched-disk.ts'
+import { nodeWitness } from '../folder/witness.ts'
 import type { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
 import { SelfRepair } from './self-repair.ts'
@@ -35,10 +36,11 @@ export class Admission {
 
   /** @returns false if this node was refused meanwhile */
   loaded(stored: ShardMap | null): boolean {
-    const { identity, map, bootstrap } = this.#node
+    const { system, identity, map, bootstrap } = this.#node
     if (identity.refusal !== null) return false
     map.stored = stored
     map.wasEmpty = stored === null
+    system.extension(nodeWitness).hadData ||= !map.wasEmpty
     identity.loaded()
     if (stored !== null) bootstrap.rollout.firstMap(stored)
     return true

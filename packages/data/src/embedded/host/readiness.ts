@@ -2,19 +2,22 @@ import type { ActorSystem } from '@troupe/core'
 import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type HostView, liveMembers, successorsOf } from '../control/hosts.ts'
 import { hasTooFew } from '../control/status.ts'
+import { nodeWitness } from '../folder/witness.ts'
 import { controlReplicas } from '../placement/rules/replicas.ts'
 
 /** A member that has the keyspace introduces itself within this time. */
 const INTRODUCTION_MS = 3_000
 /** A platform starts the next node as soon as it has decided to stop an old one. That one gets its signal within this time. */
 export const SURGE_MS = 15_000
+/** The program may never open a type, so the wait for one that it has not opened ends. */
+export const OPEN_MS = 60_000
 
 /**
  * Decides when a started node can cover for another one, so that a rolling update may continue. The node then stays ready, whatever
  * happens to other nodes.
  *
  * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready. But
- * a node with a new name waits for a quorum of the shard map, because it can neither serve nor cover for any node until then.
+ * an empty node with a new name waits for a quorum of the shard map, because it can neither serve nor cover for any node until then.
  */
 export class Readiness {
   readonly #system: ActorSystem
@@ -74,7 +77,7 @@ export class Readiness {
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     const isEarly = isNew && clock.now() - (this.#upMs ?? clock.now()) < SURGE_MS && isSurging(map, hosts)
     const isStranger = wasEmpty && !isEmptied && this.#hasDisk && hosts[0]!.holdsCopies
-    const isStranded = isStranger && hasTooFew(map.control, undefined, isPresent)
+    const isStranded = isStranger && this.#awaitsQuorum(hosts[0]!) && hasTooFew(map.control, undefined, isPresent)
     this.#hasCaughtUp = lacking.length === 0 && knowsAll && !isEarly && !isStranded
     const lacksQuorum = (group: Group): boolean =>
       hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)
@@ -91,6 +94,12 @@ export class Readiness {
     if (!knowsAll) return 'this node has not heard from all members yet'
     if (isStranded) return 'this node has no data yet, and the shard map has no quorum; start the nodes that have it'
     return isEarly ? 'another new node has no data yet, so an old one may be about to stop' : null
+  }
+
+  /** A known node may lack the files of a type, and so may one that has never opened any. Neither must block a cold start. */
+  #awaitsQuorum({ isKept }: HostView): boolean {
+    if (this.#system.extension(nodeWitness).hadData) return false
+    return isKept !== true || this.#upMs === null || this.#system.clock.now() - this.#upMs < OPEN_MS
   }
 
   /** Whether a group waits for a replica on this node: a restarted or demoted one, or a new one that it needs to be complete. */
