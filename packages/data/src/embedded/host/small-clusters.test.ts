@@ -166,3 +166,16 @@ for (const [what, own, defaults] of [
       await world.advance(30_000)
     }
   })
+
+slowTest('the only stand-in of a single node warns that writes need it, and a drain ends that', async (t) => {
+  const cluster = await filled('a')
+  const warnings = (): readonly string[] => cluster.log.filter((line) => line.includes('"troupe drain b"'))
+  await cluster.start('b', { ...SMALL, keyspaces: {} })
+  await cluster.world.advance(200_000)
+  t.is(warnings().length, 1)
+
+  await cluster.during(cluster.store('a').drain('b'))
+  await cluster.world.advance(10_000)
+  cluster.world.crash('b')
+  await t.notThrowsAsync(put(cluster, 'a', 'alone'))
+})

@@ -6,6 +6,7 @@ import {
   groupName,
   isChanging,
   isVoter,
+  nodesOf,
   type ShardMap,
   withDraining,
   withLeaving,
@@ -22,6 +23,7 @@ import { Compaction } from './compaction/compaction.ts'
 import { compactor } from './compaction/compactor.ts'
 import type { HostNode } from './host-node.ts'
 import type { MapExchange } from './map-exchange.ts'
+import { OPEN_MS } from './readiness.ts'
 import { Shutdown } from './shutdown.ts'
 import { Succession, withoutRelieved } from './succession.ts'
 
@@ -38,6 +40,8 @@ export class Upkeep {
   #calmMap: ShardMap | null = null
   /** The time at which this node first had a map with shards. */
   #shardsMs: number | null = null
+  /** Whether this host has been the only stand-in of a single node. */
+  #wasOnlyStandIn = false
   /** Null without a disk. */
   readonly #compaction: Compaction | null
 
@@ -102,6 +106,31 @@ export class Upkeep {
     if (latest === null) return void this.#proposeFirstMap(hosts)
     controller.place(this.#clusterView(latest, hosts), bootstrap.isAccepted(latest, hosts))
     this.#followSuccession(latest, hosts)
+    this.#warnOfOnlyStandIn()
+  }
+
+  /** A crash of one of two nodes stops all writes, which nobody expects of a node that does not open the type. */
+  #warnOfOnlyStandIn(): void {
+    if (this.#wasOnlyStandIn || !this.#isOnlyStandIn) return
+    this.#wasOnlyStandIn = true
+    const { ctx, system, options } = this.#node
+    ctx.task(async () => {
+      await ctx.sleep(OPEN_MS)
+      this.#wasOnlyStandIn = this.#isOnlyStandIn
+      if (!this.#wasOnlyStandIn) return
+      system.log.warn(
+        `this node holds one of the two replicas of ${titleOf(options)} without opening it, so a crash of this node stops its writes; ` +
+          `add a third node, or run "troupe drain ${system.name}"`,
+      )
+    })
+  }
+
+  get #isOnlyStandIn(): boolean {
+    const { options, map, identity, report } = this.#node
+    if (!options.isKept || map.latest === null) return false
+    const holders = nodesOf(map.latest)
+    const opens = ({ node, isKept }: HostView): boolean => holders.has(node) && isKept !== true
+    return holders.size === 2 && holders.has(identity.node) && report.hosts.some(opens)
   }
 
   #followSuccession(map: ShardMap, hosts: readonly HostView[]): void {
