@@ -6,6 +6,7 @@ import test from 'ava'
 import { entities, entity, keyspace, primaryBackup, store } from '../index.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
+const LOST = /no running node serves the data of (keyspace|entity type) "coupon".*type-lost/
 const counter = entity(protocol('coupon'), (ctx) => {
   const state = ctx.state({ n: 0 })
   return { add: (n) => (state.n += n) }
@@ -233,7 +234,7 @@ for (const [kind, program] of [
 
     for (const name of 'abc') await site.restart(name, program)
     await site.world.advance(20_000)
-    await t.throwsAsync(site.add('a', 1, { timeoutMs: 3_000 }))
+    await t.throwsAsync(site.add('a', 1, { timeoutMs: 3_000 }), { message: LOST })
     t.truthy(await site.loss('a'))
 
     await site.deleteType('b')
@@ -258,6 +259,7 @@ test('entities whose replicas are lost under a running node start again after de
   await site.deploy('k', coupons({ copies: 1 }))
   await site.world.advance(20_000)
   t.is(await site.loss('w'), 'it was on k')
+  for (const name of 'kw') await t.throwsAsync(site.add(name, 1, { timeoutMs: 3_000 }), { message: LOST })
 
   await site.deleteType('a')
   t.is(await site.add('w', 1), 1)
@@ -274,7 +276,7 @@ test('the list of types survives a stop of all nodes, and reaches new machines (
   await site.boot(all('def', custom))
   await site.world.advance(30_000)
 
-  await t.throwsAsync(site.add('d', 1, { timeoutMs: 3_000 }))
+  await t.throwsAsync(site.add('d', 1, { timeoutMs: 3_000 }), { message: LOST })
   t.truthy(await site.loss('d'))
 })
 

@@ -162,7 +162,8 @@ function build<P>(
   if (storage instanceof ReplicatedShards) compactAfterSweeps(system, name, router.codec)
   const type = new HostedType(types, definition as unknown as Entity<never>, router, storage, stopTimeoutMs)
   const { problem } = router
-  router.problem = () => (types.isHeld ? HELD : problem())
+  const joined = system.extension(localData).keyspaces.get(name)
+  router.problem = () => (types.isHeld ? HELD : (joined?.whyLost() ?? problem()))
   const region = new RegionNode(type, { runsEntities, idleMs, maxActive })
   router.storageWaitMs = (shard) => region.claims.claimed.get(shard)?.shard.waitedMs ?? null
   const { residents } = region

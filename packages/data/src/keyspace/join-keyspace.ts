@@ -18,7 +18,7 @@ import { backupNode } from '../local/backup-agent.ts'
 import { chooseDisk } from '../local/disk-choice.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
 import { nodeReadiness } from '../local/node-readiness.ts'
-import { KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
+import { describeLoss, KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
 import type { KeyspaceMessages } from '../rows/keyspace-messages.ts'
 import type { FrozenRows } from '../rows/operations.ts'
 import { byHash, type Partition } from '../rows/partition.ts'
@@ -134,7 +134,9 @@ export function joinKeyspace<V>(
   let refusal: Refusal | null = null
   const isHeld = (): boolean => holds.size > 0
   const linkTrouble = (): string | null => internalsOf(system).linkTrouble()
-  const parts = { pause, requests, growth, isHeld, linkTrouble, refusal: () => refusal }
+  let loss: string | null = null
+  const whyLost = (): string | null => (loss === null ? null : describeLoss(common, loss))
+  const parts = { pause, requests, growth, isHeld, linkTrouble, whyUnavailable: whyLost, refusal: () => refusal }
   const client = system.spawn(neverRefused(keyspaceClient({ ...common, ...parts })), { name: `${prefix}-${name}` })
   const settings = {
     ...common,
@@ -189,8 +191,11 @@ export function joinKeyspace<V>(
     node = id
     watches.open()
   }
+  const noteLoss = (cause: string | null): void => {
+    loss = cause
+  }
   const spawnHost = (options: HostOptions, suffix: string): Ref<Host> =>
-    system.spawn(neverRefused(host(system, options, { follow, admit, refuse })), {
+    system.spawn(neverRefused(host(system, options, { follow, admit, refuse, noteLoss })), {
       name: `${prefix}-host-${name}${suffix}`,
     })
   let ref = spawnHost(settings, '')
@@ -200,6 +205,7 @@ export function joinKeyspace<V>(
     const erased = witness.erase(name, system.stop(ref))
     witness.add(disk, name)
     refusal = null
+    loss = null
     isReady = false
     latest = null
     client.tell('$map', firstMap('', termsOf(partition, replicate), []))
@@ -265,6 +271,7 @@ export function joinKeyspace<V>(
     map: () => latest,
     isKept,
     isDraining,
+    whyLost,
     stop,
     reset,
   }

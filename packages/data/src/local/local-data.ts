@@ -56,6 +56,8 @@ export interface JoinedKeyspace {
   reset(): Promise<void>
   /** Whether this node is drained in its map. */
   isDraining(): boolean
+  /** Explains a timeout while no running node has its data; otherwise null. */
+  whyLost(): string | null
 }
 
 export interface LocalData {

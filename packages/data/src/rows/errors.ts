@@ -64,6 +64,12 @@ export function notInitialized(keyspace: Named): KeyspaceUnavailableError {
   return new KeyspaceUnavailableError('not-sent', `${titleOf(keyspace)} is not initialized: ${why}`)
 }
 
+/** @param cause says where the data was */
+export function describeLoss(keyspace: Named, cause: string): string {
+  const advice = 'start those nodes with their folders, or see the fault type-lost in "troupe status"'
+  return `no running node serves the data of ${titleOf(keyspace)}: ${cause}; ${advice}`
+}
+
 export function overloaded(shard: number): KeyspaceUnavailableError {
   const what = `shard ${shard} is overloaded and cannot commit this write within its timeout, so the write was not sent`
   return new KeyspaceUnavailableError('not-sent', `${what}; send fewer writes concurrently, or raise timeoutMs`)

@@ -75,6 +75,8 @@ export interface HostListener {
   readonly admit: (node: string) => void
   /** Called when this node is excluded from the keyspace. */
   readonly refuse: (refusal: Refusal) => void
+  /** Called on each tick with `Loss.cause`. */
+  readonly noteLoss: (cause: string | null) => void
 }
 
 export function hostProtocol(name: string): Protocol<Host> {

@@ -99,6 +99,7 @@ export class Upkeep {
     const overdue = bootstrap.observe(hosts, map.latest)
     if (overdue !== null) problems.report(overdue)
     this.#node.loss.observe(map.latest, hosts, !map.hasShards && bootstrap.isKnown(hosts))
+    this.#node.listener.noteLoss(this.#node.loss.cause)
     this.#drainIfAwaited()
     report.checkReadiness()
     if (map.latest !== null && bootstrap.isAbandoned(map.latest)) this.#maps.forget()

@@ -25,8 +25,8 @@ import type { ClusterClock } from '../../time/cluster-clock.ts'
 export interface ClientOptions extends Named {
   readonly partition: Partition
   readonly replicate: Pick<Replication, 'client' | 'handOver'>
-  /** Explains a request without an answer, for a storage without replicas. */
-  readonly whyUnavailable?: () => string
+  /** Explains a request without an answer, if the cause is known. */
+  readonly whyUnavailable: () => string | null
   /** Names a broken or slow link to another node. Absent for a storage without replicas. */
   readonly linkTrouble?: () => string | null
   /** The reason why this node cannot use the keyspace; null while it can. */
@@ -89,13 +89,13 @@ export class Routing {
   }
 
   get notInitialized(): KeyspaceUnavailableError {
-    const why = this.#options.isHeld() ? HELD : this.#options.whyUnavailable?.()
-    return why === undefined ? notInitialized(this.#options) : new KeyspaceUnavailableError('not-sent', why)
+    const why = this.#options.isHeld() ? HELD : this.#options.whyUnavailable()
+    return why === null ? notInitialized(this.#options) : new KeyspaceUnavailableError('not-sent', why)
   }
 
   noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
-    const why = this.#options.whyUnavailable?.()
-    return why === undefined
+    const why = this.#options.whyUnavailable()
+    return why === null
       ? noAnswer(who, cause, this.#options.linkTrouble?.())
       : new KeyspaceUnavailableError('unknown', why, cause)
   }
