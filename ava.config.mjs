@@ -2,9 +2,9 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 import { fillCache } from './packages/test-tools/strip-types.mjs'
-import { filesOf, suites } from './scripts/suites/suites.mjs'
-import { isInScope, testFilesIn } from './scripts/suites/test-files.mjs'
-import { selectsFiles } from './scripts/test-arguments.mjs'
+import { selectsFiles } from './scripts/test/arguments.mjs'
+import { filesOf, suites } from './scripts/test/suites/suites.mjs'
+import { isInScope, testFilesIn } from './scripts/test/suites/test-files.mjs'
 
 // Node 22.18 and later strip types by themselves, and warn about it.
 const stripsTypes = Boolean(process.features.typescript)
@@ -14,11 +14,11 @@ const stripsTypes = Boolean(process.features.typescript)
  * files come last, so that no core is idle at the end.
  */
 const ORDER = [
-  /\/sim\/scenarios\./,
-  /\/(suites\/(data|workflows)|sim\/(keyspaces|laws))\./,
+  /\/sim\/tests\/scenarios\./,
+  /\/(suites\/(data|workflows)|sim\/tests\/(keyspaces|laws))\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
-  /\/(sim\/sim|suites\/strategies|scripts\/(docs|guides))\./,
+  /\/(simulate\/sim|suites\/strategies|manual\/(docs|guides))\./,
   /\/(examples|files|cli|server|console|socket\.io|bench)\//,
   /\/suites\//,
 ]
@@ -45,7 +45,7 @@ const outOfScope = ['packages', 'examples', 'bench', 'sim', 'scripts']
   .flatMap(testFilesIn)
   .filter((file) => !isInScope(file, scope))
 
-const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
+const pathOf = (suite) => `scripts/test/suites/${suite}.test.mjs`
 /** AVA finds the files to rerun by their static imports, and a suite has none. */
 const isWatching = argv.includes('--watch') || argv.includes('-w')
 /** Their files run with them, and not alone. A run that selects files uses only the suites that it names. */
@@ -59,7 +59,7 @@ export default {
   files: [
     'packages/*/src/**/*.test.ts',
     '{examples,bench,sim}/**/*.test.ts',
-    '{scripts,packages/test-tools}/*.test.ts',
+    '{scripts/*,packages/test-tools}/*.test.ts',
     // Tests of types, which `npm run typecheck` runs.
     '!**/*.types.test.ts',
     ...usedSuites.map(pathOf),
@@ -72,11 +72,11 @@ export default {
   concurrency: availableParallelism() + 2,
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
-  // Read by packages/test-tools/node-options.mjs and scripts/suites/suites.mjs.
+  // Read by packages/test-tools/node-options.mjs and scripts/test/suites/suites.mjs.
   environmentVariables: { TROUPE_STRIP_TYPES: '1', TROUPE_TEST_SCOPE: JSON.stringify(scope) },
   // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
   require: [
-    'scripts/test-setup.mjs',
+    'scripts/test/setup.mjs',
     ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs']),
     ...(process.env.TROUPE_TEST_COSTS ? ['packages/test-tools/costs.ts'] : []),
   ].map((file) => fileURLToPath(new URL(file, import.meta.url))),

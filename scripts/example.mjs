@@ -1,7 +1,7 @@
 // `npm run example -- NAME [args]` runs examples/NAME.ts or examples/NAME/main.ts. NAME may be that path as well.
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { examples } from './manual.mjs'
+import { examples } from './manual/manual.mjs'
 import { run } from './run-typescript.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))

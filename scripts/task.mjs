@@ -35,7 +35,7 @@ if (program.endsWith('.ts')) {
 
 /** Uses a child process, so that a long-running program does not keep the bundler's memory. */
 function build() {
-  const script = fileURLToPath(new URL('build-package.mjs', import.meta.url))
+  const script = fileURLToPath(new URL('build/build-package.mjs', import.meta.url))
   const { status } = spawnSync(process.execPath, [script], { stdio: 'inherit' })
   if (status !== 0) process.exit(status ?? 1)
 }

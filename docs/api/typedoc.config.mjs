@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Converter, normalizePath, ReflectionKind, Renderer } from 'typedoc'
-import { entryPoints } from '../../scripts/manual.mjs'
+import { entryPoints } from '../../scripts/manual/manual.mjs'
 
 const root = new URL('../../', import.meta.url)
 const groups = entryPoints()

@@ -1,5 +1,5 @@
 /**
- * Records CPU time for `npm test -- --costs`, in the thread of each test file. scripts/test-costs.mjs sums up the records.
+ * Records CPU time for `npm test -- --costs`, in the thread of each test file. scripts/test/costs.mjs sums up the records.
  * The figures come from Linux's /proc, because Node 20 reports neither those of a thread nor those of child processes.
  */
 

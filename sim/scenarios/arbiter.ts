@@ -1,9 +1,9 @@
 import { type ArbiterOptions, diskRaftStorage } from '@troupe/strategies/consensus'
 import { linearizable, registerModel, type SimulatedNode } from '@troupe/testkit'
-import { DistantViews } from '../faults/distant-views.ts'
-import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
-import { actOnRegisters, haveAll, readByClient, startMember } from '../workloads/raft-registers.ts'
+import { DistantViews } from '../shared/faults/distant-views.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { actOnRegisters, haveAll, readByClient, startMember } from '../shared/workloads/raft-registers.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const
 const drawn = (): { acks?: ArbiterOptions['acks'] } => ({})

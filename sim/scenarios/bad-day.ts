@@ -1,11 +1,11 @@
-import { PAGE_GRACE_MS, startNode } from '../bad-day/application.ts'
-import { dayIn } from '../bad-day/day.ts'
-import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
-import { usePage } from '../bad-day/pages.ts'
-import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
-import { workScenario } from '../checks/aftermath.ts'
-import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
+import { workScenario } from '../shared/checks/aftermath.ts'
+import { compactSometimes, rotOneDisk } from '../shared/faults/damage.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
+import { PAGE_GRACE_MS, startNode } from './bad-day/application.ts'
+import { dayIn } from './bad-day/day.ts'
+import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from './bad-day/laws.ts'
+import { usePage } from './bad-day/pages.ts'
+import { CALM_MS, DURATION_MS, planTroubles } from './bad-day/troubles.ts'
 
 /**
  * An application on the embedded store or an engine: blocked handlers, bursts, overload, poison, vanishing workers, a slow database, pages that

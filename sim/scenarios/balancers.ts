@@ -21,8 +21,8 @@ import {
   RoundRobin,
 } from '@troupe/strategies/balancing'
 import type { Checker, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
-import { isLinked } from '../checks/link-notes.ts'
-import { scenario } from '../scenario.ts'
+import { isLinked } from '../shared/checks/link-notes.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Order {
   readonly op: number

@@ -7,9 +7,9 @@ import {
   neverBothSides,
   noteRunning,
   wrongMembers,
-} from '../checks/members.ts'
-import { Sides } from '../faults/sides.ts'
-import { scenario } from '../scenario.ts'
+} from '../shared/checks/members.ts'
+import { Sides } from '../shared/faults/sides.ts'
+import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 30_000
 

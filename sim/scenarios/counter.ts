@@ -1,6 +1,6 @@
 import { actor, protocol } from '@troupe/core'
 import { counterInterval } from '@troupe/testkit'
-import { scenario } from '../scenario.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Counter {
   add: (n: number) => number

@@ -1,5 +1,5 @@
-import { scenario } from '../scenario.ts'
-import { effectivelyOnce, shopIsOpen, trade, tradeGoesOn } from '../workloads/deliveries.ts'
+import { scenario } from '../shared/scenario.ts'
+import { effectivelyOnce, shopIsOpen, trade, tradeGoesOn } from '../shared/workloads/deliveries.ts'
 
 /**
  * Producers and a consumer: crashes, partitions and disk errors. Messages are handled in order, none is lost, and only

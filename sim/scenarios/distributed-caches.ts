@@ -8,8 +8,8 @@ import {
   type SimulatedNode,
   versionedSessions,
 } from '@troupe/testkit'
-import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
 
 const NAMES = ['n1', 'n2', 'n3'] as const
 const KEYS = ['x', 'y'] as const

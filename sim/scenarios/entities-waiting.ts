@@ -1,7 +1,7 @@
 import type { Scenario } from '@troupe/testkit'
-import { withTrueStatus } from '../checks/true-status.ts'
-import { scenario } from '../scenario.ts'
-import { settleWaitingWork, startWaitingWork, useWaitingWork } from '../workloads/waiting-work.ts'
+import { withTrueStatus } from '../shared/checks/true-status.ts'
+import { scenario } from '../shared/scenario.ts'
+import { settleWaitingWork, startWaitingWork, useWaitingWork } from '../shared/workloads/waiting-work.ts'
 import { entitiesFor } from './entities.ts'
 
 /** Work can be moved once it has waited for 10 s under one claim. */

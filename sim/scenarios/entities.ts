@@ -1,7 +1,7 @@
 import type { Scenario } from '@troupe/testkit'
-import { storeScenario } from '../checks/true-status.ts'
-import { compactSometimes, rotOneDisk } from '../faults/damage.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { compactSometimes, rotOneDisk } from '../shared/faults/damage.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
 import {
   drainOne,
   ENTITY_CHECKERS,
@@ -9,7 +9,7 @@ import {
   readEntities,
   startEntities,
   useEntities,
-} from '../workloads/entity-desk.ts'
+} from '../shared/workloads/entity-desk.ts'
 
 /**
  * Entities: crashes, pauses, partitions, disk errors, flipped bits and drained nodes. Each key behaves like one object, and no alarm

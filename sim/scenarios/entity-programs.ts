@@ -1,5 +1,5 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { PROGRAMS } from '../entity-programs/scenario.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { PROGRAMS } from './entity-programs/scenario.ts'
 
 /**
  * Generated programs of entities: lost answers, crashes, moves, splits, eviction and updates. Each run agrees with a

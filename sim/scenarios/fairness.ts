@@ -1,8 +1,8 @@
 import { type Actor, actor, protocol, type Ref } from '@troupe/core'
 import type { Scenario } from '@troupe/testkit'
-import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
-import { WorkingTime } from '../faults/working-time.ts'
-import { scenario } from '../scenario.ts'
+import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
+import { WorkingTime } from '../shared/faults/working-time.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Flood {
   again: () => void

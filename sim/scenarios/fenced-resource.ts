@@ -1,5 +1,5 @@
 import type { Scenario } from '@troupe/testkit'
-import { candidates } from '../workloads/candidates.ts'
+import { candidates } from '../shared/workloads/candidates.ts'
 
 /**
  * Resource with a fence: candidates are paused, so two may be active at once. It accepts nothing from an older epoch.

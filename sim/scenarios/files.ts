@@ -1,12 +1,12 @@
 import { linearizable, type SimulatedCluster } from '@troupe/testkit'
-import { agree } from '../checks/members.ts'
-import { withTrueStatus } from '../checks/true-status.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
-import { DURATION_MS, siteOf, startNode, useFiles } from '../files/application.ts'
-import { auditFiles } from '../files/laws.ts'
-import { pairModel } from '../files/model.ts'
-import { planTroubles } from '../files/troubles.ts'
-import { scenario } from '../scenario.ts'
+import { agree } from '../shared/checks/members.ts'
+import { withTrueStatus } from '../shared/checks/true-status.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { DURATION_MS, siteOf, startNode, useFiles } from './files/application.ts'
+import { auditFiles } from './files/laws.ts'
+import { pairModel } from './files/model.ts'
+import { planTroubles } from './files/troubles.ts'
 
 const SETTLE_MS = 600_000
 const planned = new WeakSet<SimulatedCluster>()

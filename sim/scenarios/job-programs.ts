@@ -1,9 +1,9 @@
-import { SITE } from '../faults/network.ts'
-import { Director, PATIENT } from '../job-programs/director.ts'
-import { Mismatch } from '../job-programs/model.ts'
-import { drawProgram } from '../job-programs/program.ts'
-import { siteOf, startNode } from '../job-programs/site.ts'
-import { scenario } from '../scenario.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { Director, PATIENT } from './job-programs/director.ts'
+import { Mismatch } from './job-programs/model.ts'
+import { drawProgram } from './job-programs/program.ts'
+import { siteOf, startNode } from './job-programs/site.ts'
 
 /** Generated programs for a queue on either store, with stops and crashes. Each run agrees with the table of a job's states. */
 export const jobPrograms = scenario({

@@ -1,8 +1,8 @@
 import { asynchronous } from '@troupe/data'
-import { storeScenario } from '../checks/true-status.ts'
-import { disturbOneAtATime } from '../faults/one-at-a-time.ts'
-import { isWhole, ROWS_ON_DISKS, startDesk, stopInOrder } from '../workloads/keyspace-desk.ts'
-import { haveSameRows, keepsOlderRows, listRows, writeOrList } from '../workloads/lossy-rows.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { disturbOneAtATime } from '../shared/faults/one-at-a-time.ts'
+import { isWhole, ROWS_ON_DISKS, startDesk, stopInOrder } from '../shared/workloads/keyspace-desk.ts'
+import { haveSameRows, keepsOlderRows, listRows, writeOrList } from '../shared/workloads/lossy-rows.ts'
 
 const DURATION_MS = 20_000
 

@@ -1,6 +1,12 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
-import { COLUMN_CHECKERS, columnsAnswer, readColumns, startColumnDesk, useColumns } from '../workloads/column-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
+import {
+  COLUMN_CHECKERS,
+  columnsAnswer,
+  readColumns,
+  startColumnDesk,
+  useColumns,
+} from '../shared/workloads/column-desk.ts'
 
 /**
  * Keyspace partitioned by a column: crashes, pauses, partitions, and changes that move rows. Each row is in exactly one

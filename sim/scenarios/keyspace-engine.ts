@@ -1,7 +1,7 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { faultyEngine } from '../faults/engine.ts'
-import { BAD_LINKS } from '../faults/network.ts'
-import { ROWS_ON_DISKS, startEngineDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { faultyEngine } from '../shared/faults/engine.ts'
+import { BAD_LINKS } from '../shared/faults/network.ts'
+import { ROWS_ON_DISKS, startEngineDesk } from '../shared/workloads/keyspace-desk.ts'
 
 /**
  * Keyspace on the engine in memory: crashes, partitions, outages, lost answers and delayed queries. Each key is linearizable, and each

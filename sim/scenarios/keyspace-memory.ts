@@ -1,6 +1,6 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
-import { disturbOneAtATime } from '../faults/one-at-a-time.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { disturbOneAtATime } from '../shared/faults/one-at-a-time.ts'
 import {
   answers,
   isWhole,
@@ -9,7 +9,7 @@ import {
   startDesk,
   stopInOrder,
   useRows,
-} from '../workloads/keyspace-desk.ts'
+} from '../shared/workloads/keyspace-desk.ts'
 
 const DURATION_MS = 25_000
 

@@ -1,7 +1,7 @@
 import { counters, multiWriter } from '@troupe/data'
 import { counterInterval } from '@troupe/testkit'
-import { storeScenario } from '../checks/true-status.ts'
-import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with a counter that every copy accepts additions for: crashes, partitions, disk errors and drained nodes.

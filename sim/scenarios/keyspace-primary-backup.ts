@@ -1,6 +1,6 @@
 import { primaryBackup } from '@troupe/data'
-import { storeScenario } from '../checks/true-status.ts'
-import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with a primary that waits for one of two backups: crashes, partitions and disk errors. Each key is

@@ -1,6 +1,6 @@
 import { synchronous } from '@troupe/data'
-import { storeScenario } from '../checks/true-status.ts'
-import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
 /**
  * Keyspace with two copies that both confirm each write: crashes, partitions and disk errors. Each key is linearizable.

@@ -1,6 +1,6 @@
 import { voting } from '@troupe/data'
-import { storeScenario } from '../checks/true-status.ts'
-import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
 /** Keyspace with copies that vote on each write: crashes, partitions and disk errors. Each key is linearizable. */
 export const keyspaceVoting = storeScenario({

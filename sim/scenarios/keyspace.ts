@@ -1,6 +1,6 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { rotOneDisk } from '../faults/damage.ts'
-import { drainOne, ROWS_ON_DISKS, startDesk, useRows, writeLarge } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { rotOneDisk } from '../shared/faults/damage.ts'
+import { drainOne, ROWS_ON_DISKS, startDesk, useRows, writeLarge } from '../shared/workloads/keyspace-desk.ts'
 
 /**
  * Keyspace on disks: crashes, partitions, disk errors, flipped bits, drained nodes and large values. Each key is linearizable, and each listing has

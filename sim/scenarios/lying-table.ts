@@ -1,6 +1,6 @@
-import { storeScenario } from '../checks/true-status.ts'
-import { lieAndFailOver, lyingRowsOf } from '../faults/damage.ts'
-import { ROWS_ON_DISKS, startDesk } from '../workloads/keyspace-desk.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { lieAndFailOver, lyingRowsOf } from '../shared/faults/damage.ts'
+import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
 const DURATION_MS = 15_000
 

@@ -10,9 +10,9 @@ import {
   type Ref,
 } from '@troupe/core'
 import type { Scenario } from '@troupe/testkit'
-import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
-import { type Item, MailboxModel } from '../checks/mailbox-model.ts'
-import { scenario } from '../scenario.ts'
+import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
+import { type Item, MailboxModel } from '../shared/checks/mailbox-model.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Message extends Item {
   /** Duration of its handler, in ms; 0 returns at once. */

@@ -3,10 +3,10 @@ import { type Clock, protocol } from '@troupe/core'
 import { type Entities, entities, entity, type MemoryEngine, memoryEngine, type Store, store } from '@troupe/data'
 import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
-import { agree, join } from '../checks/members.ts'
-import { storeScenario } from '../checks/true-status.ts'
-import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
-import { SITE } from '../faults/network.ts'
+import { agree, join } from '../shared/checks/members.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { faultyEngine, withIdleLinks } from '../shared/faults/engine.ts'
+import { SITE } from '../shared/faults/network.ts'
 
 interface Customer {
   ordered: (order: number) => void

@@ -1,8 +1,8 @@
 import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import type { Checker, CheckResult, HistoryEvent, SimulatedNode } from '@troupe/testkit'
-import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
-import { scenario } from '../scenario.ts'
+import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
+import { scenario } from '../shared/scenario.ts'
 
 /** An actor that receives numbered messages. */
 export interface Talker {

@@ -1,5 +1,5 @@
 import { linearizable, registerModel, type Scenario } from '@troupe/testkit'
-import { onDisk, paxosRegisters } from '../workloads/paxos-registers.ts'
+import { onDisk, paxosRegisters } from '../shared/workloads/paxos-registers.ts'
 
 /** Paxos registers: crashes, upgrades, pauses, partitions and disk errors. Every history is linearizable. */
 export const paxos: Scenario = paxosRegisters(

@@ -1,8 +1,8 @@
-import { agree } from '../checks/members.ts'
-import { withTrueStatus } from '../checks/true-status.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
-import { auditQueue, POISONED_DRAIN_MS, startQueue, useQueue } from '../workloads/queue-desk.ts'
+import { agree } from '../shared/checks/members.ts'
+import { withTrueStatus } from '../shared/checks/true-status.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { auditQueue, POISONED_DRAIN_MS, startQueue, useQueue } from '../shared/workloads/queue-desk.ts'
 
 const faultyQueue = scenario({
   name: 'queues',

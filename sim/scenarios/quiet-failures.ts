@@ -1,9 +1,9 @@
 import type { SimulatedCluster } from '@troupe/testkit'
-import { agree } from '../checks/members.ts'
-import { storeScenario } from '../checks/true-status.ts'
-import { SITE } from '../faults/network.ts'
-import { PATIENT, type Records, recordsOf, startNode } from '../quiet-failures/application.ts'
-import { CALM_MS, namesOf, TROUBLES, type Trouble, violate } from '../quiet-failures/troubles.ts'
+import { agree } from '../shared/checks/members.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { PATIENT, type Records, recordsOf, startNode } from './quiet-failures/application.ts'
+import { CALM_MS, namesOf, TROUBLES, type Trouble, violate } from './quiet-failures/troubles.ts'
 
 const DURATION_MS = CALM_MS + 31_000
 /** Replicas that accept writes independently converge within this time after the faults. */

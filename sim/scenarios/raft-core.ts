@@ -1,7 +1,7 @@
 import type { Checker, Scenario, SimulatedClient } from '@troupe/testkit'
 import { Walk } from '../../packages/strategies/src/testing/raft/walk.ts'
 import type { WalkFaults } from '../../packages/strategies/src/testing/raft/walking-member.ts'
-import { scenario } from '../scenario.ts'
+import { scenario } from '../shared/scenario.ts'
 
 const STEPS = 3_000
 

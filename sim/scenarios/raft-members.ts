@@ -1,8 +1,8 @@
 import { type ConfigurationChange, diskRaftStorage, type MemberChange } from '@troupe/strategies/consensus'
 import { linearizable, registerModel, type SimulatedClient } from '@troupe/testkit'
-import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
-import { actOnRegisters, readByClients, someMember, startMember } from '../workloads/raft-registers.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { actOnRegisters, readByClients, someMember, startMember } from '../shared/workloads/raft-registers.ts'
 
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'] as const
 const TRANSITIONS = ['auto', 'joint', 'manual'] as const

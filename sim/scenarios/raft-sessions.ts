@@ -1,8 +1,8 @@
 import { diskRaftStorage } from '@troupe/strategies/consensus'
 import { counterInterval } from '@troupe/testkit'
-import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
-import { add, readSums, startSum } from '../workloads/raft-sum.ts'
+import { SITE } from '../shared/faults/network.ts'
+import { scenario } from '../shared/scenario.ts'
+import { add, readSums, startSum } from '../shared/workloads/raft-sum.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const
 

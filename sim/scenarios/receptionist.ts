@@ -1,8 +1,8 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import { nodeOf, remoteIdOf } from '@troupe/core/internal'
 import type { SimulatedCluster } from '@troupe/testkit'
-import { askAll, isLinked, noteLinks } from '../checks/link-notes.ts'
-import { scenario } from '../scenario.ts'
+import { askAll, isLinked, noteLinks } from '../shared/checks/link-notes.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Room {
   name: () => string

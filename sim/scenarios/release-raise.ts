@@ -4,10 +4,10 @@ import { clusterRelease } from '@troupe/data/internal'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { localData } from '../../packages/data/src/local/local-data.ts'
 import { CURRENT, releaseName, UNNAMED } from '../../packages/data/src/shards/versions.ts'
-import { join } from '../checks/members.ts'
-import { storeScenario } from '../checks/true-status.ts'
-import { faultyEngine } from '../faults/engine.ts'
-import { answers, Desk, desk, ROWS_ON_DISKS, useRows } from '../workloads/keyspace-desk.ts'
+import { join } from '../shared/checks/members.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { faultyEngine } from '../shared/faults/engine.ts'
+import { answers, Desk, desk, ROWS_ON_DISKS, useRows } from '../shared/workloads/keyspace-desk.ts'
 
 interface Update {
   hasEngine: boolean | null

@@ -1,7 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import type { Checker, HistoryEvent, SimulatedClient, SimulatedNode } from '@troupe/testkit'
-import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../checks/link-notes.ts'
-import { scenario } from '../scenario.ts'
+import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
+import { scenario } from '../shared/scenario.ts'
 
 /** An order: work for `workMs`, then answer `op`, or ask `next` for it. */
 interface Order {

@@ -10,8 +10,8 @@ import {
   store,
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
-import { storeScenario } from '../checks/true-status.ts'
-import { faultyEngine } from '../faults/engine.ts'
+import { storeScenario } from '../shared/checks/true-status.ts'
+import { faultyEngine } from '../shared/faults/engine.ts'
 
 interface List {
   append: (id: number) => void

@@ -8,9 +8,9 @@ import {
   neverBothSides,
   noteRunning,
   wrongMembers,
-} from '../checks/members.ts'
-import { Sides, shuffled } from '../faults/sides.ts'
-import { scenario } from '../scenario.ts'
+} from '../shared/checks/members.ts'
+import { Sides, shuffled } from '../shared/faults/sides.ts'
+import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 25_000
 

@@ -1,6 +1,6 @@
 import type { Scenario } from '@troupe/testkit'
-import { Director, startNode } from '../run-programs/director.ts'
-import { ALL_DEFAULTS, scenario } from '../scenario.ts'
+import { ALL_DEFAULTS, scenario } from '../shared/scenario.ts'
+import { Director, startNode } from './run-programs/director.ts'
 
 /** Generated programs of starts, signals, operators' actions, outages and restarts agree with the table of a run's states, on both stores. */
 export const runPrograms: Scenario = scenario({

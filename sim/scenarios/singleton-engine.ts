@@ -1,7 +1,7 @@
-import { goneForGood } from '../checks/members.ts'
-import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
-import { scenario } from '../scenario.ts'
-import { enter } from '../workloads/singletons.ts'
+import { goneForGood } from '../shared/checks/members.ts'
+import { faultyEngine, withIdleLinks } from '../shared/faults/engine.ts'
+import { scenario } from '../shared/scenario.ts'
+import { enter } from '../shared/workloads/singletons.ts'
 import { singleton } from './singleton.ts'
 
 /** The scenario `singleton` with members from an engine, which fails for one node or for all, also for longer than a lease (law 16). */

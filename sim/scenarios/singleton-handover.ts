@@ -1,7 +1,7 @@
-import { agree } from '../checks/members.ts'
-import { nothingLost, oneAtATime } from '../checks/singleton-laws.ts'
-import { scenario } from '../scenario.ts'
-import { askDesk, enter, fallSilent, stay } from '../workloads/singletons.ts'
+import { agree } from '../shared/checks/members.ts'
+import { nothingLost, oneAtATime } from '../shared/checks/singleton-laws.ts'
+import { scenario } from '../shared/scenario.ts'
+import { askDesk, enter, fallSilent, stay } from '../shared/workloads/singletons.ts'
 
 /** Singleton on nodes that leave: it moves to another node each time. No message to it is lost (law 16). */
 export const singletonHandover = scenario({

@@ -1,7 +1,7 @@
-import { agree } from '../checks/members.ts'
-import { oneAtATime } from '../checks/singleton-laws.ts'
-import { scenario } from '../scenario.ts'
-import { askDesk, enter, fallSilent, stay } from '../workloads/singletons.ts'
+import { agree } from '../shared/checks/members.ts'
+import { oneAtATime } from '../shared/checks/singleton-laws.ts'
+import { scenario } from '../shared/scenario.ts'
+import { askDesk, enter, fallSilent, stay } from '../shared/workloads/singletons.ts'
 
 /**
  * Singleton: crashes, pauses and partitions. A fenced resource accepts one instance at a time, and in the end there is

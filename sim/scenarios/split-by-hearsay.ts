@@ -1,7 +1,7 @@
 import type { SimulatedCluster } from '@troupe/testkit'
-import { wrongMembers } from '../checks/members.ts'
-import { partitionByHearsay } from '../faults/hearsay.ts'
-import { scenario } from '../scenario.ts'
+import { wrongMembers } from '../shared/checks/members.ts'
+import { partitionByHearsay } from '../shared/faults/hearsay.ts'
+import { scenario } from '../shared/scenario.ts'
 import { splitBrain } from './split-brain.ts'
 
 const DURATION_MS = 20_000

@@ -9,8 +9,8 @@ import {
   type Ref,
 } from '@troupe/core'
 import type { Scenario } from '@troupe/testkit'
-import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
-import { scenario } from '../scenario.ts'
+import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
+import { scenario } from '../shared/scenario.ts'
 
 /** A numbered message. */
 interface Numbered {

@@ -11,9 +11,9 @@ import {
   type SystemEvent,
 } from '@troupe/core'
 import type { Scenario } from '@troupe/testkit'
-import { allHaveEnded, finalCheck, firstViolation, Harness } from '../checks/harness.ts'
-import { RestartModel } from '../checks/restart-model.ts'
-import { scenario } from '../scenario.ts'
+import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
+import { RestartModel } from '../shared/checks/restart-model.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Worker {
   work: (takesMs: number) => void

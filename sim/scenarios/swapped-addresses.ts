@@ -1,7 +1,7 @@
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
-import { agree, goneForGood, join, noFalseDowns, wrongMembers } from '../checks/members.ts'
-import { resolving, swapAddresses } from '../faults/addresses.ts'
-import { scenario } from '../scenario.ts'
+import { agree, goneForGood, join, noFalseDowns, wrongMembers } from '../shared/checks/members.ts'
+import { resolving, swapAddresses } from '../shared/faults/addresses.ts'
+import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 15_000
 const SWAP_MS = 3_000

@@ -1,6 +1,6 @@
 import { Synchronous } from '@troupe/strategies/replication'
 import type { Scenario } from '@troupe/testkit'
-import { replicatedList } from '../workloads/replicated-list.ts'
+import { replicatedList } from '../shared/workloads/replicated-list.ts'
 
 /**
  * Replicated list with a primary that waits for both backups: pauses, partitions and broken links. No acknowledged

@@ -2,8 +2,8 @@ import { actor, protocol } from '@troupe/core'
 import { topic, topics as topicsOf } from '@troupe/core/cluster'
 import { firstUidOf } from '@troupe/core/internal'
 import type { Checker, SimulatedCluster } from '@troupe/testkit'
-import { isLinked, noteLinks, systemsOf } from '../checks/link-notes.ts'
-import { scenario } from '../scenario.ts'
+import { isLinked, noteLinks, systemsOf } from '../shared/checks/link-notes.ts'
+import { scenario } from '../shared/scenario.ts'
 
 interface Bulletin {
   readonly from: string

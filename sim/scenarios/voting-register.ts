@@ -1,5 +1,5 @@
 import { linearizable, registerModel, type Scenario } from '@troupe/testkit'
-import { votingRegisters } from '../workloads/registers.ts'
+import { votingRegisters } from '../shared/workloads/registers.ts'
 
 /**
  * Registers with majorities of three or four replicas: pauses, partitions and broken links. Every history is

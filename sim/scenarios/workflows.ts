@@ -1,7 +1,7 @@
-import { workScenario } from '../checks/aftermath.ts'
-import { agree } from '../checks/members.ts'
-import { BAD_LINKS, SITE } from '../faults/network.ts'
-import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '../workloads/checkouts.ts'
+import { workScenario } from '../shared/checks/aftermath.ts'
+import { agree } from '../shared/checks/members.ts'
+import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
+import { auditCheckouts, LAWS, startCheckouts, useCheckouts, VERSIONS } from '../shared/workloads/checkouts.ts'
 
 /**
  * Workflows on the embedded store or the engine in memory: crashes inside steps and undos, other faults, changed code, rollbacks, bugs, limits, deadlines and terminations. Each run

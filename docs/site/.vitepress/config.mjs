@@ -1,8 +1,8 @@
-// `npm run docs` builds the site from pages/, which scripts/site.mjs fills. The pages in docs/ stay plain Markdown for the repository and
+// `npm run docs` builds the site from pages/, which scripts/manual/site.mjs fills. The pages in docs/ stay plain Markdown for the repository and
 // the package.
 import { defineConfig } from 'vitepress'
-import { examplePages } from '../../../scripts/example-pages.mjs'
-import { anchorOf, contents, entryPoints, movedPages, movedSections } from '../../../scripts/manual.mjs'
+import { examplePages } from '../../../scripts/manual/example-pages.mjs'
+import { anchorOf, contents, entryPoints, movedPages, movedSections } from '../../../scripts/manual/manual.mjs'
 
 const sections = contents()
 const linkTo = (path) => `/${path.replace(/\.md$/, '')}`

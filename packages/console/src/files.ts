@@ -1,4 +1,4 @@
-// Reads from a checkout. The build replaces this module by one that contains the files (scripts/embed-console.mjs), so that a
+// Reads from a checkout. The build replaces this module by one that contains the files (scripts/build/embed-console.mjs), so that a
 // bundled server has them too.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 

@@ -1,5 +1,0 @@
-/** `npm run oracle -- NAME [DIR]`: compares our verdicts with those of other projects. */
-import { calledFrom } from './called-from.ts'
-import { oracle } from './oracle-command.ts'
-
-process.exitCode = oracle(process.argv.slice(2), console, process.env.TROUPE_ORACLES, calledFrom())

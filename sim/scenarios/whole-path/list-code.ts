@@ -1,0 +1,159 @@
+/**
+ * The code of the replicated list, as a state machine and as an actor, in two releases. Each id gets an amount. The second release adds
+ * a fee, and stores tenths, so a wrong replay, `migrate` or `downgrade` changes a sum that a caller has seen.
+ */
+import assert from 'node:assert'
+import { type ActorSystem, type Clock, protocol, type Ref } from '@troupe/core'
+import {
+  query,
+  type ReplicaGroupOptions,
+  type ReplicaGroupStatus,
+  type Replicated,
+  replicaGroup,
+  replicated,
+  type VersionedMachine,
+  type VersionOptions,
+} from '@troupe/strategies/replication'
+import type { AnyMachine } from '../../../packages/strategies/src/consensus/raft/sessions.ts'
+import { actorProgram } from '../../../packages/strategies/src/replica-group/programs/actor-machine.ts'
+import { machineProgram } from '../../../packages/strategies/src/replica-group/programs/state-machine.ts'
+import type { Terms } from './terms.ts'
+
+/** The state that a request has seen. The first id tells a list from one that has started empty later. */
+export interface Seen {
+  readonly first: number | null
+  readonly last: number | null
+  readonly length: number
+  /** The sum of all amounts. */
+  readonly sum: number
+  readonly version: number
+  /** Only in the answer to `all`. */
+  readonly entries?: readonly Entry[]
+}
+
+export interface Entry {
+  readonly id: number
+  readonly amount: number
+  /** The time that an actor got with the write; 0 for a state machine. */
+  readonly wallMs: number
+}
+
+interface State {
+  entries: Entry[]
+}
+
+type Part = 'end' | 'all'
+
+interface List {
+  write: (id: number) => Seen
+  query: (part: Part) => Seen
+}
+
+/** The list as one process runs it. A planted bug replaces a part of it. */
+export interface ListCode {
+  readonly kind: Terms['groupCode']
+  readonly options: ReplicaGroupOptions
+  readonly versions: VersionOptions<State>
+  /** The fee under a version of the group. */
+  readonly feeAt: (version: number) => number
+  /** Called for each write that this process applies. */
+  readonly onApply: (id: number, version: number) => void
+}
+
+export interface ListRef {
+  readonly ref: Ref<List>
+  status(): Promise<ReplicaGroupStatus>
+}
+
+const FEE = 1_000
+const TENTHS = 10
+
+/** @param release the version of the node's program */
+export function releaseOf({ groupUpdate }: Terms, release: string): Pick<ListCode, 'versions' | 'feeAt'> {
+  if (groupUpdate === 'none' || release === '1') return { versions: {}, feeAt: () => 0 }
+  const migrate = (saved: unknown): State => ({ entries: scaled((saved as State).entries, TENTHS, 1) })
+  const downgrade = ({ entries }: State): State => ({ entries: scaled(entries, 1, TENTHS) })
+  return {
+    versions: { version: 2, migrate, ...(groupUpdate === 'reversible' && { downgrade }) },
+    feeAt: (version) => (version < 2 ? 0 : FEE),
+  }
+}
+
+export function joinList(system: ActorSystem, code: ListCode): ListRef {
+  if (code.kind === 'actor') {
+    const ref = replicaGroup(system, listActor(code), code.options)
+    return { ref, status: () => ref.ask('$status') }
+  }
+  const ref = replicaGroup(system, 'list', () => listMachine(code), { ...code.options, ...machineVersionsOf(code) })
+  return { ref, status: () => ref.ask('status') }
+}
+
+/** Makes the machine on which a backup is replayed, with the latest code. `end` reads the last one that it has made. */
+export function replayerOf(
+  terms: Terms,
+  clock: Clock,
+): { readonly machine: () => AnyMachine; readonly end: () => Seen } {
+  const code: ListCode = { ...releaseOf(terms, '2'), kind: terms.groupCode, options: {}, onApply() {} }
+  const program =
+    code.kind === 'actor'
+      ? actorProgram(listActor(code), 'list', clock, assert.fail)
+      : machineProgram(() => listMachine(code), 'list', machineVersionsOf(code))
+  let last: AnyMachine
+  return {
+    machine() {
+      last = program.machine()
+      return last
+    },
+    end: () => last.query(program.facade.wrap('query', 'end')) as Seen,
+  }
+}
+
+function listActor(code: ListCode): Replicated<List> {
+  return replicated(protocol<List>('list'), (ctx) => {
+    const state = ctx.state<State>({ entries: [] }, code.versions)
+    return {
+      write: (id) => append(code, state, { id, amount: ctx.random.below(100), wallMs: ctx.clock.wall() }, ctx.version),
+      query: query((part) => seenIn(state, part, ctx.version)),
+    }
+  })
+}
+
+function listMachine(code: ListCode): VersionedMachine<number, Seen, Part, Seen> {
+  let state: State = { entries: [] }
+  return {
+    apply: (id, version) => append(code, state, { id, amount: id % 100, wallMs: 0 }, version),
+    query: (part, version) => seenIn(state, part, version),
+    snapshot: () => ({ entries: [...state.entries] }),
+    restore(snapshot) {
+      state = snapshot as State
+    },
+  }
+}
+
+function machineVersionsOf({ versions }: ListCode): VersionOptions<unknown> & { readonly version: number } {
+  return { version: 1, ...(versions as VersionOptions<unknown>) }
+}
+
+function append(code: ListCode, state: State, entry: Entry, version: number): Seen {
+  state.entries.push({ ...entry, amount: (entry.amount + code.feeAt(version)) * unitOf(version) })
+  code.onApply(entry.id, version)
+  return seenIn(state, 'end', version)
+}
+
+function seenIn(state: State, part: Part, version: number): Seen {
+  const entries = scaled(state.entries, 1, unitOf(version))
+  const ends = { first: entries[0]?.id ?? null, last: entries.at(-1)?.id ?? null }
+  return { ...ends, length: entries.length, sum: sumOf(entries), version, ...(part === 'all' && { entries }) }
+}
+
+export function sumOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { amount }) => sum + amount, 0)
+}
+
+function unitOf(version: number): number {
+  return version < 2 ? 1 : TENTHS
+}
+
+function scaled(entries: readonly Entry[], times: number, over: number): Entry[] {
+  return entries.map((entry) => ({ ...entry, amount: (entry.amount * times) / over }))
+}
