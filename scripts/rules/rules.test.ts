@@ -52,6 +52,15 @@ test('no test file uses test.only', (t) => {
   clean(t, exclusive(sources))
 })
 
+test('`.ci/run release` runs every check', (t) => {
+  const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const words = readFileSync(join(root, '.ci/run'), 'utf8').split(/[\s;']+/)
+
+  const omitted = Object.keys(scripts).filter((name) => name.startsWith('check:') && !words.includes(name))
+
+  t.deepEqual(omitted, [])
+})
+
 test('the maps of ARCHITECTURE.md name what exists, omit no neighbour, and keep the order of imports', (t) => {
   const page = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8').replaceAll('\r\n', '\n')
 

@@ -16,7 +16,7 @@ import { Cart, Checkout, openShop } from '../../../packages/workflows/src/testin
 import { TOOLS, write } from './tools.mjs'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
-const root = join(here, '..', '..')
+const root = join(here, '../../..')
 const work = join(here, 'work')
 const pg = createRequire(join(root, 'packages', 'workflows', 'package.json'))('pg')
 const guide = readFileSync(join(root, 'docs', 'guides', 'transactions.md'), 'utf8')
