@@ -1,9 +1,9 @@
-import { Joiner } from '@troupe/core/internal'
 import { StaleEpochError } from '../failover/fence.ts'
 import type { Append, Appended, Install, Part, View } from './replica-protocol.ts'
 import { comparePositions, type LogEntry, type Position, type ReplicationLog, START } from './replication-log.ts'
 import { type Group, joined, type Standing } from './standing.ts'
 import type { StateMachine } from './state-machine.ts'
+import { Joiner } from './value-parts.ts'
 
 /** A copy of the replicated state: a state machine, its log and its epoch. */
 export class Copy {

@@ -1,11 +1,12 @@
 import { AskError, type AskOptions, type Cancellable, type Context, type Ref } from '@troupe/core'
-import { hasRoomFor, nodeOf, overdueMs, PART_BYTES, toError, withLag } from '@troupe/core/internal'
+import { hasRoomFor, nodeOf, overdueMs, toError, withLag } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 import type { Copy } from './copy.ts'
 import type { Primary, Timing } from './primary.ts'
 import type { Answer, Appended, BackupKey, BackupStatus, Failure, ReplicaInner } from './replica-protocol.ts'
 import { comparePositions, type Position } from './replication-log.ts'
 import type { Transfer } from './transfer.ts'
+import { PART_BYTES } from './value-parts.ts'
 
 /** The unanswered messages to one backup, and their bytes. Remoting lets no more bytes travel to one actor. */
 const MAX_IN_FLIGHT = 1_024

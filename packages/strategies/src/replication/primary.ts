@@ -1,5 +1,4 @@
 import type { Cancellable, Context, Deferred, Forwarded, Ref } from '@troupe/core'
-import { estimateBytes, Joiner, split } from '@troupe/core/internal'
 import type { Copy } from './copy.ts'
 import { NotReplicatedError } from './errors.ts'
 import { Follower } from './follower.ts'
@@ -7,6 +6,7 @@ import type { Answer, Append, ReplicaInner, View } from './replica-protocol.ts'
 import type { Position } from './replication-log.ts'
 import type { ReplicationStrategy } from './strategy.ts'
 import { Transfer } from './transfer.ts'
+import { estimateBytes, Joiner, split } from './value-parts.ts'
 
 /** A snapshot is encoded in steps of about 2 MiB, so that the node handles heartbeats and queries in between. */
 const PARTS_PER_TURN = 8

@@ -1,7 +1,7 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
-import type { ValuePart } from '@troupe/core/internal'
 import type { LogEntry, Position } from './replication-log.ts'
 import type { Group, Standing } from './standing.ts'
+import type { ValuePart } from './value-parts.ts'
 
 /** The messages of a replica. `O` is an operation, `R` its result. */
 export interface Replica<O, R> {

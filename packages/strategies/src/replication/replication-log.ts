@@ -1,4 +1,4 @@
-import { estimateBytes, PART_BYTES } from '@troupe/core/internal'
+import { estimateBytes, PART_BYTES } from './value-parts.ts'
 
 /** An operation with its position in the log. */
 export interface LogEntry {

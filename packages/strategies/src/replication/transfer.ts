@@ -1,6 +1,7 @@
-import { split, toError, type ValuePart } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal'
 import type { Append, Install, Part } from './replica-protocol.ts'
 import type { Position } from './replication-log.ts'
+import { split, type ValuePart } from './value-parts.ts'
 
 /** A snapshot or a large batch of entries, as parts. Several backups can share one. */
 export class Transfer {

@@ -1,15 +1,8 @@
 import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, relayed } from '@troupe/core'
-import {
-  AccessError,
-  ActorRef,
-  Channel,
-  internalsOf,
-  markReplied,
-  type Origin,
-  spawnedActor,
-} from '@troupe/core/internal'
+import { AccessError, ActorRef, internalsOf, markReplied, type Origin, spawnedActor } from '@troupe/core/internal'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
+import { Channel } from '../format/channel.ts'
 import {
   type EntityGate,
   gateOf,

@@ -1,7 +1,6 @@
 import { AskError, type DeadLetterReason, ReplyError } from '@troupe/core'
 import {
   type AbandonReason,
-  Channel,
   failFor,
   isReplied,
   isRetryable,
@@ -12,6 +11,7 @@ import {
   textsOf,
   toError,
 } from '@troupe/core/internal'
+import { Channel } from './channel.ts'
 import type { EntityCodec } from './codec.ts'
 
 /** The outcome of a request: its encoded answer, or a failure. */

@@ -1,7 +1,6 @@
 import { AskError, type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
 import {
   type ActorRef,
-  Channel,
   causeOfInterruption,
   inScopeOf,
   interruptionOf,
@@ -19,6 +18,7 @@ import { Query } from '../activation/followers.ts'
 import { type Discount, discountFor, Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
 import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
+import { Channel } from '../format/channel.ts'
 import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } from '../format/outcome.ts'
 import { type Result, Turn } from '../turn/turn.ts'
 import { Background } from './background.ts'

@@ -1,4 +1,5 @@
-import { Channel, type Origin, RenewedMap } from '@troupe/core/internal'
+import { type Origin, RenewedMap } from '@troupe/core/internal'
+import { Channel } from '../format/channel.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { answerWith, type Outcome } from '../format/outcome.ts'
 

@@ -2,11 +2,8 @@
  * Splits a value of any size into parts that each fit into a message. The joined value is the one that a single message would have
  * delivered. Both directions work part by part, so the caller can let other work run in between.
  */
-import { ActorRef, type AnyRef } from '../actor/ref.ts'
-import { NotSerializableError } from '../errors.ts'
-import { Cbor } from './cbor.ts'
-import { arrayOf, kindOf, REFUSED, Tagged, viewItem } from './forms.ts'
-import { MAX_DEPTH } from './well-formed.ts'
+import { type AnyRef, NotSerializableError } from '@troupe/core'
+import { ActorRef, arrayOf, Cbor, kindOf, MAX_DEPTH, REFUSED, Tagged, viewItem } from '@troupe/core/internal'
 
 /** An encoded part of a value. Its refs stay beside the bytes, so that the message which carries it exports them. */
 export interface ValuePart {

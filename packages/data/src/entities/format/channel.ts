@@ -1,10 +1,12 @@
-import type { Origin } from '../../actor/ask/origin.ts'
-import type { AnyRef } from '../../actor/ref.ts'
-import type { SharedPayload } from '../../codec/encoded.ts'
-import { RemoteReply } from '../inbound/answers.ts'
-import type { Association } from '../peers/association.ts'
-import { firstUidOf } from '../peers/peer.ts'
-import { RemoteRef } from '../peers/remote-ref.ts'
+import type { AnyRef } from '@troupe/core'
+import {
+  type Association,
+  firstUidOf,
+  type Origin,
+  RemoteRef,
+  RemoteReply,
+  type SharedPayload,
+} from '@troupe/core/internal'
 
 /** The way back to a peer whose ask stays open, for values that precede the answer. It ends with the link of that ask. */
 export class Channel {

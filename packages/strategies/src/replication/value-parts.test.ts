@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
+import { DataCodec } from '@troupe/core'
 import { anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import fc from 'fast-check'
-import { DataCodec } from './cbor.ts'
-import { Joiner, PART_BYTES, split } from './parts.ts'
+import { Joiner, PART_BYTES, split } from './value-parts.ts'
 
 const codec = new DataCodec()
 const long = 'x'.repeat(3 * PART_BYTES)
