@@ -410,7 +410,7 @@ slowTest('a node that cannot save an outcome reports that, and does not wait for
   await add([1])
   work(() => sleep(1_000))
   await ran()
-  await during(Promise.all([world.stop('b'), world.stop('c')]))
+  for (const node of 'bc') world.crash(node)
   const sinceMs = world.nowMs
   await during(world.stop('a'))
   t.true(world.nowMs - sinceMs < 10_000)

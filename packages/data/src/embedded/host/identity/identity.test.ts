@@ -347,7 +347,7 @@ slowTest(
     await cluster.fill('a', 30)
     await cluster.stop('a')
     for (const node of 'bc') await cluster.restart(node, program)
-    await t.throwsAsync(cluster.count('b'), { message: /is not initialized/ })
+    await t.throwsAsync(cluster.count('b'), { message: /no running node serves the data/ })
     t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are offline/)
     await cluster.start('a', program)
     t.is(await cluster.count('b'), 30)
