@@ -300,6 +300,67 @@ test('a node that was offline during deleteType erases its files when it returns
   }
 })
 
+/** The only holder `k` is offline while its type is deleted, and then created again with the sum 100. */
+async function siteWithOutdatedHolder(program) {
+  const site = await Site.start({ ...all('abc', plain), k: program })
+  await site.add('k', 5)
+  await site.world.advance(30_000)
+  site.world.crash('k')
+  await site.world.advance(60_000)
+  await site.restart('a', program)
+  await site.world.advance(20_000)
+  await site.deleteType('a')
+  await site.add('a', 100)
+  return site
+}
+
+test('the only holder of a deleted type joins its successor, also if the new map arrives before its folder is read', async (t) => {
+  const program = coupons({ copies: 1 })
+  const site = await siteWithOutdatedHolder(program)
+  site.world.network.setModel({ minLatencyMs: 0, meanLatencyMs: 0 })
+
+  await site.deploy('k', program)
+
+  t.is(await site.add('k', 1), 101)
+  t.like(await site.status('k'), { missing: 0 })
+})
+
+test('the only holder of a deleted type does not displace its successor by starting first', async (t) => {
+  const program = coupons({ copies: 1 })
+  const site = await siteWithOutdatedHolder(program)
+  await site.done(Promise.all([...'abc'].map((name) => site.world.stop(name))))
+
+  await site.boot({ k: program })
+  await site.world.advance(20_000)
+  await site.boot({ ...all('bc', plain), a: program })
+  await site.world.advance(30_000)
+
+  for (const name of 'ka') t.is(await site.add(name, 0), 100)
+})
+
+test('a name can be deleted and used again several times, and leaves no files', async (t) => {
+  const site = await Site.start(all('abc', plain))
+  for (let round = 0; round < 2; round++) {
+    await site.restart('a', coupons())
+    t.is(await site.add('a', 1), 1)
+    await site.restart('a', plain)
+    await site.deleteType('b')
+  }
+  await site.world.advance(40_000)
+
+  for (const name of 'abc') {
+    t.is((await site.status(name)).dropped, undefined)
+    t.notRegex((await site.done(site.on[name].disk.list())).join(), /coupon/)
+  }
+})
+
+test('two canaries that start together create one type (law 1)', async (t) => {
+  const site = await Site.start(all('abc', plain))
+  await site.boot(all('km', coupons()))
+  const sums = await site.done(Promise.all([...'km'].map((name) => site.on[name].add(1, PATIENT))))
+  t.deepEqual(sums.sort(), [1, 2])
+})
+
 test('a new cluster creates a type that only one of its nodes opens, and the others hold its replicas (law 1)', async (t) => {
   for (const opener of 'abc') {
     const site = await Site.start({ ...all('abc', plain), [opener]: coupons() })

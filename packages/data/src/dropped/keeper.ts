@@ -17,7 +17,7 @@ import { byEntity } from '../entities/format/row-keys.ts'
 import { keepKeyspace } from '../keyspace/join-keyspace.ts'
 import { type LocalData, localData } from '../local/local-data.ts'
 import { replyWith } from '../shards/replies.ts'
-import { nodesOf, plainTerms } from '../shards/shard-map.ts'
+import { nodesOf, plainTerms, type ShardMap } from '../shards/shard-map.ts'
 import type { DroppedType } from '../shards/views.ts'
 import { Agent, type Deletion, deleteEverywhere, type Inspection, marksOf } from './deletion.ts'
 import { type DeletionReport, DroppedTypes, stillOpen } from './dropped-types.ts'
@@ -292,14 +292,17 @@ export class Keeper extends DroppedTypes {
   async #eraseDeleted(name: string, erasesUnknown: boolean): Promise<void> {
     const { keyspaces, closing, deleted } = this.#data
     const disk = await this.#witness.diskOf(name)
-    const id = keyspaces.get(name)?.map()?.id ?? (disk === null ? undefined : (await recordOn(disk, name))?.map?.id)
+    const stored = disk === null ? null : ((await recordOn(disk, name))?.map ?? null)
     const joined = keyspaces.get(name)
-    const isDeleted = id !== undefined && this.#catalog.isDeleted(name, id)
-    if (joined?.isKept === false) return isDeleted ? this.#logged(name, joined.reset()) : undefined
-    const isUnlisted = this.#catalog.idsOf(name).length === 0
+    // A host uses the map of its peers while it loads its folder, so only the folder tells to which incarnation its files belong.
+    const hasOwnFiles = joined?.options.disk === disk && stored !== null && stored.shards.length > 0
+    const map = hasOwnFiles ? stored : (joined?.map() ?? stored)
+    const isOpen = this.#isOpen(name)
+    const isUnlisted = !isOpen && this.#catalog.idsOf(name).length === 0
     if (isUnlisted) deleted.add(name)
-    const isLeftOver = id === undefined && isUnlisted && (joined !== undefined || (erasesUnknown && disk !== null))
-    if (!isDeleted && !isLeftOver) return this.#updateStatus()
+    const isLeftOver = map === null && isUnlisted && (joined !== undefined || (erasesUnknown && disk !== null))
+    if (!this.#isDeleted(name, map) && !isLeftOver) return this.#rejoinIfMisled(name)
+    if (isOpen) return this.#logged(name, joined!.restart({ erases: true }))
     this.#withdraw(name)
     const erased = this.#witness.erase(name, joined?.stop())
     closing.set(name, Promise.allSettled([erased]))
@@ -307,6 +310,18 @@ export class Keeper extends DroppedTypes {
     this.searchAfter(0)
     await this.#logged(name, erased)
     this.#unkept = this.#unkept.filter((type) => type.name !== name)
+  }
+
+  /** Before this node knew of a deletion, its host may have taken the map of a node that missed it, or yielded to that node. */
+  async #rejoinIfMisled(name: string): Promise<void> {
+    const joined = this.#data.keyspaces.get(name)
+    if (joined !== undefined && (joined.isRefused() || this.#isDeleted(name, joined.map())))
+      await joined.restart({ erases: false })
+    this.#updateStatus()
+  }
+
+  #isDeleted(name: string, map: ShardMap | null): boolean {
+    return map !== null && this.#catalog.isDeleted(name, map.id)
   }
 
   async #logged(name: string, erased: Promise<void>): Promise<void> {

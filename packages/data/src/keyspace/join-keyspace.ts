@@ -45,7 +45,7 @@ export interface KeyspaceListener
   readonly kind: JoinedKeyspace['kind']
   /** See `JoinedKeyspace`. Default false. */
   readonly isKept?: boolean
-  /** Called when the keyspace was deleted. The next map belongs to a new, empty one. */
+  /** Called when the keyspace was deleted. The next map belongs to another incarnation. */
   readonly reset?: () => void
   /** Whether the keyspace has only one shard until it needs its `shards`. */
   readonly startsWithOneShard: boolean
@@ -199,10 +199,11 @@ export function joinKeyspace<V>(
       name: `${prefix}-host-${name}${suffix}`,
     })
   let ref = spawnHost(settings, '')
-  let resets = 0
-  const reset = (): Promise<void> => {
+  let restarts = 0
+  const restart: JoinedKeyspace['restart'] = ({ erases }) => {
     const witness = system.extension(nodeWitness)
-    const erased = witness.erase(name, system.stop(ref))
+    const stopped = system.stop(ref)
+    const ended = erases ? witness.erase(name, stopped) : stopped
     witness.add(disk, name)
     refusal = null
     loss = null
@@ -211,10 +212,10 @@ export function joinKeyspace<V>(
     client.tell('$map', firstMap('', termsOf(partition, replicate), []))
     watches.reset()
     listener.reset?.()
-    const fresh = { ...settings, predecessor: Promise.allSettled([erased]) }
-    ref = spawnHost(fresh, `:${++resets}`)
+    const fresh = { ...settings, predecessor: Promise.allSettled([ended]) }
+    ref = spawnHost(fresh, `:${++restarts}`)
     keyspaces.set(name, { ...joined, host: ref })
-    return erased
+    return ended
   }
   const internals = internalsOf(system)
   internals.declareStore(settings.holdsCopies)
@@ -272,8 +273,9 @@ export function joinKeyspace<V>(
     isKept,
     isDraining,
     whyLost,
+    isRefused: () => refusal !== null,
     stop,
-    reset,
+    restart,
   }
   keyspaces.set(name, joined)
   const operations: Operations = {

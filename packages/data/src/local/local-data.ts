@@ -52,8 +52,10 @@ export interface JoinedKeyspace {
   readonly isKept: boolean
   /** Takes a kept type out of `keyspaces`, and stops its replicas. */
   stop(): Promise<void>
-  /** Erases the files of a deleted type that the program opens, and starts a new host. */
-  reset(): Promise<void>
+  /** Replaces the host after a deletion. With `erases`, the new one starts without the files. */
+  restart(options: { readonly erases: boolean }): Promise<void>
+  /** Whether the host is excluded from replication. */
+  isRefused(): boolean
   /** Whether this node is drained in its map. */
   isDraining(): boolean
   /** Explains a timeout while no running node has its data; otherwise null. */

@@ -173,9 +173,18 @@ export class Identity {
     if (this.#keyspace === null) return true
     this.#checkDuplicateId(hosts, map)
     this.#admission ??= new Admission(this.#system)
-    const decision = this.#admission.decide(hosts)
-    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)) || 'nodes that have since stopped')
+    const current = this.#withoutDeleted(hosts)
+    const decision = this.#admission.decide(current)
+    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(current)) || 'nodes that have since stopped')
     return decision === 'admitted'
+  }
+
+  /** A node with a deleted keyspace is no rival, because it is about to erase its files. */
+  #withoutDeleted([own, ...others]: readonly HostView[]): readonly HostView[] {
+    const listed = this.#system.extension(catalog)
+    const isDeleted = ({ keyspace }: HostView): boolean =>
+      keyspace !== null && listed.isDeleted(this.#options.name, keyspace)
+    return [own!, ...others.map((host) => (isDeleted(host) ? { ...host, keyspace: null } : host))]
   }
 
   /** Refuses this node if another node has the same id. The node that the map names wins, or else the older member. */
