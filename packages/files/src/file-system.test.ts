@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -511,6 +512,20 @@ test('rm asks on a terminal before it deletes a folder, and warns in a script', 
   t.deepEqual(await rm(['photos/']), [0, warning, 'photos.zip'])
   t.deepEqual(await rm(['--recursive', 'photos'], 'no'), [0, '', 'photos.zip'])
   t.deepEqual(await rm(['photos.zip'], 'no'), [0, '', 'photos/'])
+})
+
+test('rm deletes no folder whose listing a proxy refuses', async (t) => {
+  const methods = []
+  const proxy = createServer(({ method }, response) => {
+    methods.push(method)
+    response.writeHead(method === 'DELETE' ? 204 : 429).end()
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => proxy.close())
+  const gateway = `http://127.0.0.1:${proxy.address().port}`
+
+  t.is(await cli(['--gateway', gateway, 'rm', 'photos'], new Captured(), new Captured()), 1)
+  t.false(methods.includes('DELETE'))
 })
 
 test('parseRange reads first and last byte, first byte alone, and the length of a suffix', (t) => {

@@ -3,6 +3,8 @@ import { confirms } from '../confirm.ts'
 import { CommandError } from '../terminal.ts'
 import type { Session } from './session.ts'
 
+type Listing = Awaited<ReturnType<GatewayClient['list']>>
+
 /** Lists a folder. */
 export async function ls({ client, terminal, isJson }: Session, folder = ''): Promise<void> {
   const path = folder.replace(/^\/+/, '')
@@ -47,21 +49,34 @@ export async function rm({ client, terminal, isRecursive }: Session, ...names: r
 
 /** @returns 0 for a file, which hides a folder of the same name */
 async function filesBelow(client: GatewayClient, name: string): Promise<number> {
-  if (!isFolderName(name) && (await unlessRefused(client.head(name))) !== null) return 0
+  if (!isFolderName(name) && (await isFile(client, name))) return 0
   const folders = [isFolderName(name) ? name : `${name}/`]
   let count = 0
   for (const folder of folders)
-    for (const entry of (await unlessRefused(client.list(folder)))?.entries ?? []) {
+    for (const entry of await entriesOf(client, folder)) {
       if (entry.kind === 'file') count++
       else folders.push(folder + entry.name)
     }
   return count
 }
 
-/** A folder redirects a request for a file, and a name may vanish or be too long. The deletion reports any error that matters. */
-function unlessRefused<T>(request: Promise<T>): Promise<T | null> {
-  return request.catch((error: unknown) => {
-    if (error instanceof GatewayError && error.status < 500) return null
+/** A folder redirects the request. The listing that follows reports any other refusal, with a body that explains it. */
+async function isFile(client: GatewayClient, name: string): Promise<boolean> {
+  try {
+    await client.head(name)
+    return true
+  } catch (error) {
+    if (error instanceof GatewayError && error.status < 500) return false
     throw error
-  })
+  }
+}
+
+/** @returns none if the folder has vanished, or if its name is invalid. Any other refusal could hide files */
+async function entriesOf(client: GatewayClient, folder: string): Promise<Listing['entries']> {
+  try {
+    return (await client.list(folder)).entries
+  } catch (error) {
+    if (error instanceof GatewayError && [400, 404].includes(error.status)) return []
+    throw error
+  }
 }
