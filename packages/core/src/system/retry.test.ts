@@ -95,7 +95,11 @@ test('an expected failure is a warning once it has lasted a minute, and not when
   }
   t.deepEqual(await failEvery(1_000, 60, { what: 'cannot save' }), [])
   t.deepEqual(await failEvery(1_000, 1, { what: 'cannot save' }), ['warn: cannot save; still retrying after 60 s'])
-  t.true((await failEvery(1_000, 500, { what: 'cannot save' })).length < 10)
+  const later = await failEvery(1_000, 500, { what: 'cannot save' })
+  t.deepEqual(
+    later.map((line) => Number(/after (\d+) s/.exec(line)[1])),
+    [120, 240, 480],
+  )
   t.deepEqual(await failEvery(90_000, 9, { what: 'cannot read' }), [])
   t.is((await failEvery(600_000, 3, { what: 'cannot compare', maxDelayMs: 600_000 })).length, 1)
 })

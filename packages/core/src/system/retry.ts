@@ -28,13 +28,17 @@ const DELAY_MS = 50
 /** An expected failure becomes a warning when it has recurred for this long, and at least `LASTING_FAILURES` times. */
 const LASTING_MS = 60_000
 const LASTING_FAILURES = 3
+/** The warning is repeated whenever the failure has lasted twice as long, and at least this often. */
+const MAX_WARNING_GAP_MS = 3_600_000
 const MAX_STREAKS = 1_000
 
 /** The failures of one piece of work, between which less than a minute, or two of its pauses, have passed. */
 interface Streak {
   readonly sinceMs: number
-  readonly lastMs: number
-  readonly count: number
+  lastMs: number
+  count: number
+  /** Failures before this time are logged at `debug`. */
+  warnsAtMs: number
 }
 
 /** By host and line, the latest one last. */
@@ -83,9 +87,12 @@ export function logRetry(
   const kind = what.replace(/\d+/g, '')
   const isNormal = isExpected === true || (isExpected?.(error) ?? error instanceof AskError)
   if (!isNormal) return void warnLimited(host, `${what}; retrying`, error, kind)
-  const { sinceMs, lastMs, count } = extendStreak(host, what, maxDelayMs)
-  if (lastMs - sinceMs < LASTING_MS || count < LASTING_FAILURES) host.log.debug(`${what}; retrying`, error)
-  else warnLimited(host, `${what}; still retrying after ${Math.round((lastMs - sinceMs) / 1_000)} s`, error, kind)
+  const streak = extendStreak(host, what, maxDelayMs)
+  const isDue = streak.lastMs >= streak.warnsAtMs && streak.count >= LASTING_FAILURES
+  if (!isDue) return void host.log.debug(`${what}; retrying`, error)
+  const lastedMs = streak.lastMs - streak.sinceMs
+  streak.warnsAtMs = streak.lastMs + Math.min(lastedMs, MAX_WARNING_GAP_MS)
+  warnLimited(host, `${what}; still retrying after ${Math.round(lastedMs / 1_000)} s`, error, kind)
 }
 
 function extendStreak(host: Pick<RetryHost, 'clock'>, what: string, maxDelayMs: number): Streak {
@@ -94,7 +101,9 @@ function extendStreak(host: Pick<RetryHost, 'clock'>, what: string, maxDelayMs: 
   const lastMs = host.clock.now()
   const known = own.get(what)
   const continues = known !== undefined && lastMs - known.lastMs < Math.max(LASTING_MS, 2 * maxDelayMs)
-  const streak = continues ? { ...known, lastMs, count: known.count + 1 } : { sinceMs: lastMs, lastMs, count: 1 }
+  const streak = continues ? known : { sinceMs: lastMs, lastMs, count: 0, warnsAtMs: lastMs + LASTING_MS }
+  streak.lastMs = lastMs
+  streak.count++
   own.delete(what)
   own.set(what, streak)
   if (own.size > MAX_STREAKS) own.delete(own.keys().next().value!)

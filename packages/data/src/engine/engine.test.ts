@@ -459,7 +459,10 @@ for (const fault of ['outage', 'lost-answers', 'delay'])
     for (const end of ends.reverse()) await world.advance(end() ?? 1_500)
     await world.advance(10_000)
     t.deepEqual([states('a'), singletons(), await answers('b', 'add')], ['a up,b up,c up', [hosts, 1], [2]])
-    t.is(log.length, 3)
+    // Each node reports the fault, and after one and two minutes that its lease and its heartbeats still fail.
+    const lasting = log.filter((line) => line.includes('still retrying after'))
+    t.is(log.length - lasting.length, 3)
+    t.true(lasting.length >= 3 && lasting.length <= 12, lasting.join('\n'))
   })
 
 test('a node that loses the database and its peers stops its singleton before another one starts it (law 16)', async (t) => {
