@@ -30,8 +30,11 @@ export function withDroppedTypes(survey: Survey, faults: readonly Fault[]): read
   )
   const opened = new Set(survey.nodes.flatMap(keyspacesOn).flatMap(([name, { isKept }]) => (isKept ? [] : name)))
   const keyspaces = keyspacesOf(survey)
-  const isMissed = ({ node, name }: Report): boolean =>
-    keyspaces.get(name)?.nodes?.some((one) => one.name === null && one.lastName === node) === true
+  const isMissed = ({ node, name }: Report): boolean => {
+    const { nodes = [] } = keyspaces.get(name) ?? {}
+    // A node that has returned with an empty folder is missed under its old id, but runs the type.
+    return nodes.some((one) => one.lastName === node) && nodes.every((one) => one.name !== node)
+  }
   const atRisk = reports.filter((report) => report.risk !== null && (!opened.has(report.name) || isMissed(report)))
   const unkept = new Set([...atRisk.map(({ name }) => name), ...droppedFromMemory(survey)])
   const failing = survey.nodes.flatMap((node) =>

@@ -333,6 +333,19 @@ test('a rolling update that drops types has no fault of the store, and the verdi
   t.deepEqual(verdict, ['warning merged', 'notice kept'])
 })
 
+test('a lost quorum of an open type is not called dropped when a stand-in returns with an empty folder', async (t) => {
+  const { world, faults } = await start([...'ab'], (system, name) =>
+    name === 'a' ? rows(system) : keyspace(system, 'other', { shards: 1 }),
+  )
+  await world.advance(30_000)
+  world.wipe('b')
+  await world.during(world.boot('b'))
+  await world.advance(30_000)
+  const kinds = kindsOf(await faults('a'))
+  t.true(kinds.includes('critical no-quorum'), kinds.join())
+  t.notRegex(kinds.join(), /type-dropped/)
+})
+
 test('a reachable member that misses its report is not called unreachable', async (t) => {
   const { world, faults } = await start([...'ab'], () => {})
   const { system } = world.nodes.get('b')
