@@ -38,6 +38,8 @@ export interface HostFacts {
   readonly isKept?: boolean
   /** Whether such a host would hold replicas. In its answers, `holdsCopies` also says that it is needed, for controllers of 0.4.0. */
   readonly standsBy?: boolean
+  /** Whether its program opens no type at all, and it has not just arrived to replace a node. Absent in 0.4.0. See `withStandIns`. */
+  readonly isBystander?: boolean
   readonly holdsCopies: boolean
   /** Whether it will hold replicas once it is admitted, and nothing has gone wrong so far. */
   readonly isArriving: boolean

@@ -3,6 +3,9 @@
  * run its entities. If they are fewer than `copies`, as many other nodes as are lacking stand in for them. So each shard has a replica
  * on each node that opens the type. The shard map gets three replicas in the same way. A type that no program opens uses
  * all nodes.
+ *
+ * A single stand-in beside a single node survives no more faults, and its crash stops all writes. So a bystander, such as a gateway, is
+ * never the only stand-in.
  */
 import { nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import { controlReplicas } from '../placement/rules/replicas.ts'
@@ -21,7 +24,7 @@ export function withStandIns(map: ShardMap | null, hosts: readonly HostView[]): 
   if (own.length === 0 && !hasAbsentNodes(map, hosts)) return hosts
   const holding = own.length === 0 ? kept.filter(({ node }) => holders.has(node)).length : 0
   const forShards = Math.max(holding, map.terms.copies - own.length)
-  const count = Math.max(forShards, controlReplicas(0) - own.length)
+  const count = isLoneBystander(holders, own, kept) ? 0 : Math.max(forShards, controlReplicas(0) - own.length)
   const needed = chosen(map, own, kept, count)
   return hosts.map((host) => {
     if (host.isKept !== true || map.draining.includes(host.node)) return host
@@ -32,6 +35,14 @@ export function withStandIns(map: ShardMap | null, hosts: readonly HostView[]): 
     const isArriving = needed.length < count && (host.isArriving || host.isAvailable)
     return { ...host, holdsCopies: false, isAvailable: false, isArriving }
   })
+}
+
+/** A bystander keeps the replicas that it has while the other node is absent, because they may be the last ones. */
+function isLoneBystander(holders: ReadonlySet<string>, own: readonly HostView[], kept: readonly HostView[]): boolean {
+  const [only, second] = kept
+  if (only?.isBystander !== true || second !== undefined || own.length > 1) return false
+  if (!holders.has(only.node)) return holders.size === 1
+  return holders.size === 2 && own.some(({ node }) => holders.has(node))
 }
 
 /** Whether a shard has replicas only on stand-ins and absent nodes, although a node could run its entities. */

@@ -67,6 +67,8 @@ export const RIVAL = 'promised another proposal'
 export class NodeWitness {
   /** Whether this node has started with the stored map of any keyspace. */
   hadData = false
+  /** Whether the program of this node has opened any keyspace. */
+  hasOpened = false
   readonly #system: ActorSystem
   /** The disk of the store comes first. */
   readonly #disks = new Set<Disk>()

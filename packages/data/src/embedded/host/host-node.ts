@@ -4,6 +4,7 @@ import { Bootstrap } from '../control/bootstrap.ts'
 import { ControlledViews, MapEditor } from '../control/control-group.ts'
 import { Controller } from '../control/controller.ts'
 import { KeyspaceUsage } from '../control/node-usage.ts'
+import { nodeWitness } from '../folder/witness.ts'
 import { Feeds } from '../replicas/feeds.ts'
 import { Replicas } from '../replicas/replicas.ts'
 import { Identity } from './identity/identity.ts'
@@ -43,6 +44,7 @@ export class HostNode {
     this.system = system
     this.options = options
     this.listener = listener
+    system.extension(nodeWitness).hasOpened ||= !options.isKept
     this.identity = new Identity(system, options)
     this.map = new LocalMap(ctx, this.identity, (map) => {
       this.replicas.follow(map, this.identity.node)

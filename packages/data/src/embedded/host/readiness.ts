@@ -23,7 +23,7 @@ export class Readiness {
   readonly #system: ActorSystem
   readonly #hasDisk: boolean
   readonly #neededCopies: number | undefined
-  #hasCaughtUp = false
+  #caughtUpMs: number | null = null
   #replaces: readonly string[] = []
   /** The time since which this node has been up in its cluster; null until then. */
   #upMs: number | null = null
@@ -36,7 +36,12 @@ export class Readiness {
   }
 
   get hasCaughtUp(): boolean {
-    return this.#hasCaughtUp
+    return this.#caughtUpMs !== null
+  }
+
+  /** The time at which this node has caught up; null until then. */
+  get caughtUpMs(): number | null {
+    return this.#caughtUpMs
   }
 
   /** See `HostFacts`. */
@@ -51,7 +56,7 @@ export class Readiness {
    * @returns the reason why the node is not ready; null if it is
    */
   waiting(map: ShardMap, hosts: readonly HostView[], hasMetAll: boolean, wasEmpty: boolean): string | null {
-    if (this.#hasCaughtUp) return null
+    if (this.hasCaughtUp) return null
     const { members, uid, clock } = this.#system
     if (members.every((member) => member.uid !== uid || member.state !== 'joining')) this.#upMs ??= clock.now()
     const hasWaited = hasMetAll && clock.now() - (this.#upMs ?? Number.POSITIVE_INFINITY) >= INTRODUCTION_MS
@@ -78,7 +83,7 @@ export class Readiness {
     const isEarly = isNew && clock.now() - (this.#upMs ?? clock.now()) < SURGE_MS && isSurging(map, hosts)
     const isStranger = wasEmpty && !isEmptied && this.#hasDisk && hosts[0]!.holdsCopies
     const isStranded = isStranger && this.#awaitsQuorum(hosts[0]!) && hasTooFew(map.control, undefined, isPresent)
-    this.#hasCaughtUp = lacking.length === 0 && knowsAll && !isEarly && !isStranded
+    if (lacking.length === 0 && knowsAll && !isEarly && !isStranded) this.#caughtUpMs = clock.now()
     const lacksQuorum = (group: Group): boolean =>
       hasWaited && hasTooFew(group, group === map.control ? undefined : this.#neededCopies, isPresent)
     // New replicas, and the leaders of some strategies, depend on the control group.

@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { machineOf } from '@troupe/strategies/internal'
 import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
+import { nodesOf } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
@@ -9,11 +10,13 @@ import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { hasAbsentNodes, withStandIns } from '../control/stand-ins.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
 import { type Catalog, catalog } from '../folder/catalog.ts'
+import { type NodeWitness, nodeWitness } from '../folder/witness.ts'
 import { isGettingShards } from '../placement/first-shards.ts'
 import { cpuLoadOf } from '../placement/spread-need.ts'
 import type { HostNode } from './host-node.ts'
 import type { HostHealth, HostOptions } from './protocol.ts'
 import { Readiness } from './readiness.ts'
+import { GROWN_MS } from './succession.ts'
 
 /** Describes a host to its peers, in the status, and to readiness probes. */
 export class HostReport {
@@ -24,6 +27,7 @@ export class HostReport {
   readonly #release: ClusterRelease
   readonly #capacity: Capacity
   readonly #catalog: Catalog
+  readonly #witness: NodeWitness
   readonly #diskSpace: DiskSpace | null
 
   constructor(system: ActorSystem, options: HostOptions, parts: HostNode) {
@@ -33,6 +37,7 @@ export class HostReport {
     this.#readiness = new Readiness(system, options.disk !== null, options.replicate.neededCopies)
     this.#release = system.extension(clusterRelease)
     this.#catalog = system.extension(catalog)
+    this.#witness = system.extension(nodeWitness)
     this.#capacity = system.extension(capacity)
     this.#capacity.add(() => parts.replicas.footprint)
     this.#diskSpace = options.diskMeter === null ? null : diskSpaceOf(system, options.diskMeter)
@@ -53,6 +58,7 @@ export class HostReport {
       hasDisk: disk !== null,
       isListed: !map.hasShards && disk !== null && this.#catalog.has(this.#options.name),
       isKept,
+      isBystander: this.#isBystander,
       zone,
       machine: machineOf(address),
       keepsDemotions: true,
@@ -82,6 +88,24 @@ export class HostReport {
       // Last, because V8 is slow to add properties to a spread object.
       ...identity.facts,
     }
+  }
+
+  /** A new node may replace a single one, with a program that has dropped all types. That one stops within `GROWN_MS`. */
+  get #isBystander(): boolean {
+    if (this.#witness.hasOpened) return false
+    const { map, identity } = this.#parts
+    const known = map.latest ?? map.stored
+    const { caughtUpMs } = this.#readiness
+    // A node that has witnessed the creation of the type, or has given its replicas up, is not new.
+    if (!map.wasEmpty && known !== null && !nodesOf(known).has(identity.node)) return true
+    return caughtUpMs !== null && this.#system.clock.now() - caughtUpMs >= GROWN_MS
+  }
+
+  /** Whether this node still has replicas that it should give up. The controller learns that only while the hosts poll. */
+  get isRetiring(): boolean {
+    const { map, identity } = this.#parts
+    if (map.latest === null || !this.#isBystander || !nodesOf(map.latest).has(identity.node)) return false
+    return this.hosts[0]!.spared === 'all'
   }
 
   /** The nodes that have the keyspace, this one first. */

@@ -170,7 +170,7 @@ for (const [what, own, defaults] of [
 slowTest('the only stand-in of a single node warns that writes need it, and a drain ends that', async (t) => {
   const cluster = await filled('a')
   const warnings = (): readonly string[] => cluster.log.filter((line) => line.includes('"troupe drain b"'))
-  await cluster.start('b', { ...SMALL, keyspaces: {} })
+  await cluster.start('b', { ...SMALL, keyspaces: { other: {} } })
   await cluster.world.advance(200_000)
   t.is(warnings().length, 1)
 
@@ -178,4 +178,65 @@ slowTest('the only stand-in of a single node warns that writes need it, and a dr
   await cluster.world.advance(10_000)
   cluster.world.crash('b')
   await t.notThrowsAsync(put(cluster, 'a', 'alone'))
+})
+
+const GATEWAY: Program = { ...SMALL, keyspaces: {} }
+
+async function withGateway(afterMs: number): Promise<StoreCluster> {
+  const cluster = await filled('a')
+  await cluster.start('b', GATEWAY)
+  await cluster.untilReady('b')
+  await cluster.world.advance(afterMs)
+  return cluster
+}
+
+test('a single server outlasts the crash of a node that has opened no type for ten minutes, also after its restart', async (t) => {
+  const cluster = await withGateway(630_000)
+  t.deepEqual(cluster.log, [])
+  for (const key of ['first', 'second']) {
+    cluster.world.crash('b')
+    await t.notThrowsAsync(put(cluster, 'a', key))
+    t.is(await missingOn(cluster, 'a'), 0)
+    await cluster.start('b', GATEWAY)
+    await cluster.untilReady('b')
+    await cluster.world.advance(20_000)
+  }
+})
+
+slowTest('a single server that stops first starts again without the folder of such a node', async (t) => {
+  const cluster = await withGateway(630_000)
+  for (const name of 'ab') await cluster.stop(name)
+  cluster.world.wipe('b')
+  await cluster.start('a', SMALL)
+  t.is(await cluster.count('a'), 10)
+})
+
+slowTest('such a node takes no replicas of a type whose creation it has witnessed', async (t) => {
+  const cluster = new StoreCluster()
+  await cluster.start('b', GATEWAY)
+  await cluster.start('a', SMALL)
+  await cluster.world.advance(30_000)
+  await cluster.fill('a', 10)
+  const { nodes } = await cluster.during(cluster.on('a').status())
+  t.deepEqual(
+    nodes.filter(({ copies }) => copies > 0).map(({ name }) => name),
+    ['a'],
+  )
+})
+
+slowTest('such a node gets replicas again when it opens the type', async (t) => {
+  const cluster = await withGateway(630_000)
+  await cluster.restart('b', SMALL)
+  await cluster.untilReady('b')
+  await cluster.stop('a')
+  t.is(await cluster.count('b'), 10)
+})
+
+slowTest('a node that opens no type keeps the data of a single server that stops within ten minutes', async (t) => {
+  const cluster = await withGateway(570_000)
+  await cluster.stop('a')
+  cluster.world.wipe('a')
+  await cluster.world.advance(700_000)
+  await cluster.restart('b', SMALL)
+  t.is(await cluster.count('b'), 10)
 })

@@ -11,7 +11,7 @@ const MAX_SMALL = 2
 /** Two nodes that are alone for less than this only wait for a third one. */
 const ESTABLISHED_MS = 10_000
 /** A cluster has grown if its nodes stay for this long after the copy. */
-const GROWN_MS = 600_000
+export const GROWN_MS = 600_000
 
 /** A time during which the cluster was small. */
 interface Period {

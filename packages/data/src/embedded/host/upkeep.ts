@@ -16,6 +16,7 @@ import type { ClusterView } from '../control/control-group.ts'
 import type { Nodes } from '../control/controller.ts'
 import { type HostView, versionOf } from '../control/hosts.ts'
 import { catalog } from '../folder/catalog.ts'
+import { nodeWitness } from '../folder/witness.ts'
 import { isDemoted } from '../replication/consensus.ts'
 import { termsOf } from '../replication/replication.ts'
 import type { Admission } from './admission.ts'
@@ -82,7 +83,7 @@ export class Upkeep {
     if (latest === null || latest !== map.saved) return false
     if (latest !== this.#calmMap && isChanging(latest)) return false
     this.#calmMap = latest
-    return report.isSteady && shutdown === null && !this.#node.awaitsDrain
+    return report.isSteady && shutdown === null && !this.#node.awaitsDrain && !report.isRetiring
   }
 
   /** Takes the next step of the start, of the stop, and of the controller. */
@@ -127,8 +128,9 @@ export class Upkeep {
   }
 
   get #isOnlyStandIn(): boolean {
-    const { options, map, identity, report } = this.#node
-    if (!options.isKept || map.latest === null) return false
+    const { system, options, map, identity, report } = this.#node
+    // A node without any type gives its replicas up by itself.
+    if (!options.isKept || map.latest === null || !system.extension(nodeWitness).hasOpened) return false
     const holders = nodesOf(map.latest)
     const opens = ({ node, isKept }: HostView): boolean => holders.has(node) && isKept !== true
     return holders.size === 2 && holders.has(identity.node) && report.hosts.some(opens)
