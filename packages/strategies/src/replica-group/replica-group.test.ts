@@ -29,6 +29,23 @@ for (const [where, system, copies] of [
     t.like(await site.status('a'), { primary: 'a', copies: 1, problem: null })
   })
 
+test('a group of one replica says that it lacks nodes after copies has grown, and continues with a second', async (t) => {
+  let copies = 1
+  const site = newSite('ab', { hasDisk: true, system: { membership: undefined }, optionsOf: () => ({ copies }) })
+  await site.boot('a')
+  await site.write('a', 'x')
+  await site.world.advance(5_000)
+
+  copies = 3
+  await site.restart('a')
+  await site.world.advance(10_000)
+  t.regex((await site.status('a')).problem, /needs 2 connected nodes.*start more nodes .*, or set copies: 1/)
+
+  await site.boot('b')
+  await site.world.advance(5_000)
+  t.deepEqual(await site.read('b'), ['x'])
+})
+
 test('a replica group starts with a majority, and says what it waits for until then', async (t) => {
   const site = newSite('abc', { system: { membership: undefined } })
   await site.boot('a')

@@ -119,6 +119,11 @@ function delayOf(
       .map(({ node, address }) => `${node} (${address})`)
       .sort()
       .join(', ')
+    if (missing === '' && reports.length < majority)
+      return (
+        `${title} has no primary: with copies: ${terms.copies} it needs ${majority} connected nodes, and has ${namesOf(reports)}; ` +
+        'start more nodes that call replicaGroup, or set copies: 1'
+      )
     if (missing === '') return `${title} has no primary; check the links and the logs of ${namesOf(voters)}`
     return `${title} has no primary, and cannot reach ${missing}; connect to each, or start it again, with its data if you can, or give it up with "troupe remove NODE --force"`
   }
