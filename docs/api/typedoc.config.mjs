@@ -104,7 +104,7 @@ function indexPage() {
   })
   const intro =
     'Each entry point has a page with the signatures of all its exports. ' +
-    'The [reference](../README.md#reference) has the rules and limits behind them.\n'
+    'The [manual](../README.md) has the rules and limits behind them.\n'
   return ['# API\n', intro, ...tables].join('\n')
 }
 

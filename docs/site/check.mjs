@@ -25,6 +25,7 @@ const REDIRECTS = {
   '/tutorial.html#add-an-alarm': '/tutorial-entities.html#add-an-alarm',
   '/getting-started.html#two-nodes': '/tutorial.html#add-a-second-process',
   '/operations.html#changing-a-cluster': '/operate/nodes.html',
+  '/data.html#keyv': '/keyspaces.html#keyv',
   '/api/modules/troupe_data.html': '/api/troupe/data.html',
   '/api/functions/troupe.createSystem.html': '/api/troupe.html#createsystem',
 }

@@ -102,7 +102,7 @@ function git(...args: string[]): string {
 const historyTest = existsSync(join(root, '.git')) ? test : test.skip
 
 historyTest('each page and section of a released manual still leads somewhere', (t) => {
-  const previews = readFileSync(join(manual, 'upgrading.md'), 'utf8').match(/(?<=^\| \d \| )\w+/gm)!
+  const previews = readFileSync(join(manual, 'upgrading-older.md'), 'utf8').match(/(?<=^\| \d \| )\w+/gm)!
   const releases = [RELEASE, '8ad03b66', '438be059']
   const addresses = [
     ...[...releases, ...previews].flatMap(
@@ -120,7 +120,7 @@ historyTest('each page and section of a released manual still leads somewhere', 
   )
 })
 
-/** @returns addresses such as `docs/data.md#keyspace`. A page's title needs none, because a browser shows the top anyway. */
+/** @returns addresses such as `docs/data.md#large-values`. A page's title needs none, because a browser shows the top anyway. */
 function sectionsAt(commit: string, files: string): string[] {
   const headings = git('grep', '-E', '^##+ ', commit, '--', files).matchAll(/^\w+:(.+?):#+ (.+)$/gm)
   return [...headings].map(([, page, heading]) => `${page}#${anchorOf(heading!)}`)
@@ -162,9 +162,9 @@ test('Troubleshooting has an entry and a row for each kind of fault, and for no 
 
 historyTest('only Upgrading and the table of formats name commits', (t) => {
   const commits = new Set(git('rev-list', 'HEAD').match(/^.{7}/gm))
-  const lines = git('grep', '-InE', '[0-9a-f]{7}', '--', '.', ':!docs/upgrading.md', ':!*lock*').split('\n')
+  const lines = git('grep', '-InE', '[0-9a-f]{7}', '--', '.', ':!docs/upgrading*.md', ':!*lock*').split('\n')
   const naming = lines
-    .filter((line) => !/^docs\/data\.md:\d+:\|.* \| [0-9a-f]+ \|$/.test(line))
+    .filter((line) => !/^docs\/formats\.md:\d+:\|.* \| [0-9a-f]+ \|$/.test(line))
     .filter((line) => {
       // A string without spaces is a value of a program, and an anchor is a released address.
       const words = line.replace(/'[\w=+-]+'|<a id="[^"]+">/g, '').match(/\b(?=\d*[a-f])[0-9a-f]{7,40}\b/g) ?? []
@@ -342,14 +342,18 @@ const programPages = [
   'docs/cluster.md',
   'docs/caching.md',
   'docs/balancing.md',
-  'docs/data.md',
+  'docs/keyspaces.md',
   'docs/entities.md',
   'docs/workflows.md',
   'docs/queues.md',
   'docs/http.md',
   'docs/engines.md',
   'docs/files.md',
-  'docs/replication.md',
+  'docs/building-blocks.md',
+  'docs/raft.md',
+  'docs/superseded.md',
+  'docs/operate/groups.md',
+  'docs/defaults.md',
   'packages/core/README.md',
   'packages/transport-memory/README.md',
   'packages/transport-ws/README.md',
@@ -435,7 +439,7 @@ function startsOf(t: ExecutionContext, page: string, edited: (code: string) => s
 
 for (const place of ['in memory', 'on disks'])
   slowTest(
-    `the count of docs/data.md, ${place}, stays exact while a node is killed and one is added [real time] [release]`,
+    `the count of docs/keyspaces.md, ${place}, stays exact while a node is killed and one is added [real time] [release]`,
     async (t) => {
       t.timeout(170_000)
       const folder = mkdtempSync(join(tmpdir(), 'troupe-count-'))
@@ -446,7 +450,7 @@ for (const place of ['in memory', 'on disks'])
           "'counts'",
           `'counts', { disk: nodeDisk(\`${folder}/\${port}\`) }`,
         )
-      const start = startsOf(t, 'docs/data.md', (code) =>
+      const start = startsOf(t, 'docs/keyspaces.md', (code) =>
         (place === 'in memory' ? code : onDisks(code))
           .replace('7001, 7002, 7003, 7004', ports.slice(0, 4).join(', '))
           .replace('1_000', '50')

@@ -1,19 +1,30 @@
 // The contents of the manual. docs/README.md is their only source: the site's sidebar and llms.txt are made from it.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { posix } from 'node:path'
 
 const root = new URL('../..', import.meta.url)
 const read = (file) => readFileSync(new URL(file, root), 'utf8').replaceAll('\r\n', '\n')
 
-/** @returns the sections with their pages, whose paths start in docs/ */
+/** @returns the sections with their pages, whose paths start in docs/. Each names its `part`; a part without headings is one section. */
 export function contents() {
-  const [, ...sections] = read('docs/README.md').split(/^## /m)
-  return sections.map((section) => ({
-    title: section.slice(0, section.indexOf('\n')),
-    pages: [...section.matchAll(/^- \[(.+?)\]\((.+?)\): (.+)$/gm)].map(([, title, path, about]) => ({
-      title,
-      path,
-      about,
-    })),
+  const [, ...parts] = read('docs/README.md').split(/^## /m)
+  return parts.flatMap((part) =>
+    part
+      .split(/^### /m)
+      .map((section) => ({ part: titleOf(part), title: titleOf(section), pages: pagesOf(section) }))
+      .filter(({ pages }) => pages.length > 0),
+  )
+}
+
+function titleOf(section) {
+  return section.slice(0, section.indexOf('\n'))
+}
+
+function pagesOf(section) {
+  return [...section.matchAll(/^- \[(.+?)\]\((.+?)\): (.+)$/gm)].map(([, title, path, about]) => ({
+    title,
+    path,
+    about,
   }))
 }
 
@@ -22,7 +33,7 @@ export function entryPoints() {
   const { exports } = JSON.parse(read('package.json'))
   const [, ...groups] = /^## Entry points$(.+?)^## /ms.exec(read('docs/reference.md'))[1].split(/^### /m)
   return groups.map((group) => ({
-    title: group.slice(0, group.indexOf('\n')),
+    title: titleOf(group),
     entries: [...group.matchAll(/^\| `(troupe(.*?))` \| (.+) \|$/gm)].map(([, name, path, about]) => ({
       name,
       about,
@@ -54,10 +65,25 @@ export function movedPages() {
     })
 }
 
-/** @returns for each former section of a page, its anchor and the link to its successor. They stand in items of a list. */
+/**
+ * Former sections stand in items of a list. If an item links a page that has a section's anchor, that section is its successor.
+ *
+ * @returns for each former section of a page, its anchor and the link to its successor
+ */
 export function movedSections(path) {
   const items = read(`docs/${path}`).matchAll(/^- ((?:<a id="[^"]+"><\/a>)+)\[.+\]\((.+)\)$/gm)
-  return [...items].flatMap(([, tags, link]) => tags.match(/(?<=id=")[^"]+/g).map((anchor) => ({ anchor, link })))
+  return [...items].flatMap(([, tags, link]) => {
+    const kept = link.includes('#') ? [] : anchorsOf(posix.join(posix.dirname(path), link))
+    return tags
+      .match(/(?<=id=")[^"]+/g)
+      .map((anchor) => ({ anchor, link: kept.includes(anchor) ? `${link}#${anchor}` : link }))
+  })
+}
+
+/** @returns the anchors of the sections of a page in docs/, and those that it keeps for former ones */
+export function anchorsOf(path) {
+  const matches = read(`docs/${path}`).matchAll(/^##+ (.+)$|<a id="([^"]+)">/gm)
+  return [...matches].map(([, heading, id]) => id ?? anchorOf(heading))
 }
 
 /** The anchor of a heading, as GitHub makes it. */
@@ -76,9 +102,9 @@ export function anchorOf(heading) {
  */
 export function llmsTxt(folder) {
   const [, summary] = read('docs/README.md').split('\n\n')
-  const sections = contents().map(({ title, pages }) => {
+  const sections = contents().map(({ part, title, pages }) => {
     const links = pages.map((page) => `- [${page.title}](${folder}${page.path}): ${page.about}\n`)
-    return `## ${title}\n\n${links.join('')}`
+    return `## ${part === title ? title : `${part}: ${title}`}\n\n${links.join('')}`
   })
   const advice = 'Each guide is a complete, tested program. Read the guide for your task before you write code.\n'
   return [`# Troupe\n\n> ${summary.replaceAll('\n', ' ')}\n`, advice, ...sections].join('\n')

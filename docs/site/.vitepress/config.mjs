@@ -2,11 +2,18 @@
 // the package.
 import { defineConfig } from 'vitepress'
 import { examplePages } from '../../../scripts/manual/example-pages.mjs'
-import { anchorOf, contents, entryPoints, movedPages, movedSections } from '../../../scripts/manual/manual.mjs'
+import {
+  anchorOf,
+  anchorsOf,
+  contents,
+  entryPoints,
+  movedPages,
+  movedSections,
+} from '../../../scripts/manual/manual.mjs'
 
 const sections = contents()
 const linkTo = (path) => `/${path.replace(/\.md$/, '')}`
-const startOf = (title) => linkTo(sections.find((section) => section.title === title).pages[0].path)
+const startOf = (part) => linkTo(sections.find((section) => section.part === part).pages[0].path)
 
 export default defineConfig({
   title: 'Troupe',
@@ -30,9 +37,9 @@ export default defineConfig({
   themeConfig: {
     nav: [
       { text: 'Tutorial', link: startOf('Start') },
-      { text: 'Guides', link: startOf('Actor guides'), activeMatch: '^/guides/' },
+      { text: 'Actors', link: startOf('Actors and strategies') },
+      { text: 'Built on actors', link: startOf('Built on actors') },
       { text: 'Operations', link: startOf('Operations'), activeMatch: '^/operate/' },
-      { text: 'Concepts', link: startOf('Concepts'), activeMatch: '^/concepts/' },
       { text: 'Reference', link: startOf('Reference') },
       { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },
@@ -48,11 +55,14 @@ export default defineConfig({
   vite: { build: { chunkSizeWarningLimit: 2_000 } },
 })
 
+/** Shows each part with its sections, whose pages are folded. */
 function manualSidebar() {
-  const groups = sections.map(({ title, pages }) => ({
-    text: title,
-    collapsed: title !== 'Start',
-    items: pages.map((page) => ({ text: page.title, link: linkTo(page.path) })),
+  const linksOf = (pages) => pages.map((page) => ({ text: page.title, link: linkTo(page.path) }))
+  const itemsOf = ({ part, title, pages }) =>
+    title === part ? linksOf(pages) : [{ text: title, collapsed: true, items: linksOf(pages) }]
+  const groups = [...new Set(sections.map(({ part }) => part))].map((text) => ({
+    text,
+    items: sections.filter(({ part }) => part === text).flatMap(itemsOf),
   }))
   return [{ text: 'Contents', link: '/contents' }, ...groups]
 }
@@ -110,7 +120,9 @@ function redirectsOf(path) {
 function formerSections(path) {
   // The contents had the address of the home page.
   if (path === 'index.md')
-    return sections.map(({ title }) => ({ anchor: anchorOf(title), link: `contents.md#${anchorOf(title)}` }))
+    return anchorsOf('README.md')
+      .filter((anchor) => !anchorsOf('site/home.md').includes(anchor))
+      .map((anchor) => ({ anchor, link: `contents.md#${anchor}` }))
   return sections.some(({ pages }) => pages.some((page) => page.path === path)) ? movedSections(path) : []
 }
 

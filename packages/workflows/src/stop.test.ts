@@ -1,5 +1,5 @@
 // [slow]
-// The section "Graceful stop" of docs/operate/update.md, and the leases of docs/queues.md, on virtual time.
+// The section "Graceful stop" of docs/operate/stop.md, and the leases of docs/queues.md, on virtual time.
 import { createSystem, protocol } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'

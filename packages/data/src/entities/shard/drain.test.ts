@@ -1,4 +1,4 @@
-// "A planned stop or move repeats no job" of docs/operate/update.md, on virtual time.
+// "A planned stop or move repeats no job" of docs/operate/stop.md, on virtual time.
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
