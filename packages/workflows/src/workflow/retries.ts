@@ -258,7 +258,7 @@ export class Retries {
     await this.#discard(repeated, from?.name ?? null)
     Object.assign(state, { status: 'running', endedMs: null, error: null, passed: -1 })
     this.#ctx.cancel('$expire')
-    this.#run.admission.enter(state.dueMs ?? null)
+    this.#run.limiter.enter(state.dueMs ?? null)
     return this.#run.turn()
   }
 

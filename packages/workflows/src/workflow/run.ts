@@ -1,7 +1,6 @@
 import type { Deferred, Handlers } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
-import { Admission } from './admission.ts'
 import { ATTEMPTS } from './attempt.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
@@ -10,6 +9,7 @@ import { Deadline } from './deadline.ts'
 import { failedCallOf, type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
+import { RunLimiter } from './limiter.ts'
 import { isStranded } from './lost-waits.ts'
 import { infoOf, newRunState, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
 import { appendOutput, outputAfter } from './output.ts'
@@ -42,7 +42,7 @@ export class Run {
   readonly state: RunState
   readonly calls: Calls
   readonly deadline: Deadline
-  readonly admission: Admission
+  readonly limiter: RunLimiter
   readonly signals: Signals
   readonly retries: Retries
   /** The callbacks that answer the waiting `$outcome` requests. */
@@ -55,13 +55,13 @@ export class Run {
     this.state = ctx.state(newRunState())
     this.calls = new Calls(ctx, host, this.state)
     this.deadline = new Deadline(this)
-    this.admission = new Admission(this)
+    this.limiter = new RunLimiter(this)
     this.signals = new Signals(this)
     this.retries = new Retries(this)
   }
 
   handlers(): Partial<Handlers<RunMessages>> {
-    const { ctx, state, calls, admission, deadline, retries } = this
+    const { ctx, state, calls, limiter, deadline, retries } = this
     const starts = new Starts(this)
     const steps = new Steps(ctx, this.host, this, calls)
     return {
@@ -71,11 +71,11 @@ export class Run {
       $delayEnded: finishing(async () => {
         if (state.waitsFor !== 'delay' || !this.isActive) return
         await calls.load()
-        admission.enter(null)
+        limiter.enter(null)
         await this.#admitted()
       }),
-      $granted: finishing((request) => this.#granted(() => admission.granted(request))),
-      $parentReady: finishing(() => this.#granted(() => admission.parentReady())),
+      $granted: finishing((request) => this.#granted(() => limiter.granted(request))),
+      $parentReady: finishing(() => this.#granted(() => limiter.parentReady())),
       $deadline: finishing(async () => {
         if (deadline.isOver) await this.#cancel(`the run has not ended within its deadline of ${deadline.lengthMs} ms`)
         else deadline.arm()
@@ -285,19 +285,19 @@ export class Run {
 
   /** A dead run saves its signals and results, but its code gets them only after a retry. */
   #keepDead(): true {
-    if (!this.calls.hasWork) this.admission.yieldSlot()
+    if (!this.calls.hasWork) this.limiter.yieldSlot()
     this.#answerPolls()
     return true
   }
 
   /** Gets the slot back for a child that can continue, or frees it if all work is blocked. */
   #adjustSlot(isBlocked: boolean): void {
-    const { state, calls, admission } = this
+    const { state, calls, limiter } = this
     const children = calls.yieldedChildren
     if (children.has('ready')) {
-      if (state.hasYielded) admission.reclaimSlot()
+      if (state.hasYielded) limiter.reclaimSlot()
       if (!state.hasYielded) children.resumeReady(calls.history)
-    } else if ((isBlocked || children.has('blocked')) && !calls.hasWork) admission.yieldSlot()
+    } else if ((isBlocked || children.has('blocked')) && !calls.hasWork) limiter.yieldSlot()
   }
 
   #showFailing(open: readonly Entry[]): void {
@@ -374,7 +374,7 @@ export class Run {
     const [next] = replay.fresh
     const canStart = next !== undefined && !calls.lacksWorkflow(next)
     const isHeldUp = this.#obstacle(replay) !== null || calls.yieldedChildren.has('blocked')
-    if (canStart || calls.hasWork || !isHeldUp) this.admission.reclaimSlot()
+    if (canStart || calls.hasWork || !isHeldUp) this.limiter.reclaimSlot()
     return !calls.lacksSlot
   }
 
@@ -513,7 +513,7 @@ export class Run {
     Object.assign(state, { status, endedMs: this.#nowMs, block: null })
     if (state.rewinding !== undefined) delete state.rewinding
     this.host.counts[status]++
-    this.admission.leave()
+    this.limiter.leave()
     this.report()
     this.#expire()
     this.calls.unload()

@@ -39,7 +39,7 @@ export class Starts {
     let isNew = false
     if (this.#state.status === null) isNew = await this.#create(start)
     else if (start.plan.replace === true) isNew = await this.#replace(start)
-    return { isNew, slot: this.#run.admission.request }
+    return { isNew, slot: this.#run.limiter.request }
   }
 
   /** Replaces the run that has ended with its `next` one. */
@@ -156,7 +156,7 @@ export class Starts {
     this.#setAttributes(input)
     const isDue = (this.#dueMsOf(plan, state.startedMs) ?? 0) <= this.#ctx.clock.wall()
     if (state.waitsFor === 'slot' && isDue && plan.group === state.group && plan.deadlineMs === state.deadlineMs) return
-    this.#run.admission.leave()
+    this.#run.limiter.leave()
     // The ticket of its next request contains the uid.
     state.uid = this.#run.host.newUid()
     delete state.group
@@ -168,7 +168,7 @@ export class Starts {
     const state = this.#state
     if (plan.group !== undefined) state.group = plan.group
     if (plan.deadlineMs !== undefined) state.deadlineMs = plan.deadlineMs
-    this.#run.admission.enter(this.#dueMsOf(plan, state.startedMs))
+    this.#run.limiter.enter(this.#dueMsOf(plan, state.startedMs))
   }
 
   #dueMsOf({ at, delayMs, maxWaitMs = Number.POSITIVE_INFINITY }: StartPlan, sinceMs: number): number | null {

@@ -16,7 +16,7 @@ import type { HostListener, HostOptions, Inner } from './protocol.ts'
 import { HostReport } from './report.ts'
 import type { Shutdown } from './shutdown.ts'
 
-/** Joins the parts of one keyspace on one node. `Admission`, `MapExchange` and `Upkeep` drive them. */
+/** Joins the parts of one keyspace on one node. `Startup`, `MapExchange` and `Upkeep` drive them. */
 export class HostNode {
   readonly ctx: Context<Inner>
   readonly system: ActorSystem

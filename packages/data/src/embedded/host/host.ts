@@ -16,11 +16,11 @@ import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { changeMap } from '../control/control-group.ts'
 import { cpuLoadOf } from '../placement/spread-need.ts'
-import { Admission } from './admission.ts'
 import { compactor } from './compaction/compactor.ts'
 import { HostNode } from './host-node.ts'
 import { MapExchange } from './map-exchange.ts'
 import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './protocol.ts'
+import { Startup } from './startup.ts'
 import { Upkeep } from './upkeep.ts'
 
 /** The time between two steps while the node starts or stops, or replicas move. */
@@ -37,9 +37,9 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
     token,
     (ctx) => {
       const node = new HostNode(ctx, system, options, listener)
-      const admission = new Admission(node)
-      const maps = new MapExchange(node, admission)
-      const upkeep = new Upkeep(node, admission, maps, keyspaces)
+      const startup = new Startup(node)
+      const maps = new MapExchange(node, startup)
+      const upkeep = new Upkeep(node, startup, maps, keyspaces)
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       const quiescence = new Quiescence(system, {
@@ -69,18 +69,18 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
       else void options.predecessor.then(() => ctx.self.tell('$load'))
       ctx.onStop(() => node.close())
       return {
-        $load: () => admission.load(),
+        $load: () => startup.load(),
         $loaded: (map) => {
-          if (admission.loaded(map)) upkeep.tick()
+          if (startup.loaded(map)) upkeep.tick()
         },
-        $notLoaded: (error) => admission.notLoaded(error),
+        $notLoaded: (error) => startup.notLoaded(error),
         drain: (request) => drain(node, request),
         leave: waking<void, Deferred<boolean>>(() => upkeep.leave()),
         status: () => node.report.status(),
         health: () => node.report.health,
         leaders: () => node.replicas.leaders,
         $introduce: (known) => maps.introduce(known),
-        $storage: (other) => admission.compareStorage(other),
+        $storage: (other) => startup.compareStorage(other),
         $map: waking((map: ShardMap) => maps.adopt(map)),
         $hosts: waking((refs: readonly Ref<Host>[]) => maps.update(refs)),
         $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),

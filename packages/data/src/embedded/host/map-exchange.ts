@@ -7,25 +7,25 @@ import { replaces } from '../control/bootstrap.ts'
 import { type MapVersion, versionOf } from '../control/hosts.ts'
 import { catalog } from '../folder/catalog.ts'
 import type { EndedReplica } from '../replicas/replicas.ts'
-import type { Admission } from './admission.ts'
 import type { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
 import type { Introduction, Met } from './peers.ts'
 import type { Host } from './protocol.ts'
+import type { Startup } from './startup.ts'
 
 /** Exchanges the shard map with the other hosts, and passes each newer map to the disk and the replicas of this node. */
 export class MapExchange {
   readonly #node: HostNode
-  readonly #admission: Admission
+  readonly #startup: Startup
 
-  constructor(node: HostNode, admission: Admission) {
+  constructor(node: HostNode, startup: Startup) {
     this.#node = node
-    this.#admission = admission
+    this.#startup = startup
   }
 
   /** Checks the admission of this node. A node that has just been admitted starts the replicas in its folder. */
   startIfAdmitted(): void {
-    if (!this.#admission.check()) return
+    if (!this.#startup.check()) return
     const { map, replicas } = this.#node
     const { stored } = map
     if (stored !== null) {
@@ -81,7 +81,7 @@ export class MapExchange {
   #refuseLater({ uid, name }: Met): void {
     const { system, options } = this.#node
     const what = describeOutdated(options, name)
-    if (!hasJoinedBefore(system, uid)) return void this.#admission.refuse(new KeyspaceOptionsError(what))
+    if (!hasJoinedBefore(system, uid)) return void this.#startup.refuse(new KeyspaceOptionsError(what))
     system.log.error(`${what}. That node has joined later, and is marked as down`)
     internalsOf(system).declareDown(uid)
   }
@@ -96,7 +96,7 @@ export class MapExchange {
     try {
       identity.accept(next)
     } catch (error) {
-      this.#admission.refuse(error as Refusal)
+      this.#startup.refuse(error as Refusal)
       return
     }
     if (old === null) bootstrap.rollout.firstMap(next)

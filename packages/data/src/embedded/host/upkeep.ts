@@ -19,13 +19,13 @@ import { catalog } from '../folder/catalog.ts'
 import { nodeWitness } from '../folder/witness.ts'
 import { isDemoted } from '../replication/consensus.ts'
 import { termsOf } from '../replication/replication.ts'
-import type { Admission } from './admission.ts'
 import { Compaction } from './compaction/compaction.ts'
 import { compactor } from './compaction/compactor.ts'
 import type { HostNode } from './host-node.ts'
 import type { MapExchange } from './map-exchange.ts'
 import { OPEN_MS } from './readiness.ts'
 import { Shutdown } from './shutdown.ts'
+import type { Startup } from './startup.ts'
 import { Succession, withoutRelieved } from './succession.ts'
 
 /** The other store nodes start their hosts of a new type within this time. */
@@ -34,7 +34,7 @@ const STAND_IN_MS = 4_000
 /** The periodic work of a host. Each tick or poll lets the other parts take their next step. */
 export class Upkeep {
   readonly #node: HostNode
-  readonly #admission: Admission
+  readonly #startup: Startup
   readonly #maps: MapExchange
   readonly #succession = new Succession()
   /** The last map in which nothing moved. */
@@ -47,9 +47,9 @@ export class Upkeep {
   readonly #compaction: Compaction | null
 
   /** @param compactions those of the node's compactor, which this host joins */
-  constructor(node: HostNode, admission: Admission, maps: MapExchange, compactions: Set<Compaction>) {
+  constructor(node: HostNode, startup: Startup, maps: MapExchange, compactions: Set<Compaction>) {
     this.#node = node
-    this.#admission = admission
+    this.#startup = startup
     this.#maps = maps
     const { section } = node.identity
     const compaction = section === null ? null : new Compaction(node, section)
@@ -93,7 +93,7 @@ export class Upkeep {
     this.#maps.startIfAdmitted()
     const isWaiting = !map.hasShards && identity.refusal === null
     if (isWaiting || peers.isAnyDeciding) peers.ask(versionOf(map.latest))
-    this.#admission.reportProblem()
+    this.#startup.reportProblem()
     controller.release.observe(map.latest ?? map.stored, () => report.hosts)
     if (identity.standing !== 'admitted') return
     const { hosts } = report

@@ -6,7 +6,7 @@ import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
 import type { Acquittal, Survivor } from '../format/region-protocol.ts'
 import type { Receipt } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import type { Admission } from './mailbox.ts'
+import type { Disposition } from './mailbox.ts'
 
 const NO_CRASHES: CrashRecord = { count: 0, alone: 0, blocks: 0, phase: 'idle', untilMs: 0, title: null }
 /** The record of a message whose sender has lost its data is dropped after this time. */
@@ -31,7 +31,7 @@ export interface Guarded {
 }
 
 /** Decides whether a message runs now. Most entities need no guard for that. */
-export function admitGuarded(activation: Activation, message: Guarded): Admission {
+export function admitGuarded(activation: Activation, message: Guarded): Disposition {
   return activation.guard !== null || message.mayHaveRun ? guardOf(activation).admit(message) : 'run'
 }
 
@@ -102,7 +102,7 @@ export class CrashGuard {
   }
 
   /** Decides whether a due alarm or a durable message runs now. */
-  admit(message: Guarded): Admission {
+  admit(message: Guarded): Disposition {
     const { type } = this.#activation
     const key = crashKeyOf(message.receipt)
     if (key === null) return 'run'

@@ -13,7 +13,7 @@ import { commitOutcome } from './commit.ts'
 import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
-import { type Admission, skip } from './mailbox.ts'
+import { type Disposition, skip } from './mailbox.ts'
 
 /** The number of attempts for a message that no node has a handler for. They take about a minute. */
 const MAX_UNHANDLED = 13
@@ -57,7 +57,7 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     this.#transfer = transfer
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     const { activation, source } = this
     if (source === null || activation.row.inbox?.has(source) !== true) return admitGuarded(activation, this)
     activation.guard?.survived(crashKeyOf(this))

@@ -12,7 +12,7 @@ import { answerWhenSaved, startCommit } from './commit.ts'
 import { admitGuarded, type Guarded } from './crash-guard.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
-import { type Admission, skip } from './mailbox.ts'
+import { type Disposition, skip } from './mailbox.ts'
 
 const MAX_ERROR_LENGTH = 1_000
 
@@ -31,7 +31,7 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     this.alarm = alarm
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     const { row, type } = this.activation
     // The alarm may have been changed meanwhile.
     const alarm = row.alarms.find((one) => slotOf(one) === this.slot)

@@ -6,7 +6,7 @@ import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcom
 import { digestOf } from '../format/values.ts'
 import type { Activation } from './activation.ts'
 import { Inbound } from './inbound.ts'
-import type { Admission } from './mailbox.ts'
+import type { Disposition } from './mailbox.ts'
 
 /** A caller cannot follow a message once its consecutive evaluations add up to this suspicion. */
 const MAX_SUSPICION = 100
@@ -54,7 +54,7 @@ export class Query extends Inbound {
     return this.followers.every(({ cursor }) => cursor !== null)
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     this.#owner.begin(this)
     return 'run'
   }

@@ -7,7 +7,7 @@ import type { Waiting } from '../shard/waiting-work.ts'
 import type { Handled, Receipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import type { FailureCause, Recovery } from './failures.ts'
-import type { Admission } from './mailbox.ts'
+import type { Disposition } from './mailbox.ts'
 
 /**
  * - `open`: it is queued or stashed, has its turn, or its reply is deferred.
@@ -135,7 +135,7 @@ export abstract class Inbound implements Handled {
   // Steps, in their order
 
   /** Decides whether an open message has its turn now. The mailbox asks again after `wait`, a stash or a failure. */
-  admit(): Admission {
+  admit(): Disposition {
     return 'run'
   }
 

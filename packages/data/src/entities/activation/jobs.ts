@@ -12,7 +12,7 @@ import { guardOf } from './crash-guard.ts'
 import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due-alarm.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
-import { type Admission, skip } from './mailbox.ts'
+import { type Disposition, skip } from './mailbox.ts'
 import { PERMIT, Permit } from './permit.ts'
 
 /** A handler that `job` has declared. */
@@ -260,7 +260,7 @@ class JobTurn extends Inbound {
     this.#settle = settle
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     return this.#jobs.runs(this.#alarm) ? 'run' : skip(this, null)
   }
 

@@ -1,4 +1,4 @@
-import type { Admission as QueueAdmission } from '@troupe/core/internal'
+import type { Admission } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { answerWhenSaved } from './commit.ts'
@@ -6,7 +6,7 @@ import type { Inbound } from './inbound.ts'
 import type { Request } from './request.ts'
 
 /** Whether a message has its turn now, later, or never. */
-export type Admission = 'run' | 'wait' | 'skip'
+export type Disposition = 'run' | 'wait' | 'skip'
 
 /** An intrusive linked list, because most entities have at most one message at a time. */
 class Queue {
@@ -71,7 +71,7 @@ export class Mailbox {
   /** The number of turns so far. */
   turns = 0
   /** Null until an ask has waited in a backlog. */
-  admission: QueueAdmission | null = null
+  admission: Admission | null = null
 
   /** The number of messages that are not answered, and of clean-ups in progress. */
   get open(): number {
@@ -181,15 +181,15 @@ export class Mailbox {
     while (this.#front !== null) {
       const message = this.#front.shift()
       if (this.#front.first === null) this.#front = null
-      if (message !== null && admissionOf(message) === 'run') return message
+      if (message !== null && dispositionOf(message) === 'run') return message
     }
     if (this.#isResumed && this.#blocked !== null)
       for (const [sender, queue] of this.#blocked) {
         for (let message = queue.first; message !== null; message = queue.first) {
-          const admission = admissionOf(message)
-          if (admission === 'wait') break
+          const disposition = dispositionOf(message)
+          if (disposition === 'wait') break
           queue.shift()
-          if (admission === 'run') return message
+          if (disposition === 'run') return message
         }
         if (queue.first === null) this.#blocked.delete(sender)
       }
@@ -202,9 +202,9 @@ export class Mailbox {
         queue.push(message)
         continue
       }
-      const admission = admissionOf(message)
-      if (admission === 'run') return message
-      if (admission === 'wait') this.block(message)
+      const disposition = dispositionOf(message)
+      if (disposition === 'run') return message
+      if (disposition === 'wait') this.block(message)
     }
     return null
   }
@@ -228,7 +228,7 @@ export class Mailbox {
   }
 }
 
-function admissionOf(message: Inbound): Admission {
+function dispositionOf(message: Inbound): Disposition {
   if (message.hasOutcome) return 'skip'
   if (message.phase === 'held') return 'wait'
   if (message.remainingMs() !== 0) return message.admit()

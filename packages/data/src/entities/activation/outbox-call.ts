@@ -17,7 +17,7 @@ import type { Result } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { Delivery } from './delivery.ts'
 import type { FailureCause, Recovery } from './failures.ts'
-import { type Admission, skip } from './mailbox.ts'
+import { type Disposition, skip } from './mailbox.ts'
 
 const MAX_ERROR_LENGTH = 1_000
 
@@ -69,7 +69,7 @@ class OutboxCall extends Delivery {
     })
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     if (!this.#record.isLoaded) return 'wait'
     return this.#first === null ? super.admit() : skip(this, this.#first)
   }

@@ -13,7 +13,7 @@ import { answerDuplicates } from './arrival.ts'
 import { answerNow, reject } from './commit.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
-import type { Admission } from './mailbox.ts'
+import type { Disposition } from './mailbox.ts'
 import { makeRoom } from './sender-polls.ts'
 
 /** A request stays in transit for less than this after its client has given up. */
@@ -100,7 +100,7 @@ export class Request extends Inbound implements RequestReceipt {
     return this.id?.isKey === true || this.sent.mode === TRACKED_ASK
   }
 
-  override admit(): Admission {
+  override admit(): Disposition {
     this.#otherChanges = this.activation.changes
     if (this.#isAdmitted) return 'run'
     if (this.id?.isLoaded === false) return 'wait'

@@ -10,7 +10,7 @@ import { Section } from '../../folder/section.ts'
 import { nodeWitness } from '../../folder/witness.ts'
 import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
 import { areCompatible, termsOf } from '../../replication/replication.ts'
-import { Admission, rivalsOf } from './admission.ts'
+import { ConflictResolver, rivalsOf } from './conflicts.ts'
 
 /** The reason why a node is excluded from a keyspace until it is restarted. */
 export type Refusal = KeyspaceFolderError | KeyspaceOptionsError
@@ -28,7 +28,7 @@ export class Identity {
   readonly #options: ReplicasOptions
   /** The standing only advances: `loading`, `waiting`, `admitted`. A refusal may come at any time, and is permanent. */
   #state: Exclude<Standing, 'refused'> | Refusal = 'loading'
-  #admission: Admission | null = null
+  #conflicts: ConflictResolver | null = null
   /** The id of the keyspace that has shards in the folder, or in the map in use. */
   #keyspace: string | null = null
   #elsewhere: string | null = null
@@ -172,9 +172,9 @@ export class Identity {
   mayUse(hosts: readonly HostView[], map: ShardMap | null): boolean {
     if (this.#keyspace === null) return true
     this.#checkDuplicateId(hosts, map)
-    this.#admission ??= new Admission(this.#system)
+    this.#conflicts ??= new ConflictResolver(this.#system)
     const current = this.#withoutDeleted(hosts)
-    const decision = this.#admission.decide(current)
+    const decision = this.#conflicts.decide(current)
     if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(current)) || 'nodes that have since stopped')
     return decision === 'admitted'
   }

@@ -16,7 +16,7 @@ const JOIN_WAIT_MS = 2_000
 const ALONE_MS = 10_000
 
 /** Decides whether this node may use the keyspace that it has. */
-export class Admission {
+export class ConflictResolver {
   readonly #system: ActorSystem
   readonly #startedMs: number
   /** The time since which this node has been up and has seen the same rivals; null before it is up. */

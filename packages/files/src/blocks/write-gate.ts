@@ -13,7 +13,7 @@ const MEASURE_PART = 1 / 8
 const FAILED_MS = 45_000
 
 /** Decides whether a node takes new blocks. */
-export class Admission {
+export class WriteGate {
   readonly #system: ActorSystem
   readonly #blocks: Blocks
   /** `endedBytes` is that of the start of the measurement, which may have missed all later writes. */

@@ -15,7 +15,7 @@ const LATE_MS = 10_000
 const REFUSED = 'this node is excluded from replication'
 
 /** Loads the data folder of a node, and then admits the node to its keyspace or refuses it. `Identity` has the phase, and decides. */
-export class Admission {
+export class Startup {
   readonly #node: HostNode
   readonly #startedMs: number
   readonly #storage: Storage

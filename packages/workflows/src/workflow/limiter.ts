@@ -11,7 +11,7 @@ import { semaphoreOf } from './semaphore.ts'
  *
  * A child also works under the slot of its parent. It yields both, and gets them back from the top down, as at its start.
  */
-export class Admission {
+export class RunLimiter {
   readonly #ctx: EntityContext<RunMessages>
   readonly #host: RunHost
   readonly #state: RunState
