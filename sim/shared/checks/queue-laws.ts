@@ -6,7 +6,7 @@ export const BACKOFF = { minMs: 200, maxMs: 300 } as const
 export const RATE_LIMIT = { max: 5, perMs: 500 } as const
 /** Wall clocks have whole milliseconds. */
 const ROUNDING_MS = 2
-/** Poison needs two solitary runs, and its neighbours and the faults may spoil some. */
+/** Poison needs two isolated runs, and its neighbours and the faults may spoil some. */
 const MAX_CRASHES = 10
 
 /** A call of a worker's handler. All times are those of the simulation. */

@@ -185,7 +185,7 @@ export interface LeasedJob extends JobName {
   /** Both absent for a job that has never stalled. */
   readonly stalls?: number
   readonly isSuspect?: boolean
-  /** Whether one more solitary stall makes it a dead letter. */
+  /** Whether one more isolated stall makes it a dead letter. See `Restart.isLastChance`. */
   readonly isDecisive?: boolean
   readonly priority?: number
   readonly starts?: number

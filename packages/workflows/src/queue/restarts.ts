@@ -52,7 +52,7 @@ export class Restarts {
       return false
     }
     const share = (saved: () => void): void => this.#save(token, false, saved)
-    entry.restart = { crashes: stalls, isSuspect, isDecisive, start: begin, share }
+    entry.restart = { crashes: stalls, isSuspect, isLastChance: isDecisive, start: begin, share }
     scheduler.enter(entry.restart)
     return false
   }

@@ -4,28 +4,28 @@ import type { Entry, History } from './history.ts'
 import { isTimer, type Replay } from './replay.ts'
 
 /** The `order` of each result upon which the function made a call, or ended. */
-export function decisiveOrders({ calls, endedAfter }: Replay): ReadonlySet<number | null> {
+export function causalOrders({ calls, endedAfter }: Replay): ReadonlySet<number | null> {
   return new Set([endedAfter, ...[...calls.values()].map(({ after }) => after)])
 }
 
-/** The sleeps and timeouts that led to no call, and during which one of the `rivals` ended and led to one. */
-export function overtakenTimers(history: History, rivals: ReadonlySet<Entry>): readonly Entry[] {
+/** The sleeps and timeouts that led to no call, and during which one of the `competitors` ended and led to one. */
+export function overtakenTimers(history: History, competitors: ReadonlySet<Entry>): readonly Entry[] {
   const calls = [...history.calls.values()]
-  const decisive = new Set(calls.map(({ after }) => after))
-  const winners = [...rivals].filter(({ order }) => decisive.has(order))
+  const causal = new Set(calls.map(({ after }) => after))
+  const winners = [...competitors].filter(({ order }) => causal.has(order))
   const isOvertaken = (timer: Entry): boolean => winners.some(({ order }) => timer.after < order && order < timer.order)
-  const idle = calls.filter((entry) => isTimer(entry) && entry.signal === null && !decisive.has(entry.order))
-  return idle.filter((timer) => !rivals.has(timer) && isOvertaken(timer))
+  const idle = calls.filter((entry) => isTimer(entry) && entry.signal === null && !causal.has(entry.order))
+  return idle.filter((timer) => !competitors.has(timer) && isOvertaken(timer))
 }
 
 /** A wait that took a signal to no effect, after the function had continued with a wait that started together with it. */
 export function outracedWait(history: History, replay: Replay): Entry | undefined {
   const waits = [...history.calls.values()].filter(({ signal }) => signal !== null)
   if (waits.length < 2) return undefined
-  const decisive = decisiveOrders(replay)
+  const causal = causalOrders(replay)
   // By the place of their start.
   const firstEnds = new Map<number, number>()
   for (const { after, order } of waits)
-    if (decisive.has(order)) firstEnds.set(after, Math.min(order, firstEnds.get(after) ?? order))
-  return waits.find(({ after, order }) => !decisive.has(order) && order > (firstEnds.get(after) ?? order))
+    if (causal.has(order)) firstEnds.set(after, Math.min(order, firstEnds.get(after) ?? order))
+  return waits.find(({ after, order }) => !causal.has(order) && order > (firstEnds.get(after) ?? order))
 }

@@ -1,6 +1,6 @@
 import { failedCallOf, failedCallsIn, type RunError } from './errors.ts'
 import type { Entry, History, Rewind } from './history.ts'
-import { decisiveOrders, overtakenTimers } from './races.ts'
+import { causalOrders, overtakenTimers } from './races.ts'
 import { type Program, Replay } from './replay.ts'
 
 /** Each of the failures and races that a retry examines costs a replay. */
@@ -117,8 +117,8 @@ async function losersOf(run: RetriedRun, repeated: ReadonlySet<Entry>): Promise<
   if (run.program === null) return overtaken
   const losers = overtaken.slice(0, -MAX_EXAMINED)
   for (const timer of overtaken.slice(-MAX_EXAMINED)) {
-    const rivals = [...repeated].filter(({ order }) => timer.after < order && order < timer.order)
-    if (decisiveOrders((await replayWithout(run, new Set(rivals)))!).has(timer.order)) losers.push(timer)
+    const competitors = [...repeated].filter(({ order }) => timer.after < order && order < timer.order)
+    if (causalOrders((await replayWithout(run, new Set(competitors)))!).has(timer.order)) losers.push(timer)
   }
   return losers
 }

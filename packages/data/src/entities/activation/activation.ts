@@ -184,9 +184,9 @@ export class Activation {
 
   /**
    * Called when the claim has ended.
-   * @param acquit reports the work that the storage may have as running, although this process has survived it
+   * @param report reports the work that the storage may have as running, although this process has survived it
    */
-  move(moved: Error, acquit: (survivors: readonly Survivor[]) => Promise<void>): void {
+  move(moved: Error, report: (survivors: readonly Survivor[]) => Promise<void>): void {
     const { loading } = this
     this.#phase = 'moved'
     this.audience?.followers?.end(moved)
@@ -194,7 +194,7 @@ export class Activation {
     const survivors = new Map<string, Survivor>()
     for (const slot of this.jobs?.slots ?? []) survivors.set(slot, { slot, alone: 0 })
     for (const survivor of this.guard?.survivors() ?? []) survivors.set(survivor.slot, survivor)
-    const acquitted = survivors.size === 0 ? null : acquit([...survivors.values()])
-    this.guard?.end(acquitted ?? Promise.resolve())
+    const reported = survivors.size === 0 ? null : report([...survivors.values()])
+    this.guard?.end(reported ?? Promise.resolve())
   }
 }

@@ -6,7 +6,7 @@ function countAfter(count, survivors) {
   const crashes = new Map([['job', { count, alone: 0, blocks: 0, phase: 'idle', untilMs: 0, title: null }]])
   const guard = new CrashGuard({ row: { crashes }, gate: { saveAgain() {}, release() {} } })
   for (let i = 0; i < survivors; i++)
-    guard.acquit({ key: 'k', survivors: [{ slot: 'job', alone: 0 }], wasBlocked: false })
+    guard.discountCrashes({ key: 'k', survivors: [{ slot: 'job', alone: 0 }], wasBlocked: false })
   return crashes.get('job').count
 }
 

@@ -1,9 +1,9 @@
 import type { Cancellable } from '@troupe/core'
 import type { SuspectView } from '../../shards/views.ts'
-import { type Crashes, crashed, FORGET_MS, holdMs, isDecisive, isSuspect } from '../crashes/poison.ts'
+import { type Crashes, crashed, FORGET_MS, holdMs, isLastChance, isSuspect } from '../crashes/poison.ts'
 import { type Restart, restartScheduler } from '../crashes/restart-scheduler.ts'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
-import type { Acquittal, Survivor } from '../format/region-protocol.ts'
+import type { SurvivalReport, Survivor } from '../format/region-protocol.ts'
 import type { Receipt } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import type { Disposition } from './mailbox.ts'
@@ -53,7 +53,7 @@ export function crashKeyOf(receipt: Receipt | null): string | null {
 /** An alarm, job or message that has been due on this node. */
 interface Watch {
   readonly title: string
-  /** `judging`: the delay is over, and the next `admit` decides whether to give up. An acquittal has had time to arrive by then. */
+  /** `judging`: the delay is over, and the next `admit` decides whether to give up. A survival report has had time to arrive by then. */
   phase: 'held' | 'judging' | 'saving' | 'started'
   timer: Cancellable | null
   restart: Restart | null
@@ -63,17 +63,17 @@ interface Watch {
  * Counts the crashes that interrupt the jobs, alarms and durable messages of one entity, and applies the policy of the `RestartScheduler`.
  *
  * A first attempt costs no write. The row shows that a job is running, and an alarm or a message gets a record only if an earlier claim
- * may have tried it. A load counts all that was running as crashed. If the process has survived, it then acquits its jobs.
+ * may have tried it. A load counts all that was running as crashed. If the process has survived, it then reports that for its jobs.
  */
 export class CrashGuard {
   readonly #activation: Activation
   /** Both by the slot of an alarm, or by the key of a message. */
   readonly #records: Map<string, CrashRecord>
   readonly #watches = new Map<string, Watch>()
-  /** The callbacks that wait until the end of a solitary run is saved. */
+  /** The callbacks that wait until the end of an isolated run is saved. */
   readonly #unsaved = new Map<() => void, Survivor>()
-  /** Null until the claim has ended. Then it resolves when the next owner has the acquittal. */
-  #acquitted: Promise<void> | null = null
+  /** Null until the claim has ended. Then it resolves when the next owner has the survival report. */
+  #reported: Promise<void> | null = null
   #redeliveries = 0
 
   constructor(activation: Activation) {
@@ -135,7 +135,7 @@ export class CrashGuard {
     const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - type.clock.wall()))
     watch.timer = shard.after(Math.max(0, delayMs), judge)
     if (delayMs <= 0 || !warns) return
-    // A blocked process acquits its jobs only later, so the latest crashes may still turn out to be blocks.
+    // A blocked process reports its survival only later, so the latest crashes may still turn out to be blocks.
     const cause = isSuspect(record)
       ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
       : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
@@ -149,7 +149,7 @@ export class CrashGuard {
     watch.restart = {
       crashes: record.count,
       isSuspect: isSuspect(record),
-      isDecisive: isDecisive(record),
+      isLastChance: isLastChance(record),
       start: (isAlone) => this.#start(key, watch, isAlone),
       share: (saved) => this.#share({ slot: key, alone: record.alone }, watch, saved),
     }
@@ -171,7 +171,7 @@ export class CrashGuard {
   }
 
   #share(survivor: Survivor, watch: Watch, saved: () => void): void {
-    if (this.#acquitted !== null) return void this.#acquitted.then(saved)
+    if (this.#reported !== null) return void this.#reported.then(saved)
     const done = (): void => {
       this.#unsaved.delete(saved)
       saved()
@@ -205,7 +205,7 @@ export class CrashGuard {
   }
 
   /** Takes back the one crash that a load has counted for each survivor. Real crashes may have followed before its report arrives. */
-  acquit({ survivors, wasBlocked }: Acquittal): void {
+  discountCrashes({ survivors, wasBlocked }: SurvivalReport): void {
     for (const { slot: key, alone } of survivors) {
       const record = this.#records.get(key)
       if (record === undefined || record.count === 0) continue
@@ -270,10 +270,10 @@ export class CrashGuard {
     }
   }
 
-  /** Called when the claim has ended. @param acquitted resolves when the next owner has the report of the survivors */
-  end(acquitted: Promise<void>): void {
-    this.#acquitted = acquitted
-    for (const saved of this.#unsaved.keys()) void acquitted.then(saved)
+  /** Called when the claim has ended. @param reported resolves when the next owner has the report of the survivors */
+  end(reported: Promise<void>): void {
+    this.#reported = reported
+    for (const saved of this.#unsaved.keys()) void reported.then(saved)
     for (const watch of this.#watches.values()) {
       if (watch.restart !== null) this.#activation.type.system.extension(restartScheduler).abandon(watch.restart)
       watch.timer?.cancel()

@@ -6,7 +6,7 @@ export const PERMIT: unique symbol = /* @__PURE__ */ Symbol.for('troupe.permit')
 
 /**
  * The permission for one attempt of a job to work. It is refused while the node stops, while the shard is about to move, and during
- * the decisive run of a suspect. Each of those waits only for the attempts that hold a permit.
+ * the last-chance run of a suspect. Each of those waits only for the attempts that hold a permit.
  */
 export class Permit {
   readonly #activation: Activation

@@ -2,7 +2,7 @@
  * The policy for work that may end its process: entity jobs, workflow steps, queue jobs, alarms and durable messages.
  *
  * A crash interrupts all work of a process, so one crash proves nothing. Work that keeps being interrupted is a suspect. It is held
- * back, and then runs apart from other interrupted work. Only crashes of such solitary runs lead to giving up. New work may be poison
+ * back, and then runs apart from other interrupted work. Only crashes of such isolated runs lead to giving up. New work may be poison
  * too, so it waits during the run that decides. The owner of the work stores the counts.
  */
 import { backoffMs } from '@troupe/core/internal'
@@ -16,8 +16,8 @@ export interface Crashes {
 
 /** Work is a suspect from this number of crashes on. */
 export const SUSPECT_CRASHES = 2
-const SOLITARY_CRASHES = 2
-const MIN_TOLERATED = SUSPECT_CRASHES + SOLITARY_CRASHES - 1
+const ISOLATED_CRASHES = 2
+const MIN_TOLERATED = SUSPECT_CRASHES + ISOLATED_CRASHES - 1
 const MIN_HOLD_MS = 2_000
 const MAX_HOLD_MS = 10 * 60_000
 /** Work that has run this long is not blamed for a crash beside a suspect, or for earlier restarts of its entity. */
@@ -36,20 +36,20 @@ export function holdMs(count: number, minMs: number = MIN_HOLD_MS): number {
 
 /** Whether to give up. @param tolerated the number of crashes that the work may survive */
 export function isPoison({ count, alone }: Crashes, tolerated: number): boolean {
-  return count > tolerated && alone >= Math.min(SOLITARY_CRASHES, tolerated)
+  return count > tolerated && alone >= Math.min(ISOLATED_CRASHES, tolerated)
 }
 
-/** Whether the next run must be solitary. With a low limit that begins earlier, so that the limit still applies. */
+/** Whether the next run must be isolated. With a low limit that begins earlier, so that the limit still applies. */
 export function isSuspect({ count }: Crashes, tolerated: number = Number.POSITIVE_INFINITY): boolean {
   return count >= (tolerated > SUSPECT_CRASHES ? SUSPECT_CRASHES : 1)
 }
 
-/** Whether one more solitary crash gives up work that has few attempts left. */
-export function isDecisive(crashes: Crashes): boolean {
+/** Whether one more isolated crash gives up work that has few attempts left. */
+export function isLastChance(crashes: Crashes): boolean {
   return isPoison(crashed(crashes, true), MIN_TOLERATED)
 }
 
-/** The error that gives up work with a number of remaining attempts; null if it runs again. It always gets its solitary runs. */
+/** The error that gives up work with a number of remaining attempts; null if it runs again. It always gets its isolated runs. */
 export function poisonError(crashes: Crashes, attempts: number): Error | null {
   const tolerated = Math.max(attempts - 1, MIN_TOLERATED)
   if (!isPoison(crashes, tolerated)) return null

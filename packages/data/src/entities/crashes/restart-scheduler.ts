@@ -9,15 +9,15 @@ const MAX_PROBATION_MS = 4 * 60_000
 const ROUNDS = 8
 /** An unreachable store must not hold up the work of other stores. */
 const SHARE_MS = 5_000
-/** After a decisive run more is at stake, so the wait outlasts a failover. */
-const DECISIVE_SHARE_MS = 60_000
+/** After a last-chance run more is at stake, so the wait outlasts a failover. */
+const LAST_CHANCE_SHARE_MS = 60_000
 
 /** Interrupted work that is ready to start again. */
 export interface Restart {
   readonly crashes: number
   readonly isSuspect: boolean
-  /** Whether a crash of its next solitary run may give it up. */
-  readonly isDecisive: boolean
+  /** Whether a crash of its next isolated run may give it up. */
+  readonly isLastChance: boolean
   /** Saves whether the work runs alone, and then starts it. */
   start(isAlone: boolean): void
   /** Saves that the work no longer runs alone, has ended or was abandoned, and then calls `saved`. */
@@ -39,7 +39,7 @@ interface Running {
  *
  * Invariants, unless a store stays unreachable:
  * - While work is saved as running alone, no other interrupted work starts.
- * - While a decisive run is saved as alone, no work at all begins, and all other work has run for `PROVEN_MS`.
+ * - While a last-chance run is saved as alone, no work at all begins, and all other work has run for `PROVEN_MS`.
  */
 export class RestartScheduler {
   readonly #system: ActorSystem
@@ -49,8 +49,8 @@ export class RestartScheduler {
   /** The most suspects that have waited together, by their number of crashes. */
   readonly #peaks = new Map<number, number>()
   #working = new Set<Work>()
-  /** The suspect that waits for its decisive run, or has it. */
-  #decisive: Restart | null = null
+  /** The suspect that waits for its last-chance run, or has it. */
+  #lastChance: Restart | null = null
   /** The callbacks of the work that waits for the end of that run. */
   readonly #held = new Set<() => void>()
   #timer: Cancellable | null = null
@@ -63,7 +63,7 @@ export class RestartScheduler {
 
   /** Call it before the code of a job or a step starts. @returns null if the work must wait, with `whenOpen` */
   begin(restart: Restart | null): Work | null {
-    if (this.#decisive !== null && this.#decisive !== restart) return null
+    if (this.#lastChance !== null && this.#lastChance !== restart) return null
     const work = { sinceMs: this.#system.clock.now() }
     this.#working = renewed(this.#working).add(work)
     return work
@@ -71,10 +71,10 @@ export class RestartScheduler {
 
   end(work: Work): void {
     this.#working.delete(work)
-    if (this.#decisive !== null) this.#advanceIn(0)
+    if (this.#lastChance !== null) this.#advanceIn(0)
   }
 
-  /** Calls `retry` once, when the current decisive run is over. @returns cancels that */
+  /** Calls `retry` once, when the current last-chance run is over. @returns cancels that */
   whenOpen(retry: () => void): () => void {
     this.#held.add(retry)
     if (this.#held.size === 1) this.#advanceIn(0)
@@ -82,8 +82,8 @@ export class RestartScheduler {
   }
 
   #open(restart: Restart): void {
-    if (this.#decisive !== restart) return
-    this.#decisive = null
+    if (this.#lastChance !== restart) return
+    this.#lastChance = null
     const held = [...this.#held]
     this.#held.clear()
     for (const retry of held) retry()
@@ -101,7 +101,8 @@ export class RestartScheduler {
   leave(restart: Restart): void {
     const running = this.#running.get(restart)
     // Until its end is saved, a crash by new work would count as its own.
-    if (running !== undefined && restart === this.#decisive) this.#share(restart, running, () => this.#remove(restart))
+    if (running !== undefined && restart === this.#lastChance)
+      this.#share(restart, running, () => this.#remove(restart))
     else this.#remove(restart)
   }
 
@@ -138,11 +139,11 @@ export class RestartScheduler {
       else this.#share(restart, running, () => this.#open(restart))
       return
     }
-    if (this.#decisive !== null) return void this.#startDecisive(this.#decisive, nowMs)
+    if (this.#lastChance !== null) return void this.#startLastChance(this.#lastChance, nowMs)
     for (const restart of [...this.#waiting]) if (!restart.isSuspect) this.#start(restart, false)
     const [first] = this.#waiting
     // New work still begins during this wait, so an endless job does not hold it up.
-    const minMs = first?.isDecisive === true ? PROVEN_MS : 0
+    const minMs = first?.isLastChance === true ? PROVEN_MS : 0
     let leftMs = 0
     for (const [restart, { sinceMs }] of this.#running)
       leftMs = Math.max(leftMs, sinceMs + Math.max(minMs, probationMs(restart)) - nowMs)
@@ -150,7 +151,7 @@ export class RestartScheduler {
     this.#advanceIn(Math.max(0, leftMs))
   }
 
-  #startDecisive(restart: Restart, nowMs: number): void {
+  #startLastChance(restart: Restart, nowMs: number): void {
     let leftMs = 0
     for (const { sinceMs } of this.#working) leftMs = Math.max(leftMs, sinceMs + PROVEN_MS - nowMs)
     if (leftMs === 0) this.#start(restart, true)
@@ -165,7 +166,7 @@ export class RestartScheduler {
     const group = alike.slice(0, Math.ceil(peak / ROUNDS))
     if (group.length === alike.length) this.#peaks.delete(first.crashes)
     else this.#peaks.set(first.crashes, peak)
-    if (group.length === 1 && first.isDecisive) this.#decisive = first
+    if (group.length === 1 && first.isLastChance) this.#lastChance = first
     else for (const restart of group) this.#start(restart, group.length === 1)
   }
 
@@ -182,7 +183,7 @@ export class RestartScheduler {
       this.#advanceIn(0)
       then()
     }
-    const limit = this.#system.after(restart === this.#decisive ? DECISIVE_SHARE_MS : SHARE_MS, saved)
+    const limit = this.#system.after(restart === this.#lastChance ? LAST_CHANCE_SHARE_MS : SHARE_MS, saved)
     running.mode = 'sharing'
     restart.share(saved)
   }

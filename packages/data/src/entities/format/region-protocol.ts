@@ -27,7 +27,7 @@ export interface Region {
   /** Whether this node has claimed a shard, or is claiming it. */
   $runs: (shard: number) => boolean
   /** @returns false if this node does not run the entity */
-  $acquit: (acquittal: PackedAcquittal) => boolean
+  $acquit: (report: PackedSurvivalReport) => boolean
   /** A deadlock probe. It follows the asks of pending handlers, and has found a cycle when it returns to the first entity. */
   $probe: (probe: PackedProbe) => void
   $roster: (report: PackedReport) => PackedSizes
@@ -245,33 +245,33 @@ export class MovedError extends Error {
   override readonly name: string = MOVED
 }
 
-// Acquittals
+// Survival reports
 
 /** The report of an entity's previous owner that its process has survived what it was running. */
-export interface Acquittal {
+export interface SurvivalReport {
   readonly key: string
   readonly survivors: readonly Survivor[]
   /** Whether the process lost the shard because it was blocked. */
   readonly wasBlocked: boolean
 }
 
-/** A job or a message, with its solitary crashes before the attempt that has survived. */
+/** A job or a message, with its isolated crashes before the attempt that has survived. */
 export interface Survivor {
   readonly slot: string
   readonly alone: number
 }
 
-type PackedAcquittal = readonly [
+type PackedSurvivalReport = readonly [
   key: string,
   survivors: readonly (readonly [slot: string, alone: number])[],
   wasBlocked: boolean,
 ]
 
-export function packAcquittal({ key, survivors, wasBlocked }: Acquittal): PackedAcquittal {
+export function packSurvivalReport({ key, survivors, wasBlocked }: SurvivalReport): PackedSurvivalReport {
   return [key, survivors.map(({ slot, alone }) => [slot, alone]), wasBlocked]
 }
 
-export function unpackAcquittal([key, survivors, wasBlocked]: PackedAcquittal): Acquittal {
+export function unpackSurvivalReport([key, survivors, wasBlocked]: PackedSurvivalReport): SurvivalReport {
   return { key, survivors: survivors.map(([slot, alone]) => ({ slot, alone })), wasBlocked }
 }
 

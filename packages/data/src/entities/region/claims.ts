@@ -10,8 +10,8 @@ import { type Claim, decodeDescription, encodeDescription, type Region } from '.
 import { ClaimedShard, type ShardOwner } from '../shard/claimed-shard.ts'
 import { HOLD_MS } from '../shard/drain.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
-import { Acquittals } from './acquittals.ts'
 import { type EntityActors, ShardEntities } from './shard-entities.ts'
+import { SurvivalReporter } from './survival-reporter.ts'
 
 /** How long to wait before a shard is claimed again. */
 const RETRY_MS = 50
@@ -33,7 +33,7 @@ export class Claims implements ShardListener, ShardOwner {
   readonly claimed: Map<number, ShardEntities> = new Map()
   readonly #type: HostedType
   readonly #region: RegionActor
-  readonly #acquittals: Acquittals
+  readonly #survivalReporter: SurvivalReporter
   /** The positions of each shard, according to the layout. */
   #spans = new Map<number, Span[]>()
   readonly #assigned = new Set<number>()
@@ -51,7 +51,7 @@ export class Claims implements ShardListener, ShardOwner {
   constructor(type: HostedType, region: RegionActor) {
     this.#type = type
     this.#region = region
-    this.#acquittals = new Acquittals(type)
+    this.#survivalReporter = new SurvivalReporter(type)
   }
 
   #shardOf(number: number): ClaimedShard | undefined {
@@ -214,7 +214,7 @@ export class Claims implements ShardListener, ShardOwner {
   }
 
   ended(shard: ClaimedShard, moved: Error): void {
-    this.#entitiesOf(shard.number).move(moved, (acquittal) => this.#acquittals.send(acquittal, shard.fence))
+    this.#entitiesOf(shard.number).move(moved, (report) => this.#survivalReporter.send(report, shard.fence))
     this.claimed.delete(shard.number)
     this.#borrowed.delete(shard.number)
     this.#checked.delete(shard)

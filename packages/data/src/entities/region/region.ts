@@ -28,7 +28,6 @@ import {
   unpackReport,
 } from '../format/following.ts'
 import {
-  type Acquittal,
   type EntityRequest,
   entityAt,
   type IndexedQuery,
@@ -37,11 +36,12 @@ import {
   type OutboxQuery,
   type Region,
   regionProtocol,
-  unpackAcquittal,
+  type SurvivalReport,
   unpackOutboxQuery,
   unpackProbe,
   unpackProgramQuery,
   unpackRequest,
+  unpackSurvivalReport,
   type WaitingFilter,
 } from '../format/region-protocol.ts'
 import type { RestoreStep } from '../format/restore-protocol.ts'
@@ -183,7 +183,7 @@ export class RegionNode {
         const { key, need } = unpackProgramQuery(query)
         return this.#runsEntities && canRun(type, key, need)
       },
-      $acquit: answered((acquittal, origin) => this.#acquit(unpackAcquittal(acquittal), origin)),
+      $acquit: answered((report, origin) => this.#takeSurvivalReport(unpackSurvivalReport(report), origin)),
       $probe: (probe) => {
         const { key, paths, messages } = unpackProbe(probe)
         const runner = residents.runnerOf(key)
@@ -317,15 +317,15 @@ export class RegionNode {
     else shard.confirm(() => origin.settle(span))
   }
 
-  #acquit(acquittal: Acquittal, origin: Origin): void {
-    const entities = [...this.claims.claimed.values()].find(({ shard }) => shard.owns(acquittal.key))
-    const activation = entities?.activationOf(acquittal.key)
+  #takeSurvivalReport(report: SurvivalReport, origin: Origin): void {
+    const entities = [...this.claims.claimed.values()].find(({ shard }) => shard.owns(report.key))
+    const activation = entities?.activationOf(report.key)
     if (activation === undefined) return void origin.settle(false)
-    // After a solitary crash the next one may give the work up, so that report must outlive this process.
-    const mustBeSaved = acquittal.survivors.some(({ alone }) => alone > 0)
+    // After an isolated crash the next one may give the work up, so that report must outlive this process.
+    const mustBeSaved = report.survivors.some(({ alone }) => alone > 0)
     if (!mustBeSaved) origin.settle(true)
     activation.whenLoaded(() => {
-      activation.guard?.acquit(acquittal)
+      activation.guard?.discountCrashes(report)
       if (mustBeSaved) activation.gate.release(() => origin.settle(true))
     })
   }

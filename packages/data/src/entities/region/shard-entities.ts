@@ -2,7 +2,7 @@ import type { AnyRef } from '@troupe/core'
 import type { ActorRef } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
-import type { Acquittal } from '../format/region-protocol.ts'
+import type { SurvivalReport } from '../format/region-protocol.ts'
 import { Addresses } from '../runner/addresses.ts'
 import { Deadlocks } from '../runner/deadlocks.ts'
 import { Runner, type RunnerHost } from '../runner/runner.ts'
@@ -119,7 +119,7 @@ export class ShardEntities implements RunnerHost {
   }
 
   /** Stops all entities, because the claim has ended. @param send takes a report to their next owner */
-  move(moved: Error, send: (acquittal: Acquittal) => Promise<void>): void {
+  move(moved: Error, send: (report: SurvivalReport) => Promise<void>): void {
     for (const runner of this.#runners.values()) {
       const { activation } = runner
       this.#order.delete(runner)

@@ -249,10 +249,10 @@ export class ServerClient {
     // While the version exists, a load of another cache can still commit.
     const isFinal = !this.#stale.has(VERSION + nameOfKey(name.slice(1)))
     return (bytes) => {
-      const isDecisive = isFinal && this.#doubts.get(name) === doubt
-      if (isDecisive) this.#doubts.delete(name)
+      const endsDoubt = isFinal && this.#doubts.get(name) === doubt
+      if (endsDoubt) this.#doubts.delete(name)
       if (bytes === null || doubt.accepts(bytes)) return bytes
-      if (isDecisive) {
+      if (endsDoubt) {
         this.#markStale(name)
         this.#owe()
       }
