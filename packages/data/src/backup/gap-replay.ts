@@ -3,7 +3,7 @@ import type { Batch, RowOperation } from '../rows/operations.ts'
 
 /**
  * Replays the operations of a shard whose log has a gap. After the gap, revisions differ from those that the writers saw. So the
- * outcome of a conditional write is unknown. Only the fenced writer of entities has no rival: its conditions just reject repeated attempts.
+ * outcome of a conditional write is unknown. Only the fenced writer of entities has no concurrent writer: its conditions just reject repeated attempts.
  */
 export class GapReplay {
   /** The number of conditional writes that were left out. */

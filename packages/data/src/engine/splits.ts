@@ -8,7 +8,7 @@
  */
 import type { Span } from '../rows/operations.ts'
 import type { Cut } from '../shards/busy-time.ts'
-import type { Relief } from '../shards/relief.ts'
+import type { Offload } from '../shards/offload.ts'
 
 /** The maximum number of roots. Stored numbers of shards depend on it. */
 export const MAX_ROOTS = 4_096
@@ -57,7 +57,7 @@ export function partsForCut(
   shard: number,
   roots: number,
   cuts: readonly Cut[],
-  { side, at }: NonNullable<Relief['part']>,
+  { side, at }: NonNullable<Offload['part']>,
 ): readonly { readonly shard: number; readonly moves: boolean }[] {
   const shareBefore = (position: string | null): number =>
     position === null ? 1 : (cuts.find(([cut]) => cut >= position)?.[1] ?? 1)

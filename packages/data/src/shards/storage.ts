@@ -15,12 +15,12 @@ export interface Storage {
   readonly engine: { readonly name: string; readonly space: number } | null
 }
 
-export interface Rival {
+export interface StorageCheck {
   /** Compares two storages. Returns that of the receiver; null if it has refused the name. */
   $storage: (other: Storage) => Storage | null
 }
 
-/** The id of the protocol under which a node with the embedded store offers a keyspace. It includes {@link Rival}. */
+/** The id of the protocol under which a node with the embedded store offers a keyspace. It includes {@link StorageCheck}. */
 export function hostProtocolId(name: string): string {
   return `keyspace-host/${name}`
 }

@@ -50,8 +50,8 @@ export class Locks {
     const token = `lock:${randomBytes(16).toString('base64url')}`
     const lock = { ...wanted, token, expiresAtMs: this.#system.clock.wall() + wanted.timeoutMs }
     await this.#change((locks) => {
-      const rival = locks.find((other) => (other.isExclusive || lock.isExclusive) && overlaps(other, lock))
-      if (rival !== undefined) throw locked(rival, 'no-conflicting-lock')
+      const conflicting = locks.find((other) => (other.isExclusive || lock.isExclusive) && overlaps(other, lock))
+      if (conflicting !== undefined) throw locked(conflicting, 'no-conflicting-lock')
       const next = [...locks, lock]
       if (Buffer.byteLength(JSON.stringify(next)) <= MAX_BYTES) return next
       throw new FileSystemError('UNAVAILABLE', 'the limit of locks is reached', 'Try again when some have expired.')

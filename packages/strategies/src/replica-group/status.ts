@@ -68,12 +68,12 @@ export function conflictOf(reports: readonly Report[], settings: Settings): stri
     const both = `${described(settings.terms)} on ${reports[0]!.node}, but ${described(other.terms)} on ${other.node}`
     return `${title} has the strategy ${both}; use the same strategy on all nodes`
   }
-  const rivals = heldViews(reports)
-  if (rivals.length < 2) return null
+  const conflicting = heldViews(reports)
+  if (conflicting.length < 2) return null
   const nodesOf = ({ history }: View): string =>
     namesOf(reports.filter((one) => one.hasWrites && one.view?.history === history))
   return (
-    `${title} was started twice, and has different writes on ${rivals.map(nodesOf).join(' than on ')}; ` +
+    `${title} was started twice, and has different writes on ${conflicting.map(nodesOf).join(' than on ')}; ` +
     `give up one side: stop all its nodes, delete ${filesOf(settings.name)}, and start them again`
   )
 }

@@ -133,10 +133,10 @@ function elect(
       `${votes.length} replicas answered, but size is ${options.size}; stop the others, or raise size and minimum`,
     )
   }
-  const rival = votes.find((vote) => hasWrites(vote) && !isSameHistory(vote.standing, winner.standing))
-  if (rival !== undefined) {
+  const conflicting = votes.find((vote) => hasWrites(vote) && !isSameHistory(vote.standing, winner.standing))
+  if (conflicting !== undefined) {
     const wayOut = 'restart the replicas whose writes you give up'
-    throw refusal(votes.length, `${winner.ref} and ${rival.ref} have writes of unrelated histories; ${wayOut}`)
+    throw refusal(votes.length, `${winner.ref} and ${conflicting.ref} have writes of unrelated histories; ${wayOut}`)
   }
 
   const silent = absences.filter((absence) => !hasStopped(absence, votes))

@@ -10,17 +10,17 @@ import type { LocalSystem } from '../../system/local-system.ts'
 import type { Census, Member, MemberEvent } from '../../system/members.ts'
 import { LeaseKeeper } from '../split-brain/lease-keeper.ts'
 import { isDefaultStrategy } from '../split-brain/split-brain.ts'
+import { type BootstrapVoteRequest, type BootstrapVoter, bootstrapVotes } from './bootstrap-votes.ts'
 import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
 import { Membership } from './membership.ts'
 import { bootstrapSize, type MembershipSettings } from './options.ts'
-import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
 import { Rejoining } from './rejoining.ts'
 import { PLAIN, type Quorum, stakeFor, WORKER } from './stake.ts'
 
 /** The protocol between the memberships of all nodes. Each is reached by its path. */
-interface MembershipGossip extends Pledging {
+interface MembershipGossip extends BootstrapVoter {
   gossip: (gossip: Gossip) => void
 }
 
@@ -129,9 +129,9 @@ export class MembershipService {
   start(): void {
     const system = this.#system
     system.spawnInternal(urgent(this.#receiver()), NAME)
-    system.extension(pledges).serviceOf = (uid) => {
+    system.extension(bootstrapVotes).serviceOf = (uid) => {
       const peer = this.#remoting.connectedPeer(uid)
-      return peer === null ? null : this.#remoting.serviceOf<Pledging>(peer, MEMBERSHIP_PATH)
+      return peer === null ? null : this.#remoting.serviceOf<BootstrapVoter>(peer, MEMBERSHIP_PATH)
     }
     system.onStop('before-stop', NAME, () => this.#apply(this.#machine.leave(this.#nowMs)))
     this.stakeChanged()
@@ -241,7 +241,7 @@ export class MembershipService {
     }
   }
 
-  /** The actor that receives gossip, and requests for pledges. */
+  /** The actor that receives gossip, and requests for bootstrap votes. */
   #receiver() {
     return actor(MembershipGossip, () => ({
       gossip: (sent: unknown) => {
@@ -252,7 +252,7 @@ export class MembershipService {
       pledge: (sent: unknown) =>
         sent instanceof FromPeer &&
         this.knows(sent.uid) &&
-        this.#system.extension(pledges).grant(sent.payload as PledgeRequest),
+        this.#system.extension(bootstrapVotes).grant(sent.payload as BootstrapVoteRequest),
     }))
   }
 

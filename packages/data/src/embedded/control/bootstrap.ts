@@ -1,10 +1,10 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
-import { internalsOf, nodeOf, pledges } from '@troupe/core/internal'
+import { bootstrapVotes, internalsOf, nodeOf } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type Catalog, catalog } from '../folder/catalog.ts'
-import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
+import { OTHER_PROPOSAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
 import { controlReplicas } from '../placement/rules/replicas.ts'
 import { creators, SEED_WAIT_MS } from './creators.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
@@ -15,7 +15,7 @@ import { Rollout } from './rollout.ts'
  *
  * 1. The oldest member proposes a map without shards. Each node without a map adopts it, and keeps it.
  * 2. The first shards are created when a majority of the `Creators` has the same map, so no second map gets that far. Members
- *    that lack the keyspace count if they have promised that map: through their witness, or in a rolling update through a pledge for
+ *    that lack the keyspace count if they have promised that map: through their witness, or in a rolling update through a bootstrap vote for
  *    an in-memory keyspace.
  * 3. A map with shards replaces one without, in which nothing can have been stored.
  *
@@ -44,8 +44,8 @@ export class Bootstrap {
   readonly #reports = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
   /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
-  /** The uids of members whose version of Troupe does not support pledges. */
-  readonly #withoutPledges = new Set<string>()
+  /** The uids of members whose version of Troupe does not support bootstrap votes. */
+  readonly #withoutVotes = new Set<string>()
   /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
   readonly #suspects = new Map<string, number>()
   /** The uids of the members at the last tick, including those that are down. */
@@ -205,7 +205,7 @@ export class Bootstrap {
     const request: WitnessRequest = { keyspace: this.#keyspace.name, map, isPromise }
     const reports = this.#isDurable
       ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, WITNESS_TIMEOUT))
-      : lacking.map(({ uid }) => this.#pledgeOf(uid, map))
+      : lacking.map(({ uid }) => this.#voteOf(uid, map))
     const answers = reports.map(async (answer) => {
       const report = await answer
       if (report === null) return
@@ -219,8 +219,8 @@ export class Bootstrap {
   }
 
   /** An in-memory keyspace has no files to check, so any member can promise. The id of a map is the uid of its proposer. */
-  async #pledgeOf(uid: string, map: ShardMap | null): Promise<WitnessReport | null> {
-    const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
+  async #voteOf(uid: string, map: ShardMap | null): Promise<WitnessReport | null> {
+    const service = this.#withoutVotes.has(uid) ? null : this.#system.extension(bootstrapVotes).serviceOf(uid)
     if (service === null) return null
     try {
       const isGranted = await service.ask(
@@ -228,9 +228,9 @@ export class Bootstrap {
         { topic: this.#keyspace.name, uid: map?.id ?? null },
         WITNESS_TIMEOUT,
       )
-      return { uid, objection: isGranted ? null : RIVAL }
+      return { uid, objection: isGranted ? null : OTHER_PROPOSAL }
     } catch (error) {
-      if (error instanceof AskError && error.reason === 'unhandled') this.#withoutPledges.add(uid)
+      if (error instanceof AskError && error.reason === 'unhandled') this.#withoutVotes.add(uid)
       throw error
     }
   }

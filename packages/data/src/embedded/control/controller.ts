@@ -2,7 +2,7 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import { internalsOf, logRetry } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { RowStore } from '../../rows/table.ts'
-import type { BusyNode } from '../../shards/relief.ts'
+import type { BusyNode } from '../../shards/offload.ts'
 import {
   type Group,
   groupName,

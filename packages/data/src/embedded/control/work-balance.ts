@@ -1,5 +1,5 @@
 import type { Clock } from '@troupe/core'
-import type { BusyNode, BusyShard } from '../../shards/relief.ts'
+import type { BusyNode, BusyShard } from '../../shards/offload.ts'
 import type { WorkMove } from '../placement/move.ts'
 import { comparableNodes, type LoadSnapshot } from '../placement/rules/load.ts'
 import { isHandingOver, type MeasuredNode, type WorkLoads } from '../placement/snapshot.ts'

@@ -61,7 +61,7 @@ export function membersBehind(system: ActorSystem): readonly string[] {
 
 /** A program is assumed to have joined all its keyspaces when it has joined none for this long. */
 export const JOINING_MS = 2_000
-export const RIVAL = 'promised another proposal'
+export const OTHER_PROPOSAL = 'promised another proposal'
 
 /** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
 export class NodeWitness {
@@ -186,8 +186,8 @@ export class NodeWitness {
     const listed = this.#system.extension(catalog)
     await listed.load()
     const earlier = this.#promised.get(keyspace)
-    if (earlier !== undefined && earlier !== map?.id && !listed.isDeleted(keyspace, earlier)) return RIVAL
-    if (map !== null && listed.isDeleted(keyspace, map.id)) return RIVAL
+    if (earlier !== undefined && earlier !== map?.id && !listed.isDeleted(keyspace, earlier)) return OTHER_PROPOSAL
+    if (map !== null && listed.isDeleted(keyspace, map.id)) return OTHER_PROPOSAL
     const file =
       (await this.find(keyspace, { id: map?.id })) ?? (listed.has(keyspace) ? 'it in its list of types' : null)
     if (file !== null || map === null || !isPromise) return file
@@ -202,7 +202,7 @@ export class NodeWitness {
     try {
       const record = await section.open(this.#system.uid)
       if (record.map === null) await section.save(map)
-      return record.map === null || record.map.id === map.id ? null : RIVAL
+      return record.map === null || record.map.id === map.id ? null : OTHER_PROPOSAL
     } finally {
       await section.close()
     }

@@ -2,7 +2,7 @@ import { type Protocol, protocol, type Ref } from '@troupe/core'
 import type { ShardWork } from '../../shards/busy-time.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
-import type { Rival } from '../../shards/storage.ts'
+import type { StorageCheck } from '../../shards/storage.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import type { ControllerOptions } from '../control/controller.ts'
 import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
@@ -41,7 +41,7 @@ export interface HostHealth {
   readonly loss: string | null
 }
 
-export interface Inner extends Host, Rival {
+export interface Inner extends Host, StorageCheck {
   $load: () => void
   $loaded: (map: ShardMap | null) => void
   $notLoaded: (error: Error) => void

@@ -64,7 +64,7 @@ export class Startup {
     else this.refuse(error)
   }
 
-  /** Admits this node once the cluster has no rival keyspace, and refuses it if one appears. @returns whether this call has admitted it */
+  /** Admits this node once the cluster has no conflicting keyspace, and refuses it if one appears. @returns whether this call has admitted it */
   check(): boolean {
     const { identity, map, report, problems, listener } = this.#node
     if (identity.standing === 'loading' || identity.standing === 'refused') return false

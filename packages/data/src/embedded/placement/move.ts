@@ -1,5 +1,5 @@
 /* The output of the rules of placement. */
-import type { Relief } from '../../shards/relief.ts'
+import type { Offload } from '../../shards/offload.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 
 export type Move = ReplicaMove | LeadMove | SpanMove | Split | Merge
@@ -39,7 +39,7 @@ export interface LeadMove extends Planned {
 }
 
 /** Transfers a part of a shard, or all of it, to a new shard whose first leader is on `to`. */
-export interface SpanMove extends Planned, Relief {
+export interface SpanMove extends Planned, Offload {
   readonly kind: 'span'
 }
 

@@ -1,5 +1,5 @@
 /* The input of the rules of placement. A rule reads nothing else: no clock, no node and no state of its own. */
-import type { BusyNode } from '../../shards/relief.ts'
+import type { BusyNode } from '../../shards/offload.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { FirstShardsOptions } from './first-shards.ts'
 import type { WorkMove } from './move.ts'

@@ -1,6 +1,6 @@
 /* The changes of a shard map by which a span goes to another shard: in a split, a merge, or a move of work. */
 import type { Span } from '../../rows/operations.ts'
-import type { Relief } from '../../shards/relief.ts'
+import type { Offload } from '../../shards/offload.ts'
 import { type Range, replicaId, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
 import { isTransferring } from './snapshot.ts'
 
@@ -17,7 +17,7 @@ export function splitStarted(map: ShardMap, number: number, at: string): ShardMa
 export function handoverStarted(
   map: ShardMap,
   number: number,
-  part: Relief['part'],
+  part: Offload['part'],
   nodes: readonly string[],
 ): ShardMap {
   const range = map.ranges.find(({ shard }) => shard === number)

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import { COSTLY_CALL_MS, OWN_SHARE, SATURATED } from '../../shards/busy-time.ts'
-import { BUSY, type BusyNode, callMsOf, callsOf, handlersOf } from '../../shards/relief.ts'
+import { BUSY, type BusyNode, callMsOf, callsOf, handlersOf } from '../../shards/offload.ts'
 
 /** The load of a node's event loop, over the last second or more. */
 export interface CpuLoad {

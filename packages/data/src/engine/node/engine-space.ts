@@ -13,7 +13,7 @@ import { isRoot, spanOf } from '../splits.ts'
 import { engineStatus } from './engine-status.ts'
 import type { Lease } from './lease.ts'
 import type { Census } from './peers.ts'
-import { compareWithRivals } from './rivals.ts'
+import { checkStorageConflicts } from './storage-conflicts.ts'
 import type { Sweepable } from './sweeper.ts'
 
 export interface SpaceOptions {
@@ -132,7 +132,7 @@ export abstract class EngineSpace {
       lease.system.log.warn(
         `${titleOf(this)} keeps its ${space.shards} shards, which all nodes use; for ${shards}, restore a backup into a new schema`,
       )
-    void compareWithRivals(lease, {
+    void checkStorageConflicts(lease, {
       name,
       kind,
       id,

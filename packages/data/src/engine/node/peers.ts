@@ -150,11 +150,11 @@ export class Peers {
     if (this.#mismatched.size === 0) return null
     const { members, live } = this.census
     const place = members.findIndex(({ uid }) => uid === this.#system.uid)
-    const rival = (this.#mismatch === null ? members.slice(0, place) : members).find(
+    const conflicting = (this.#mismatch === null ? members.slice(0, place) : members).find(
       ({ uid, reachable }) => !reachable && this.#mismatched.has(uid) && (live.get(uid)?.offers.length ?? 0) > 0,
     )
-    if (rival === undefined) return null
-    const what = `node "${rival.name}" runs shards from ${this.#engine.name}, but refuses this node`
-    return `${what}: ${this.#mismatched.get(rival.uid)}; restart this node with the options of that node, or give each cluster its own schema`
+    if (conflicting === undefined) return null
+    const what = `node "${conflicting.name}" runs shards from ${this.#engine.name}, but refuses this node`
+    return `${what}: ${this.#mismatched.get(conflicting.uid)}; restart this node with the options of that node, or give each cluster its own schema`
   }
 }

@@ -1,4 +1,4 @@
-import { BUSY, type BusyNode, handlersOf, type Relief, reliefs, shares } from '../../shards/relief.ts'
+import { BUSY, type BusyNode, handlersOf, type Offload, offloads, shares } from '../../shards/offload.ts'
 import { type LoadReport, NO_LOAD, offersOf } from '../placement/load-report.ts'
 import { LoadWindow, type MeasuredLoad, type Work } from '../placement/load-window.ts'
 import { partsForCut } from '../splits.ts'
@@ -96,7 +96,7 @@ export class Rebalancer {
     for (const space of spaces) {
       const own = this.#describe(space, load, load.busy)
       if (handlersOf(own) >= (this.#busyUntil.has(space.id) ? QUIET : BUSY_TYPE)) this.#markBusy(space)
-      hasSurplus ||= reliefs([own, idle], load.measuredMs).length > 0
+      hasSurplus ||= offloads([own, idle], load.measuredMs).length > 0
     }
     for (const [id, round] of this.#busyUntil) if (round < this.#round) this.#busyUntil.delete(id)
     const shards = spaces.reduce((sum, space) => sum + space.shardsOf(this.#lease.system.uid).length, 0)
@@ -127,20 +127,20 @@ export class Rebalancer {
     for (const space of spaces) {
       const candidates = space.candidates.map((uid) => peers.get(uid)!)
       if (own === undefined || !candidates.includes(own)) continue
-      if (this.#relieve(space, load, own, candidates) || this.#share(space, load, own, candidates)) continue
+      if (this.#offload(space, load, own, candidates) || this.#share(space, load, own, candidates)) continue
       if (!space.isBusy) evenOut(space, own, candidates)
     }
   }
 
   /** Moves work of this node to a less busy one. @returns whether it has ordered a move */
-  #relieve(space: EntitySpace, load: MeasuredLoad, own: Peer, candidates: readonly Peer[]): boolean {
+  #offload(space: EntitySpace, load: MeasuredLoad, own: Peer, candidates: readonly Peer[]): boolean {
     const givers = candidates.filter(({ published }) => published.hasSurplus)
     const partner = partnerOf(own, givers, candidates, 'busy')
     if (partner === undefined) return false
     for (let hasOrdered = false; ; hasOrdered = true) {
       const from = this.#describe(space, load, own.busy)
-      const [relief] = reliefs([from, { node: partner.uid, busy: partner.busy, shards: [] }], load.measuredMs)
-      if (relief === undefined || !give(space, from, relief, own, partner)) return hasOrdered
+      const [offload] = offloads([from, { node: partner.uid, busy: partner.busy, shards: [] }], load.measuredMs)
+      if (offload === undefined || !give(space, from, offload, own, partner)) return hasOrdered
       this.#markBusy(space)
     }
   }
@@ -150,13 +150,13 @@ export class Rebalancer {
     if (space.hasChosenCount && !space.isBusy) return false
     const unused = candidates.filter(({ uid }) => space.shardsOf(uid).length === 0)
     const givers = candidates.filter((peer) => !unused.includes(peer))
-    // The busiest nodes go first while any needs relief.
+    // The busiest nodes go first while any is too busy.
     const shift = givers.some(({ published }) => published.hasSurplus) ? 0 : this.#round * unused.length
     const partner = partnerOf(own, givers, unused, 'busy', shift)
     if (partner === undefined) return false
     const from = this.#describe(space, load, own.busy, true)
-    const [relief] = shares([from, { node: partner.uid, busy: partner.busy, shards: [] }])
-    return relief !== undefined && give(space, from, relief, own, partner)
+    const [offload] = shares([from, { node: partner.uid, busy: partner.busy, shards: [] }])
+    return offload !== undefined && give(space, from, offload, own, partner)
   }
 }
 
@@ -179,7 +179,7 @@ function partnerOf(
 }
 
 /** @returns false if no split separates the keys on the two sides of the cut */
-function give(space: EntitySpace, from: BusyNode, { shard, part }: Relief, own: Peer, partner: Peer): boolean {
+function give(space: EntitySpace, from: BusyNode, { shard, part }: Offload, own: Peer, partner: Peer): boolean {
   const { busy, cuts } = from.shards.find((one) => one.shard === shard)!
   const parts = part === null ? [{ shard, moves: true }] : partsForCut(shard, space.ranges.length, cuts, part)
   if (part !== null && parts.length === 1) return false

@@ -1,6 +1,6 @@
 import type { Clock } from '@troupe/core'
 import type { ShardWork } from '../../shards/busy-time.ts'
-import type { BusyShard } from '../../shards/relief.ts'
+import type { BusyShard } from '../../shards/offload.ts'
 
 /** The totals of a node's shards, by space. */
 export type Work = ReadonlyMap<number, readonly ShardWork[]>

@@ -170,7 +170,7 @@ export class Finder {
   }
 
   #mayBeOlder(key: string, cached: Cached): boolean {
-    return this.#entries.shared?.rivals.mayBeOlder(key, cached) ?? false
+    return this.#entries.shared?.concurrentLoads.mayBeOlder(key, cached) ?? false
   }
 
   /** Whether a value is the answer. A newer one may still be loaded in the background. */
@@ -375,7 +375,7 @@ export class Finder {
     }
     this.#count('discarded', key, 1)
     if (!isCurrent && flight.waiting > 0) this.#distrustSecondLoad(key)
-    if (flight.waiting > 0) this.#entries.shared?.rivals.discarded(flight.ticket!, cached)
+    if (flight.waiting > 0) this.#entries.shared?.concurrentLoads.discarded(flight.ticket!, cached)
     flight.found({ ...cached, freshUntilMs: 0 })
     if (late !== null) this.#resume(late, undefined, loader, isCurrent)
   }

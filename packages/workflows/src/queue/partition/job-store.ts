@@ -227,9 +227,9 @@ export class JobStore {
     }
     for (const job of blocked.slice(0, limit)) {
       // A job that is missing from `resumed` could be passed by a later one of its group.
-      const hasRivals = this.#totals.priority !== NO_JOB || concurrency > 1
+      const hasCompetitors = this.#totals.priority !== NO_JOB || concurrency > 1
       this.schedule(job, job.atMs)
-      if (job.phase !== 'ready' || !hasRivals) continue
+      if (job.phase !== 'ready' || !hasCompetitors) continue
       this.#resumed.put(positionOf(job.priority, job.turn), keyOf(job))
       this.#totals.isTurnOfResumed ??= true
     }
@@ -283,10 +283,10 @@ export class JobStore {
     const isFree = (job: StoredJob): boolean => !chosen.has(keyOf(job))
     while (chosen.size < ready.length) {
       const first = ready.find(isFree)!
-      const rival = totals.isTurnOfResumed ? resumed.find(isFree) : undefined
-      const job = rival?.priority === first.priority && rival.turn < first.order ? rival : first
+      const competitor = totals.isTurnOfResumed ? resumed.find(isFree) : undefined
+      const job = competitor?.priority === first.priority && competitor.turn < first.order ? competitor : first
       chosen.set(keyOf(job), job)
-      totals.isTurnOfResumed = job !== rival
+      totals.isTurnOfResumed = job !== competitor
     }
     return [...chosen.values()]
   }

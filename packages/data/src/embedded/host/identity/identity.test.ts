@@ -195,7 +195,7 @@ slowTest('a node with a foreign folder refuses it, although the others stop righ
 })
 
 slowTest(
-  'a node with a foreign folder does not take over when its only rival stops before either has served',
+  'a node with a foreign folder does not take over when the only conflicting node stops before either has served',
   async (t) => {
     const foreign = await staging()
     const cluster = await StoreCluster.start('abc')

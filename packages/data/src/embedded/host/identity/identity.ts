@@ -10,7 +10,7 @@ import { Section } from '../../folder/section.ts'
 import { nodeWitness } from '../../folder/witness.ts'
 import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
 import { areCompatible, termsOf } from '../../replication/replication.ts'
-import { ConflictResolver, rivalsOf } from './conflicts.ts'
+import { ConflictResolver, conflictingHosts } from './conflicts.ts'
 
 /** The reason why a node is excluded from a keyspace until it is restarted. */
 export type Refusal = KeyspaceFolderError | KeyspaceOptionsError
@@ -175,11 +175,12 @@ export class Identity {
     this.#conflicts ??= new ConflictResolver(this.#system)
     const current = this.#withoutDeleted(hosts)
     const decision = this.#conflicts.decide(current)
-    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(current)) || 'nodes that have since stopped')
+    if (decision === 'foreign')
+      throw this.#foreign(namesOf(conflictingHosts(current)) || 'nodes that have since stopped')
     return decision === 'admitted'
   }
 
-  /** A node with a deleted keyspace is no rival, because it is about to erase its files. */
+  /** A node with a deleted keyspace causes no conflict, because it is about to erase its files. */
   #withoutDeleted([own, ...others]: readonly HostView[]): readonly HostView[] {
     const listed = this.#system.extension(catalog)
     const isDeleted = ({ keyspace }: HostView): boolean =>
@@ -205,8 +206,8 @@ export class Identity {
 
   /** The reason why a node that is not admitted keeps waiting; null while it only waits for the others to start. */
   obstacle(hosts: readonly HostView[]): string | null {
-    const rivals = rivalsOf(hosts)
-    return rivals.length === 0 ? null : this.#foreign(namesOf(rivals)).message
+    const conflicting = conflictingHosts(hosts)
+    return conflicting.length === 0 ? null : this.#foreign(namesOf(conflicting)).message
   }
 
   #foreign(others: string): KeyspaceFolderError {

@@ -1,11 +1,11 @@
 /*
  * Gives each node an equal share of the keys of a spread type. That needs no load, so the capacity is there before a rush.
  *
- * A share is a width of key positions, in units of one node's fair part. `reliefs` corrects the shares of busy nodes. A move here
+ * A share is a width of key positions, in units of one node's fair part. `offloads` corrects the shares of busy nodes. A move here
  * never makes a node busy, unless that node is idle, so the two do not undo each other.
  */
 import { fractionOf, positionAt } from '../../../rows/partition.ts'
-import type { BusyNode, BusyShard, Relief } from '../../../shards/relief.ts'
+import type { BusyNode, BusyShard, Offload } from '../../../shards/offload.ts'
 import type { Range } from '../../../shards/shard-map.ts'
 
 export interface ShareOptions {
@@ -41,7 +41,7 @@ const IDLE = 0.15
 const MAX_BUSY = 0.6
 
 /** The next moves towards equal shares. No two have a node in common. */
-export function evenShares(nodes: readonly BusyNode[], options: ShareOptions): readonly Relief[] {
+export function evenShares(nodes: readonly BusyNode[], options: ShareOptions): readonly Offload[] {
   const free = new Set(nodes.map((node) => sharerOf(node, options)).sort((a, b) => a.share - b.share))
   return [...free].toReversed().flatMap((from) => {
     if (from.share <= MAX_SHARE || !free.delete(from)) return []
@@ -69,7 +69,7 @@ function sharerOf({ node, busy, shards }: BusyNode, { ranges, nodes, mayMove }: 
 }
 
 /** A transfer of leadership copies nothing, so any gain is enough. */
-function toStandby(from: Sharer, takers: readonly Sharer[]): Relief | undefined {
+function toStandby(from: Sharer, takers: readonly Sharer[]): Offload | undefined {
   for (const to of takers) {
     const piece = from.pieces.findLast((one) => one.standbys.includes(to.node) && fits(one, from, to))
     if (piece !== undefined) return { shard: piece.shard, from: from.node, to: to.node, part: null }
@@ -81,7 +81,7 @@ function byCopy(
   from: Sharer,
   takers: readonly Sharer[],
   { nodes, maySplit, mayCopy }: ShareOptions,
-): Relief | undefined {
+): Offload | undefined {
   for (const to of takers) {
     // A very wide node gives the shares of several nodes, which the taker passes on. So each round can double the nodes in use.
     const fair = Math.max(1, Math.floor(Math.round(from.share) / 2))

@@ -138,7 +138,7 @@ export function spreadMoves(
   const weight = (node: string): number => led.get(node)!.length * targets.length + targets.indexOf(node)
 
   /** Finds the least loaded node that can take a shard from `source`, directly or by a chain of moves. @returns the last move */
-  const relief = (source: string): Handover | undefined => {
+  const handoverFrom = (source: string): Handover | undefined => {
     const reached = new Map<string, Handover | undefined>([[source, undefined]])
     for (const from of reached.keys())
       for (const shard of led.get(from)!)
@@ -150,9 +150,9 @@ export function spreadMoves(
   const moves: LeadMove[] = []
   while (moves.length < MAX_MOVES) {
     const heaviestFirst = [...targets].sort((a, b) => weight(b) - weight(a))
-    const source = heaviestFirst.find((node) => relief(node) !== undefined)
+    const source = heaviestFirst.find((node) => handoverFrom(node) !== undefined)
     if (source === undefined) break
-    const { shard, from, to } = relief(source)!
+    const { shard, from, to } = handoverFrom(source)!
     // A chain must not depend on earlier moves of this round, which may fail.
     if (moves.some((move) => move.shard === shard || from !== source)) break
     moves.push(leadMove({ shard, leader: from }, to, 'leader-count'))

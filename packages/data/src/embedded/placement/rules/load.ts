@@ -3,7 +3,7 @@
  * other node by a span transfer into a new shard, whose first leader is on that node. So a split and its move are one step, which the
  * next controller completes like any split.
  */
-import { BUSY, type BusyNode, type BusyShard, type Relief, reliefs } from '../../../shards/relief.ts'
+import { BUSY, type BusyNode, type BusyShard, type Offload, offloads } from '../../../shards/offload.ts'
 import { isMoving, nodesOf, type Replica, type ShardMap } from '../../../shards/shard-map.ts'
 import type { LeadMove, Reason, WorkMove } from '../move.ts'
 import {
@@ -44,9 +44,9 @@ export function busyNodes(snapshot: LoadSnapshot): readonly WorkMove[] {
       .map((one) => (maySplit ? one : { ...one, cuts: [] })),
   })
   const compared = comparableNodes(snapshot).map(movable)
-  return reliefs(compared, Math.min(...compared.map(({ measuredMs }) => measuredMs)))
+  return offloads(compared, Math.min(...compared.map(({ measuredMs }) => measuredMs)))
     .filter(({ shard, to }) => targets.includes(to) && !isTransferring(map, shard))
-    .map((relief) => workMove(map, relief, 'busy'))
+    .map((offload) => workMove(map, offload, 'busy'))
 }
 
 /** The nodes whose loads `busyNodes` compares. A round begins whenever there are any. */
@@ -71,7 +71,7 @@ export function shares(snapshot: LoadSnapshot): readonly WorkMove[] {
     maySplit: map.shards.length < SHARDS_PER_NODE * targets.length,
     mayMove: (shard) => mayMove(snapshot, shard),
     mayCopy: (shard, to) => isWhole && nodesBeside(map, shard, to, targets) !== null,
-  }).map((relief) => workMove(map, relief, 'shares'))
+  }).map((offload) => workMove(map, offload, 'shares'))
 }
 
 /** The shards that may merge into a neighbour; null for all, until the type is placed by its load. */
@@ -82,11 +82,11 @@ export function surplusShards({ map, work }: LoadSnapshot): ReadonlySet<number> 
   return new Set(shards.filter(({ busy }) => busy < LIGHT).map(({ shard }) => shard))
 }
 
-function workMove(map: ShardMap, relief: Relief, reason: Reason): WorkMove {
-  const { shard, from, to, part } = relief
+function workMove(map: ShardMap, offload: Offload, reason: Reason): WorkMove {
+  const { shard, from, to, part } = offload
   const standby = part === null ? standbysOf(map, shard).find(({ node }) => node === to) : undefined
   return standby === undefined
-    ? { ...relief, kind: 'span', reason }
+    ? { ...offload, kind: 'span', reason }
     : leadMove({ shard, leader: from }, standby, reason)
 }
 

@@ -1,10 +1,10 @@
 import { hash32 } from '@troupe/core'
 import type { Cached, StoreFor } from '../../cached.ts'
 import type { TagTimes } from '../../tag-times.ts'
+import { ConcurrentLoads } from './concurrent-loads.ts'
 import { digestOf } from './digest.ts'
 import { InvalidationLog } from './invalidation-log.ts'
 import { LoadLocks } from './load-locks.ts'
-import { Rivals } from './rivals.ts'
 import { type Guarded, isCommitted, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
 import {
   existing,
@@ -56,7 +56,7 @@ export class SharedStore implements StoreFor<unknown> {
   readonly name: string
   readonly time: 'monotonic' | 'wall'
   readonly locks: LoadLocks
-  readonly rivals: Rivals
+  readonly concurrentLoads: ConcurrentLoads
   readonly #store: StoreFor<unknown> & Shareable
   readonly #versions: Versions
   readonly #log: InvalidationLog
@@ -77,7 +77,7 @@ export class SharedStore implements StoreFor<unknown> {
     this.name = store.name
     this.time = store.time
     this.locks = new LoadLocks(versions)
-    this.rivals = new Rivals(cache.stamp)
+    this.concurrentLoads = new ConcurrentLoads(cache.stamp)
     this.#store = store
     this.#versions = versions
     this.#log = new InvalidationLog(versions)
@@ -103,7 +103,7 @@ export class SharedStore implements StoreFor<unknown> {
   set(key: string, cached: Guarded, expiresAtMs: number, nowMs: number): unknown {
     this.#setting.delete(key)
     this.#tickets.forgetHit(key)
-    this.rivals.forget(key)
+    this.concurrentLoads.forget(key)
     if (cached.keyVersions !== undefined) return this.#putLoaded(key, cached, expiresAtMs, nowMs)
     if (expiresAtMs <= nowMs) return this.delete(key)
     // A tier that has a copy assumes that the server has no entry, but another cache may have committed one.
@@ -127,7 +127,7 @@ export class SharedStore implements StoreFor<unknown> {
   async delete(key: string): Promise<boolean> {
     this.#setting.delete(key)
     this.#tickets.forgetHit(key)
-    this.rivals.forget(key)
+    this.concurrentLoads.forget(key)
     const [, isDeleted] = await Promise.all([this.#versions.delete(nameOfKey(key)), this.#store.delete(key)])
     return isDeleted
   }
@@ -188,7 +188,7 @@ export class SharedStore implements StoreFor<unknown> {
   async afterLoad(loads: readonly Load[]): Promise<(Cached | null)[]> {
     for (const { ticket, cached } of loads) {
       this.#tickets.end(ticket)
-      this.rivals.loaded(ticket.key, cached)
+      this.concurrentLoads.loaded(ticket.key, cached)
       this.#finishing.add(ticket.key)
     }
     const checkingTags = this.#checkTags(loads)

@@ -1,6 +1,6 @@
 import type { ConfigurationChange } from './configuration.ts'
 import type { SnapshotId } from './message.ts'
-import { areRivals, type TermStart, termStartsOf } from './term-starts.ts'
+import { areConflicting, type TermStart, termStartsOf } from './term-starts.ts'
 
 /** The leader lacks an entry that is committed here. Raft rules that out unless a member has lost its promises. */
 export class DivergedError extends RangeError {}
@@ -183,7 +183,7 @@ export class RaftLog {
       const [term, index, previousTerm] = start
       this.checkAgainst({ term: previousTerm, index: index - 1 })
       this.checkAgainst({ term, index })
-      if (own.some((one) => areRivals(one, start)))
+      if (own.some((one) => areConflicting(one, start)))
         throw new DivergedError(`entries of term ${term} are committed, but the leader has other entries of that term`)
     }
   }

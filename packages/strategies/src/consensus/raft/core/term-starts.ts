@@ -40,7 +40,7 @@ export function termStartsOf(
 }
 
 /** Whether two logs have begun the same term with different entries. */
-export function areRivals(one: TermStart, other: TermStart): boolean {
+export function areConflicting(one: TermStart, other: TermStart): boolean {
   const [term, index, previousTerm, samples] = one
   const [otherTerm, otherIndex, otherPreviousTerm, otherSamples] = other
   if (term !== otherTerm) return false

@@ -3,24 +3,24 @@ import type { ActorSystem, Extension } from '../../system/actor-system.ts'
 import { extension } from '../../system/extensions.ts'
 
 /** Asks a member to support one run of a node in a matter, such as the creation of a keyspace, and no other while that one lives. */
-export interface PledgeRequest {
+export interface BootstrapVoteRequest {
   readonly topic: string
   /** The uid of that run; null to ask whether the member supports none. */
   readonly uid: string | null
 }
 
-export interface Pledging {
+export interface BootstrapVoter {
   /** @returns false if the member supports another run */
-  pledge: (request: PledgeRequest) => boolean
+  pledge: (request: BootstrapVoteRequest) => boolean
 }
 
 /**
- * The pledges of a member, in memory. A majority of pledges elects one run, also among members whose program knows nothing of the
+ * The bootstrap votes of a member, in memory. A majority of them elects one run, also among members whose program knows nothing of the
  * topic. So it suits only a decision that may be taken again when that run has ended.
  */
-export class Pledges {
+export class BootstrapVotes {
   /** Finds the service of a connected member. The membership sets it. */
-  serviceOf: (uid: string) => Ref<Pledging> | null = () => null
+  serviceOf: (uid: string) => Ref<BootstrapVoter> | null = () => null
   readonly #system: ActorSystem
   /** The supported run, by topic. */
   readonly #uids = new Map<string, string>()
@@ -30,7 +30,7 @@ export class Pledges {
   }
 
   /** Answers a request to this member. */
-  grant({ topic, uid }: PledgeRequest): boolean {
+  grant({ topic, uid }: BootstrapVoteRequest): boolean {
     const supported = this.#uids.get(topic)
     const state = this.#system.members.find((member) => member.uid === supported)?.state ?? 'removed'
     if (supported !== uid && state !== 'down' && state !== 'removed') return false
@@ -39,4 +39,7 @@ export class Pledges {
   }
 }
 
-export const pledges: Extension<Pledges> = /* @__PURE__ */ extension('pledges', (system) => new Pledges(system))
+export const bootstrapVotes: Extension<BootstrapVotes> = /* @__PURE__ */ extension(
+  'bootstrap-votes',
+  (system) => new BootstrapVotes(system),
+)

@@ -20,7 +20,7 @@ export interface BusyShard {
   readonly standbys: readonly string[]
 }
 
-export interface Relief {
+export interface Offload {
   readonly shard: number
   readonly from: string
   readonly to: string
@@ -54,7 +54,7 @@ const SHARED_CALLS = 30
  *
  * @param measuredMs the time over which the loads were measured
  */
-export function reliefs(nodes: readonly BusyNode[], measuredMs: number): readonly Relief[] {
+export function offloads(nodes: readonly BusyNode[], measuredMs: number): readonly Offload[] {
   const free = new Set(nodes.toSorted((a, b) => a.busy - b.busy))
   return [...free].toReversed().flatMap((from) => {
     if (from.busy < BUSY || !free.delete(from)) return []
@@ -67,7 +67,7 @@ export function reliefs(nodes: readonly BusyNode[], measuredMs: number): readonl
 }
 
 /** Gives each idle node that runs none of a type's calls half of those of another node. */
-export function shares(nodes: readonly BusyNode[]): readonly Relief[] {
+export function shares(nodes: readonly BusyNode[]): readonly Offload[] {
   const unused = nodes.filter((node) => callsOf(node) === 0 && node.busy < SHARED_BUSY)
   const free = new Set(unused.sort((a, b) => a.busy - b.busy))
   return nodes
@@ -102,9 +102,9 @@ function takeBest(
   free: Set<BusyNode>,
   gapTo: (to: BusyNode) => number,
   minGain: number,
-): readonly Relief[] {
-  const choices: { to: BusyNode; shard: number; part: Relief['part']; score: number }[] = []
-  const consider = (to: BusyNode, shard: number, part: Relief['part'], busy: number, preference: number): void => {
+): readonly Offload[] {
+  const choices: { to: BusyNode; shard: number; part: Offload['part']; score: number }[] = []
+  const consider = (to: BusyNode, shard: number, part: Offload['part'], busy: number, preference: number): void => {
     // A larger piece would only make its next node the busy one.
     if (busy < minGain || busy > 0.7 * gapTo(to)) return
     choices.push({ to, shard, part, score: preference * Math.min(busy, gapTo(to) - busy) })

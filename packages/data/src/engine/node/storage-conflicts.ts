@@ -1,7 +1,7 @@
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { logRetry, nodeOf, withLag } from '@troupe/core/internal'
 import type { Named } from '../../rows/errors.ts'
-import { hostProtocolId, type Rival, refusalOf, type Storage } from '../../shards/storage.ts'
+import { hostProtocolId, refusalOf, type Storage, type StorageCheck } from '../../shards/storage.ts'
 import type { Lease } from './lease.ts'
 
 /** An open space that another node may keep in a different store. */
@@ -13,8 +13,8 @@ interface Contender extends Named {
   refuse(refusal: Error): void
 }
 
-interface Inner extends Rival {
-  $rivals: (refs: readonly Ref<Rival>[]) => void
+interface Inner extends StorageCheck {
+  $peers: (refs: readonly Ref<StorageCheck>[]) => void
 }
 
 const ANSWER_MS = 1_000
@@ -25,15 +25,15 @@ const RETRY_MS = 1_000
  *
  * @returns resolves when the nodes that this one finds at its start were asked
  */
-export async function compareWithRivals(lease: Lease, space: Contender): Promise<void> {
+export async function checkStorageConflicts(lease: Lease, space: Contender): Promise<void> {
   const { system, engine, hasTable, clock } = lease
   const { sinceMs } = space
   // The members of one table have one engine, which `store` checks, and they refuse connections of other nodes.
   if (hasTable) return
   const own: Storage = { node: system.name, uid: system.uid, sinceMs, engine: { name: engine.name, space: space.id } }
   const token: Protocol<Inner> = protocol<Inner>(`troupe/storage/${space.name}`)
-  const kinds = [hostProtocolId(space.name), token.id].map((id) => protocol<Rival>(id))
-  const listed = (): readonly Ref<Rival>[] => kinds.flatMap((kind) => system.findAll(kind))
+  const kinds = [hostProtocolId(space.name), token.id].map((id) => protocol<StorageCheck>(id))
+  const listed = (): readonly Ref<StorageCheck>[] => kinds.flatMap((kind) => system.findAll(kind))
   let asked = new Map<string, Promise<void>>()
 
   const judge = (other: Storage | null): void => {
@@ -42,28 +42,28 @@ export async function compareWithRivals(lease: Lease, space: Contender): Promise
     system.log.error(refusal.message)
     space.refuse(refusal)
   }
-  const ask = async (rival: Ref<Rival>): Promise<void> => {
+  const ask = async (peer: Ref<StorageCheck>): Promise<void> => {
     if (space.isRefused()) return
     try {
-      judge(await rival.ask('$storage', own, { timeoutMs: withLag(rival, ANSWER_MS) }))
+      judge(await peer.ask('$storage', own, { timeoutMs: withLag(peer, ANSWER_MS) }))
     } catch (error) {
       if (error instanceof AskError && error.reason === 'unhandled')
-        return judge({ node: rival.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
+        return judge({ node: peer.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
       logRetry(system, error, { what: 'a node did not report which store it uses' })
-      system.after(RETRY_MS, () => void (asked.has(rival.id) && ask(rival)))
+      system.after(RETRY_MS, () => void (asked.has(peer.id) && ask(peer)))
     }
   }
   const askNew = (): Promise<unknown> => {
-    const others = listed().filter((rival) => nodeOf(rival) !== system.uid)
-    asked = new Map(others.map((rival) => [rival.id, asked.get(rival.id) ?? ask(rival)]))
+    const others = listed().filter((peer) => nodeOf(peer) !== system.uid)
+    asked = new Map(others.map((peer) => [peer.id, asked.get(peer.id) ?? ask(peer)]))
     return Promise.all(asked.values())
   }
 
   const comparer = actor(token, (ctx) => {
     ctx.register(token)
-    for (const kind of kinds) ctx.subscribe<Rival>(kind, '$rivals')
+    for (const kind of kinds) ctx.subscribe<StorageCheck>(kind, '$peers')
     return {
-      $rivals: () => void askNew(),
+      $peers: () => void askNew(),
       $storage: (other) => {
         judge(other)
         return space.isRefused() ? null : own

@@ -3,7 +3,7 @@ import { digestOf } from './digest.ts'
 import { type Guarded, isCommitted, isOfLoad, remember, type Ticket } from './tickets.ts'
 
 /** A load of some cache that was running when gets received a discarded value. */
-interface Rival {
+interface ConcurrentLoad {
   readonly version: string
   /** The stamp of that answer. */
   readonly sinceMs: number
@@ -17,8 +17,8 @@ interface Rival {
  * The source may answer two loads in either order, so a discarded value can be newer than the one that another cache stores next. Unless
  * they are equal, that entry counts as expired here. Deleting it would discard further loads, and a busy key might never be stored.
  */
-export class Rivals {
-  readonly #byKey = new Map<string, Rival>()
+export class ConcurrentLoads {
+  readonly #byKey = new Map<string, ConcurrentLoad>()
   readonly #stamp: () => number
 
   constructor(stamp: () => number) {
@@ -32,8 +32,8 @@ export class Rivals {
   }
 
   loaded(key: string, { value, storedAtMs }: Cached): void {
-    const rival = this.#byKey.get(key)
-    if (rival !== undefined && storedAtMs > rival.sinceMs) rival.digest = digestOf(value)
+    const load = this.#byKey.get(key)
+    if (load !== undefined && storedAtMs > load.sinceMs) load.digest = digestOf(value)
   }
 
   /** This cache has replaced or deleted the entry. */
@@ -43,12 +43,12 @@ export class Rivals {
 
   /** Whether an entry may be older than a value that gets have received. */
   mayBeOlder(key: string, entry: Guarded): boolean {
-    const rival = this.#byKey.size === 0 ? undefined : this.#byKey.get(key)
-    if (rival === undefined || entry.freshUntilMs <= rival.sinceMs) return false
-    rival.storedAtMs ??= entry.storedAtMs
+    const load = this.#byKey.size === 0 ? undefined : this.#byKey.get(key)
+    if (load === undefined || entry.freshUntilMs <= load.sinceMs) return false
+    load.storedAtMs ??= entry.storedAtMs
     const isIts =
-      rival.storedAtMs === entry.storedAtMs && (entry.keyVersions?.[0] === rival.version || isCommitted(entry))
-    if (isIts && digestOf(entry.value) !== rival.digest) return true
+      load.storedAtMs === entry.storedAtMs && (entry.keyVersions?.[0] === load.version || isCommitted(entry))
+    if (isIts && digestOf(entry.value) !== load.digest) return true
     this.forget(key)
     return false
   }
