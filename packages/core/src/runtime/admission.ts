@@ -40,6 +40,8 @@ export class Admission {
   #wasLate = false
   /** The quicker of the latest two handlers, because one slow call says nothing about the next. */
   #usualMs = 0
+  /** The timeout of the latest timed ask. */
+  #servedTimeoutMs = 0
   #overload: Measurements | null = null
 
   constructor(clock: Clock, period: SheddingPeriod = new SheddingPeriod()) {
@@ -73,8 +75,10 @@ export class Admission {
     return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
   }
 
-  /** Asks keep leaving the queue without a turn, because they have waited for as long as it allows. */
+  /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows. */
   expired(timeoutMs: number): void {
+    // An impatient caller, such as a health check, says nothing about the asks that the queue is serving.
+    if (timeoutMs < this.#servedTimeoutMs) return
     this.#shedding.wasLate(timeoutMs, this.#clock.now())
   }
 
@@ -95,6 +99,7 @@ export class Admission {
     const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs >= allowedMs
     this.#usualMs = Math.min(this.#tookMs, tookMs)
     this.#tookMs = tookMs
+    this.#servedTimeoutMs = ask.timeoutMs
     this.#wasLate = isLate
     this.#shedding.answered()
     this.#current()?.add(ask, tookMs, nowMs)
