@@ -104,6 +104,9 @@ export abstract class ActorRef<P> implements Ref<P> {
   /** Address, node uid, path and uid: what travels. A local actor is reachable from abroad once this was called. */
   abstract toWire(): [address: string, nodeUid: string, path: string, uid: number]
 
+  /** Notes the protocol under which another node has registered the actor. */
+  listedAs?(protocol: string): void
+
   /** A system takes refs to actors of another copy of Troupe. */
   static [Symbol.hasInstance](value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`

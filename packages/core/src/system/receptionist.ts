@@ -181,6 +181,7 @@ export class Receptionist implements Registry {
   /** Node `uid` has registered some actors under a protocol, and removed others. It can register its own only. */
   update(uid: string, protocol: string, added: readonly unknown[], removed: Iterable<unknown>): void {
     const own = added.filter((ref): ref is ActorRef<never> => ref instanceof ActorRef && ref.nodeUid === uid)
+    for (const ref of own) ref.listedAs?.(protocol)
     this.#change(uid, protocol, own, removed)
   }
 

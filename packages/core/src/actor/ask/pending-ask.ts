@@ -28,6 +28,8 @@ export interface Asked {
   readonly unawaited: UnawaitedAsks
   /** The cause of a timeout, if the state of the actor or of its link shows one. */
   whyLate?(): string | null
+  /** Names the actor in the message of an error, if `toString` is not enough. */
+  describe?(): string
 }
 
 /** The message may have reached a handler: decides between not-sent and unknown. */
@@ -380,7 +382,9 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.finish()
     const isAskers = (this.#state & (reason === 'timeout' ? LIMITED : ABORTED_WITH_ASKER)) !== 0
     this.failWith(() => {
-      const error = new AskError(this.target, this.asked, outcome, reason, detail, options)
+      const { target } = this
+      const error = new AskError(this.#target.describe?.() ?? target, this.asked, outcome, reason, detail, options)
+      Object.assign(error, { target })
       if ((this.#state & (HANDLED | HANDLER_MISSING)) === HANDLER_MISSING) markNoHandlerRan(error)
       return isAskers ? endedWithAsker(error) : error
     })

@@ -26,6 +26,26 @@ test('two nodes introduce themselves by name, address and uid', async (t) => {
   await world.stop()
 })
 
+test('a failed ask names the protocol and the node of a remote actor, also after that node has stopped', async (t) => {
+  const world = new World()
+  const [a, b] = await world.pair()
+  const Office = protocol('office')
+  const office = actor(Office, (ctx) => ({ wait: () => ctx.reply(), self: () => ctx.self }))
+  a.system.register(Office, a.system.spawn(office, { name: 'sales' }))
+  const found = await world.during(b.system.find(Office))
+  const received = await world.during(found.ask('self'))
+  const failureOf = (ref) => world.during(ref.ask('wait', undefined, { timeoutMs: 50 }).catch((error) => error))
+
+  const { message, target } = await failureOf(found)
+  t.regex(message, /^ask "wait" to office on a at memory:\/\/a\/user\/sales: no reply/)
+  t.is(target, 'memory://a/user/sales')
+  // A ref in a message has no protocol.
+  t.regex((await failureOf(received)).message, /^ask "wait" to the actor on a at memory:/)
+  await world.during(a.system.stop())
+  t.regex((await failureOf(found)).message, /^ask "wait" to office on a at memory:/)
+  await world.stop()
+})
+
 test('a node that only dials is reached over its own link', async (t) => {
   const world = new World()
   const a = await world.node('a')

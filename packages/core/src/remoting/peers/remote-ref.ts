@@ -29,6 +29,8 @@ export class RemoteRef<P> extends ActorRef<P> {
   readonly #remoting: Remoting
   /** Whether a watcher was told that the actor's node is down. A rejoin of this node forgets the quarantine, but must not undo that. */
   #hasEnded = false
+  /** Null unless this ref is from the registry, because a ref travels without either. The name outlasts the node's connection. */
+  #listing: { readonly protocol: string; readonly nodeName: string | undefined } | null = null
 
   constructor(remoting: Remoting, parts: RefParts) {
     super()
@@ -118,6 +120,18 @@ export class RemoteRef<P> extends ActorRef<P> {
     if (asked instanceof PendingAsk) asked.heldUp(() => this.whyLate())
     relayed.startNow(this.#remoting.node.timers)
     this.#ask(payload, relayed, undefined)
+  }
+
+  override listedAs(protocol: string): void {
+    this.#listing = { protocol, nodeName: this.#known?.peer.name }
+  }
+
+  /** For example `office on b at tcp://10.0.0.2:7000/user/$5`. */
+  describe(): string {
+    const nodeName = this.#listing?.nodeName ?? this.#known?.peer.name
+    if (nodeName === undefined && this.#listing === null) return this.toString()
+    const actor = this.#listing?.protocol ?? 'the actor'
+    return nodeName === undefined ? `${actor} at ${this}` : `${actor} on ${nodeName} at ${this}`
   }
 
   whyLate(): string | null {

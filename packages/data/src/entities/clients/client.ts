@@ -169,12 +169,10 @@ function isOfServer({ cause }: AskError): boolean {
 }
 
 /** Rewrites the error of an ask to a server as the error of the ask to the entity. */
-function ofEntity(
-  { outcome, reason, target, messageName, message, cause }: AskError,
-  path: string,
-  name: string,
-): AskError {
-  const detail = [`ask "${messageName}" to ${target}: `, `ask "${name}" to ${path}: `].reduce(
+function ofEntity({ outcome, reason, target, message, cause }: AskError, path: string, name: string): AskError {
+  // The protocol and the node of the server may precede its address.
+  const ofServer = `${message.split(`${target}: `, 1)[0]}${target}: `
+  const detail = [ofServer, `ask "${name}" to ${path}: `].reduce(
     (text, prefix) => (text.startsWith(prefix) ? text.slice(prefix.length) : text),
     message,
   )
