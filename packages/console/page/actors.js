@@ -1,5 +1,5 @@
 import { query as fetchJson } from './connection.js'
-import { count, percent, shortName } from './format.js'
+import { actorName, count, percent, shortName } from './format.js'
 import { html } from './html.js'
 import { requestSection, showSoon } from './request.js'
 
@@ -42,7 +42,7 @@ export function actorsPage(view, query, draw) {
     node === null || report.uid === node ? report.actors.map((actor) => ({ ...actor, node: report })) : [],
   )
   const sorted = all
-    .filter(({ title, kind }) => title.includes(filter) || kind.includes(filter))
+    .filter(({ title, label, kind }) => actorName(title, label).includes(filter) || kind.includes(filter))
     .filter(({ isBackground }) => hasRuntime || filter !== '' || !isBackground)
     .sort(
       (a, b) =>
@@ -97,7 +97,7 @@ export function actorsPage(view, query, draw) {
                 (
                   row,
                 ) => html`<tr class=${row.path === query.get('path') && row.node.uid === query.get('at') ? 'chosen' : ''}>
-                  <th class="path" title=${row.title}><a href=${link({ path: row.path, at: row.node.uid })}><bdi>${row.title}</bdi></a></th>
+                  <th class=${row.label === undefined ? 'path' : ''} title=${actorName(row.title, row.label)}><a href=${link({ path: row.path, at: row.node.uid })}><bdi>${row.label ?? row.title}</bdi></a>${row.label === undefined ? null : html` <span class="dim">${row.title}</span>`}</th>
                   <td title=${row.node.name}>${shortName(row.node.name, 16)}</td>
                   <td><progress .value=${row.load} max="1" aria-label="load"></progress> ${percent(row.load)}</td>
                   <td>${count(row.queued)}</td>
@@ -141,8 +141,9 @@ function details({ nodes }, query, link, draw) {
   }
   if (!detail.hasEnded && performance.now() - detail.askedMs > STALE_MS) void load(key, draw)
   const name = nodes.find(({ uid }) => uid === node)?.name ?? 'a node that does not answer'
+  const listed = nodes.find(({ uid }) => uid === node)?.actors.find((row) => row.path === path)
   return html`<section class="detail" tabindex="-1">
-    <h2>${rows.find((row) => row.path === path && row.node.uid === node)?.title ?? path}</h2>
+    <h2>${actorName(listed?.title ?? path, listed?.label)}</h2>
     <p class="tools">
       <span class="dim">on ${name}</span>
       <a href=${link({ follow: '1' })}>Follow the next request</a>
@@ -156,10 +157,11 @@ function details({ nodes }, query, link, draw) {
 function facts(answer) {
   if (answer === null) return html`<p class="dim">Loading…</p>`
   if (!('kind' in answer)) return html`<p class="error">${answer.error}</p>`
-  const { kind, status, handling, queued, restarts, children, state, error } = answer
+  const { kind, role, status, handling, queued, restarts, children, state, error } = answer
   return html`
     <dl>
       <dt>Kind</dt><dd>${kind}</dd>
+      ${role === undefined ? null : html`<dt>Role</dt><dd>${role}</dd>`}
       <dt>Status</dt><dd>${status}${handling === null ? '' : ` on ${handling}`}</dd>
       <dt>Queue</dt><dd>${count(queued)}</dd>
       <dt>Restarts</dt><dd>${count(restarts)}</dd>

@@ -36,6 +36,11 @@ export function shortName(name, length) {
   return host.length > length ? `…${host.slice(1 - length)}` : host
 }
 
+/** The name of an actor, such as `office node /user/$5`. @param {string} path @param {string | undefined} label */
+export function actorName(path, label) {
+  return label === undefined ? path : `${label} ${path}`
+}
+
 /** The time of day. @param {number} ms by the wall clock */
 export function time(ms) {
   return new Date(ms).toLocaleTimeString(undefined, { hour12: false })

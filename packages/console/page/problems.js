@@ -1,5 +1,5 @@
 import { query } from './connection.js'
-import { count, shortName, time } from './format.js'
+import { actorName, count, shortName, time } from './format.js'
 import { html } from './html.js'
 
 /** @import { ClusterView } from '../src/cluster-view.ts' */
@@ -72,14 +72,14 @@ function row(group, draw) {
 }
 
 /** @param {Group[number]} problem */
-function place({ node, subject }) {
+function place({ node, subject, label }) {
   const [, name, key] = /^\/entities\/([^/]+)\/(.*)$/s.exec(subject) ?? []
   const actor = `#actors?${new URLSearchParams({ node: node.uid, at: node.uid, path: subject })}`
   const link =
     name !== undefined && key !== undefined
       ? html`${name} <a href=${entityLink(name, key)}>${key}</a>`
       : subject.startsWith('/')
-        ? html`<a href=${actor}>${subject}</a>`
+        ? html`<a href=${actor}>${actorName(subject, label)}</a>`
         : subject
   return html`<span class="place">${link} <span class="dim">on ${shortName(node.name, 16)}</span></span> `
 }

@@ -1,4 +1,4 @@
-import { shortName } from './format.js'
+import { actorName, shortName } from './format.js'
 import { html, nothing, svg } from './html.js'
 
 /** @import { FollowedMessage, Station } from '../src/follow.ts' */
@@ -59,10 +59,11 @@ function layOut(messages) {
   /** @type {Station[]} */
   const lanes = []
   /** @param {Station} station */
-  const laneOf = ({ node, actor }) => {
+  const laneOf = (station) => {
+    const { node, actor } = station
     // The node is not known before the message has arrived.
     const known = lanes.findIndex((lane) => lane.actor === actor && (node === '' || lane.node === node))
-    return known >= 0 ? known : lanes.push({ node, actor }) - 1
+    return known >= 0 ? known : lanes.push(station) - 1
   }
   const steps = messages
     .flatMap(({ sentMs, begunMs, endedMs }, i) => [
@@ -98,11 +99,11 @@ function y(row) {
 }
 
 /** @param {Station} station @param {number} at @param {number} height @param {ReadonlyMap<string, string>} names */
-function head({ node, actor }, at, height, names) {
+function head({ node, actor, label }, at, height, names) {
   return svg`<g>
-    <title>${actor || 'outside any actor'}</title>
+    <title>${actorName(actor, label) || 'outside any actor'}</title>
     <line class="lane" x1=${at} x2=${at} y1=${HEAD} y2=${height}></line>
-    <text class="actor" x=${at} y="16">${cut(nameOf(actor))}</text>
+    <text class="actor" x=${at} y="16">${cut(nameOf(actor, label))}</text>
     <text class="node" x=${at} y="32">${shortName(names.get(node) ?? '', Math.floor(laneWidth / LETTER))}</text>
   </g>`
 }
@@ -147,8 +148,10 @@ function tip(x1, y1, x2, y2, isSelf) {
 
 /** @param {readonly FollowedMessage[]} messages @param {ReadonlyMap<string, string>} names */
 function table(messages, names) {
-  const station = (/** @type {Station} */ { node, actor }) =>
-    actor === '' ? 'outside any actor' : names.has(node) ? `${actor} on ${names.get(node)}` : actor
+  const station = (/** @type {Station} */ { node, actor, label }) => {
+    if (actor === '') return 'outside any actor'
+    return names.has(node) ? `${actorName(actor, label)} on ${names.get(node)}` : actorName(actor, label)
+  }
   return html`<div class="scroll">
     <table>
       <thead><tr><th>Message</th><th>Sent at</th><th>Waited</th><th>Took</th><th>From</th><th>To</th></tr></thead>
@@ -168,9 +171,12 @@ function table(messages, names) {
   </div>`
 }
 
-/** The last part of a path. @param {string} actor */
-function nameOf(actor) {
-  return actor === '' ? 'outside' : actor.slice(actor.lastIndexOf('/') + 1)
+/** The label and the last part of a path. @param {string} actor @param {string | undefined} label */
+function nameOf(actor, label) {
+  if (actor === '') return 'outside'
+  const last = actor.slice(actor.lastIndexOf('/') + 1)
+  // The service of a node has its role as its name.
+  return label?.endsWith(` ${last}`) ? label : actorName(last, label)
 }
 
 /** @param {string} text */

@@ -18,6 +18,7 @@ import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
+import { labelled, labelledAt } from './labels.ts'
 import { type ActorLoad, LoadMeter } from './load-meter.ts'
 import { findQueueOverview, findRunTrouble, type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
@@ -72,7 +73,10 @@ export class NodeAgent {
 
   constructor(system: ActorSystem) {
     this.#system = system
-    this.history = new History(() => system.clock.wall())
+    this.history = new History(
+      () => system.clock.wall(),
+      (path) => labelledAt(system, path),
+    )
     this.recorder = new Recorder(system)
     system.events.subscribe((event) => this.history.add(event))
     system.onStop('connections-closed', 'console agent', () => this.#endMeasurement())
@@ -172,7 +176,13 @@ export class NodeAgent {
     const found = [...loads.slice(0, ROWS).map(({ actor }) => actor), ...fullest, ...restarted]
     return Array.from(new Map(found.map((info) => [info.path, info])).values(), (info) => {
       const load = shares.get(info.path) ?? 0
-      return { ...info, title: info.path, load, isBackground: load < MUCH && OF_RUNTIME.test(info.kind) }
+      return {
+        ...info,
+        ...labelled(info),
+        title: info.path,
+        load,
+        isBackground: load < MUCH && OF_RUNTIME.test(info.kind),
+      }
     })
   }
 

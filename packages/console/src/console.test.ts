@@ -15,6 +15,7 @@ import { internalsOf, statusParts } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace, store } from '@troupe/data'
+import { balancer, node as hostingNode, RoundRobin } from '@troupe/strategies/balancing'
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
@@ -637,6 +638,40 @@ async function* pictures(url: string): AsyncGenerator<FollowedRequest> {
     }
   }
 }
+
+test('the console tells a balancer, a node and its service apart, and names an unnamed actor by its protocol', async (t) => {
+  const a = await node(t, 'a')
+  const book = a.spawn(shop())
+  a.register(Shop, a.spawn(hostingNode(shop(book))))
+  const front = a.spawn(balancer({ follow: Shop, strategy: new RoundRobin() }))
+  const { url } = await serveConsole(a)
+
+  let messages: readonly FollowedMessage[] = []
+  let isSent = false
+  for await (const picture of pictures(`${url}/follow?node=${a.uid}&path=${front.path}`)) {
+    if (!isSent) front.tell('reserve', 'tea')
+    isSent = true
+    messages = picture.messages
+    if (picture.state === 'over') break
+  }
+  const labels = [`${Shop.id} balancer`, `${Shop.id} node`, `${Shop.id} service`, Shop.id]
+  const requests = messages.filter(({ name }) => name === 'reserve' || name === 'note')
+  t.deepEqual(
+    requests.map(({ to }) => to.label),
+    labels,
+  )
+  // The report lists only busy actors.
+  const refs = requests.slice(0, 3).map(({ to }) => internalsOf(a).actorAt(to.actor) as Ref<Shop>)
+  for (const ref of refs) a.suspend(ref)
+  for (const ref of refs) ref.tell('buy', 'tea')
+  const [report] = ((await (await fetch(`${url}/statusz`)).json()) as ClusterView).nodes
+  for (const ref of refs) a.resume(ref)
+  t.like(
+    report!.problems.find(({ type }) => type === 'actor-failed'),
+    { subject: book.path, label: Shop.id },
+  )
+  t.deepEqual(report!.actors.flatMap(({ kind, label }) => (kind === Shop.id ? label : [])).sort(), labels.slice(0, 3))
+})
 
 test('/follow shows the way of the next request over nodes and actors', async (t) => {
   const network = memoryNetwork()

@@ -45,6 +45,8 @@ export interface Station {
   readonly node: string
   /** Its path; empty for code outside of actors. */
   readonly actor: string
+  /** See `ActorRow`. */
+  readonly label?: string
 }
 
 /**
@@ -136,8 +138,14 @@ class Records {
 
   messages(): FollowedMessage[] {
     const found = new Map<string, { sent?: Found; begun?: Found; ended?: Found; lost?: Found }>()
+    const labels = new Map<string, string>()
+    const stationOf = (node: string, actor: string): Station => {
+      const label = labels.get(node + actor)
+      return label === undefined ? { node, actor } : { node, actor, label }
+    }
     for (const [node, { steps, offsetMs }] of this.#nodes) {
       for (const step of steps) {
+        if (step.label !== undefined) labels.set(node + step.actor, step.label)
         const message = found.get(step.message) ?? {}
         message[step.what] = { ...step, node, atMs: step.atMs + offsetMs }
         found.set(step.message, message)
@@ -154,8 +162,8 @@ class Records {
       return {
         name: sent.text,
         isAsk: sent.isAsk,
-        from: { node: sent.node, actor: sent.actor },
-        to: { node: (begun ?? lost)?.node ?? '', actor: sent.to },
+        from: stationOf(sent.node, sent.actor),
+        to: stationOf((begun ?? lost)?.node ?? '', sent.to),
         sentMs: rounded(sent.atMs - startMs),
         begunMs: since(begunMs),
         endedMs: since(endedMs),

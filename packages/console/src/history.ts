@@ -16,7 +16,8 @@ const MAX_FRAMES = 10
 const MAX_CAUSES = 3
 
 /** The fields that tell problems apart. */
-type ProblemKind = Pick<Problem, 'type' | 'code' | 'subject' | 'text' | 'message'>
+type ProblemKind = Pick<Problem, 'type' | 'code' | 'subject' | 'label' | 'text' | 'message'>
+type LabelAt = (path: string) => Pick<Problem, 'label'>
 
 /** The error is kept, not its stack: V8 formats a stack at the first read, and there may never be a viewer. */
 interface KeptProblem {
@@ -27,6 +28,7 @@ interface KeptProblem {
 /** The recent history of a node. */
 export class History {
   readonly #wall: () => number
+  readonly #labelAt: LabelAt
   readonly #events: EventRow[] = []
   readonly #problems = new Map<string, KeptProblem>()
   readonly #restarts = new Map<string, number>()
@@ -36,8 +38,9 @@ export class History {
   #lastId: number
 
   /** @param wall the time of the wall clock in ms */
-  constructor(wall: () => number) {
+  constructor(wall: () => number, labelAt: LabelAt = () => ({})) {
     this.#wall = wall
+    this.#labelAt = labelAt
     this.#lastId = Math.floor(wall()) * 1_000
     this.#firstId = this.#lastId + 1
   }
@@ -50,7 +53,8 @@ export class History {
     if (event.type === 'actor-restarted') this.#countRestart(subject)
     if (problem !== null) {
       const message = event.type === 'actor-failed' && event.message ? { message: cut(event.message) } : {}
-      const kind = { type: event.type, code: problem, subject, text: problemText, ...message }
+      const label = event.type === 'dead-letter' ? {} : this.#labelAt(subject)
+      const kind = { type: event.type, code: problem, subject, ...label, text: problemText, ...message }
       this.addProblem(kind, 'error' in event ? event.error : undefined)
     }
     // A node may lose thousands of messages at once: they are counted as problems.

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem } from '@troupe/core'
 import { ContextKey, internalsOf, isInternal, type TracedMessage } from '@troupe/core/internal'
+import { labelledAt } from './labels.ts'
 
 /** A recording ends when no console has asked for it for so long, in ms. */
 const IDLE_MS = 3_000
@@ -20,6 +21,8 @@ export interface Step {
   readonly atMs: number
   /** The actor that sends or handles it; empty for code outside of actors. */
   readonly actor: string
+  /** That of the actor that begins to handle it; see `ActorRow`. */
+  readonly label?: string
   /** Its receiver. */
   readonly to: string
   /** Its name when it is sent; why it is lost; why its handler has failed, if it has. */
@@ -158,6 +161,7 @@ export class Recorder {
       message,
       atMs: this.#system.clock.now(),
       actor: actor.slice(0, TEXT_LENGTH),
+      ...(what === 'begun' && labelledAt(this.#system, actor)),
       to: to.path.slice(0, TEXT_LENGTH),
       text: text.slice(0, TEXT_LENGTH),
       isAsk: kind === 'ask',

@@ -65,6 +65,8 @@ export interface MemberView {
 export interface ActorRow extends ActorInfo {
   /** Its path, or that of the entity which it runs. */
   readonly title: string
+  /** Its protocol and role, such as `office balancer`. Absent for a named actor without a role, and in 0.4.0. */
+  readonly label?: string
   /**
    * Share of the time in which its handlers kept the thread busy since the last report. This estimate excludes work after a
    * handler's first `await`.
@@ -92,6 +94,8 @@ export interface Problem {
   readonly code: string
   /** The path of the actor; `/entities/NAME/KEY` for an entity. */
   readonly subject: string
+  /** See `ActorRow`. Absent for a dead letter. */
+  readonly label?: string
   readonly text: string
   /** The name of the message whose handler failed. */
   readonly message?: string

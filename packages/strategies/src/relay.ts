@@ -56,6 +56,11 @@ export function refuseObserver<P>(ctx: Context<P>, name: string, payload: unknow
   return null
 }
 
+/** Gives an actor the role by which inspectors tell it from the others of its protocol. A pool behind a node stays a pool. */
+export function withRole<A extends object>(role: string, definition: A): A {
+  return { role, ...definition }
+}
+
 /** Runs `decide` for the present message. If it throws, the message is rejected, and the actor keeps running. */
 export function orRefuse<P, R>(ctx: Context<P>, name: string, decide: () => R): R | Forwarded {
   try {

@@ -43,8 +43,15 @@ function actorsOf({ nodes }: ClusterView): Row[] {
   return nodes.flatMap(({ name, actors }) => actors.map((actor) => ({ ...actor, node: name })))
 }
 
-function cellsOf({ load, queued, restarts, node, title, kind }: Row): readonly string[] {
-  return [`${Math.round(100 * load)} %`, String(queued), String(restarts), plain(node), plain(title), plain(kind)]
+function cellsOf({ load, queued, restarts, node, title, kind, label }: Row): readonly string[] {
+  return [
+    `${Math.round(100 * load)} %`,
+    String(queued),
+    String(restarts),
+    plain(node),
+    plain(title),
+    plain(label ?? kind),
+  ]
 }
 
 export interface TreeOptions extends NodeOptions {
@@ -81,9 +88,9 @@ export function pathOf(actor: string): string {
   return actor.startsWith('/') ? actor : `/user/${actor}`
 }
 
-function lineOf({ path, kind, status, queued }: ActorInfo): string {
+function lineOf({ path, kind, role = kind, status, queued }: ActorInfo): string {
   const parts = path.split('/').slice(1)
   const name = path === '/' ? '/' : parts.at(-1)!
   const waiting = queued === 0 ? '' : `, ${queued} waiting`
-  return `${'  '.repeat(path === '/' ? 0 : parts.length)}${plain(name)}  ${plain(kind)}, ${status}${waiting}`
+  return `${'  '.repeat(path === '/' ? 0 : parts.length)}${plain(name)}  ${plain(role === kind ? kind : `${kind} ${role}`)}, ${status}${waiting}`
 }

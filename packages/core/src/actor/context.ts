@@ -53,6 +53,8 @@ export interface AnyActor {
   readonly reads?: readonly string[]
   /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */
   readonly isUnchecked?: boolean
+  /** See `ActorInfo`. For the packages of Troupe. */
+  readonly role?: string
   /** Set by `threaded` and `inFrontOf`. For the packages of Troupe. */
   readonly threading?: Threading
 }

@@ -12,7 +12,7 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { captureContext, inFrontOf } from '@troupe/core/internal'
-import { type AnyProtocol, orRefuse, refuse, refuseObserver } from '../relay.ts'
+import { type AnyProtocol, orRefuse, refuse, refuseObserver, withRole } from '../relay.ts'
 import {
   type BalancerOptions,
   type BalancerParts,
@@ -116,7 +116,7 @@ export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerC
     { supervise: alwaysResume },
   )
   const refs = (options.targets ?? []).map((target) => asTarget(target).ref)
-  return options.follow === undefined ? inFrontOf(refs, definition) : definition
+  return withRole('balancer', options.follow === undefined ? inFrontOf(refs, definition) : definition)
 }
 
 class Balancer {

@@ -25,7 +25,7 @@ import {
   waitingFor,
 } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
-import { type AnyProtocol, refuse } from '../relay.ts'
+import { type AnyProtocol, refuse, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
 import { QueueAdmission, type QueuedRequest } from './requests/queue-admission.ts'
@@ -116,7 +116,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     token,
     (ctx) => {
       if (options.weight !== undefined) announceWeight(ctx, options.weight)
-      const ref = ctx.spawn(hosted(service), {
+      const ref = ctx.spawn(withRole('service', hosted(service)), {
         name: SERVICE_NAME,
         supervise: supervisionOf(ctx.self, service, options.supervise),
       })
@@ -125,7 +125,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     },
     { supervise: alwaysResume },
   )
-  return inFrontOf([service], definition)
+  return withRole('node', inFrontOf([service], definition))
 }
 
 class Node {

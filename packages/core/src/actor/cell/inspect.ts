@@ -32,6 +32,8 @@ export interface ActorInfo {
   readonly path: string
   /** Id of its definition: what `actor(...)` was given. */
   readonly kind: string
+  /** Tells apart the actors that share a kind, such as a `balancer`, a `node` and its `service`. Absent for a plain actor. */
+  readonly role?: string
   readonly status: ActorStatus
   /** Name of the message whose handler is pending; null when none is. */
   readonly handling: string | null
@@ -47,7 +49,9 @@ export function infoOf(cell: Cell): ActorInfo {
   const head = waiting?.busy === true ? (waiting.turn?.head ?? null) : null
   const handling = head === null ? null : nameOf(head)
   const children = cell.life?.children?.size ?? 0
-  return { path: path || '/', kind: cell.actor.id, status: statusOf(cell), handling, queued, restarts, children }
+  const { id: kind, role } = cell.actor
+  const info = { path: path || '/', kind, status: statusOf(cell), handling, queued, restarts, children }
+  return role === undefined ? info : { ...info, role }
 }
 
 function statusOf(cell: Cell): ActorStatus {

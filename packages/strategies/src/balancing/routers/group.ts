@@ -11,7 +11,7 @@ import {
   requireOptions,
 } from '@troupe/core'
 import { inFrontOf } from '@troupe/core/internal'
-import { type AnyProtocol, orRefuse, refuse } from '../../relay.ts'
+import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'
 import {
@@ -75,12 +75,8 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
     },
     { supervise: alwaysResume },
   )
-  return 'follow' in targets
-    ? definition
-    : inFrontOf(
-        targets.map((target) => asTarget(target).ref),
-        definition,
-      )
+  const refs = 'follow' in targets ? [] : targets.map((target) => asTarget(target).ref)
+  return withRole('group', inFrontOf(refs, definition))
 }
 
 /** @returns the protocol to follow, or null */

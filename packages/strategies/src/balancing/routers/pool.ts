@@ -18,7 +18,7 @@ import {
 } from '@troupe/core'
 import { defined, hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
-import { type AnyProtocol, refuse } from '../../relay.ts'
+import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'
 import { Router, type RouterControl, type RouterNotices, type RouterOptions, routerChecks } from './router.ts'
 
@@ -106,14 +106,14 @@ export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptio
   const router = actor(
     token,
     (ctx) =>
-      new Pool(ctx, hosted(definition), {
+      new Pool(ctx, withRole('routee', hosted(definition)), {
         ...DEFAULTS,
         ...defined(options),
         supervise: supervisionOf(ctx.self, definition, options.supervise),
       }).handlers,
     { supervise: alwaysResume },
   )
-  return inFrontOf([definition], router)
+  return withRole('pool', inFrontOf([definition], router))
 }
 
 /** A failure that escalates to the crew fails the pool with the same error. */
