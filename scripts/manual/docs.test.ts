@@ -210,6 +210,42 @@ for (const [page, project] of QUOTING_PAGES) {
   })
 }
 
+test('every program of the manual creates its systems with the newest defaults', (t) => {
+  const newest = /defaults: '[\d.]+'/.exec(readFileSync(join(manual, 'defaults.md'), 'utf8'))![0]
+  const calls = [join(root, 'README.md'), ...manualPages]
+    // These quote projects, which have their own test.
+    .filter((page) => !QUOTING_PAGES.has(relative(root, page).replaceAll('\\', '/')))
+    .flatMap((page) => systemCallsOf(page).map((call) => `${relative(root, page)}: ${call}`))
+
+  t.true(calls.length > 100)
+  t.deepEqual(
+    calls.filter((call) => !call.includes(newest)),
+    [],
+  )
+})
+
+/** @returns each call that creates a system in the code of a page, with its arguments */
+function systemCallsOf(page: string): string[] {
+  const blocks = readFileSync(page, 'utf8').match(/^```(?:tsx?|js|typescript)\n.*?^```$/gms) ?? []
+  // The system of a browser has no such option.
+  const programs = blocks.filter((code) => !code.includes("import { createSystem } from 'troupe/client'"))
+  return programs.flatMap((code) =>
+    [...code.matchAll(/\b(?:createSystem|startNode|startServer|behave)\(/g)].map(({ index }) =>
+      untilClosed(code.slice(index)),
+    ),
+  )
+}
+
+/** @returns the code up to the parenthesis that closes its first one */
+function untilClosed(code: string): string {
+  let depth = 0
+  for (const { 0: bracket, index } of code.matchAll(/[()]/g)) {
+    depth += bracket === '(' ? 1 : -1
+    if (depth === 0) return code.slice(0, index + 1)
+  }
+  return code
+}
+
 function foldersIn(parent: string): string[] {
   return readdirSync(parent)
     .filter((name) => !name.startsWith('.') && name !== 'node_modules')
@@ -354,6 +390,7 @@ const programPages = [
   'docs/superseded.md',
   'docs/operate/groups.md',
   'docs/defaults.md',
+  'docs/overload.md',
   'packages/core/README.md',
   'packages/transport-memory/README.md',
   'packages/transport-ws/README.md',
