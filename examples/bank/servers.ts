@@ -20,5 +20,8 @@ export async function startBank(
     transport: natsTransport({ servers: BANK_NATS_URL }),
     seeds: names.map((name) => `nats:${name}`),
   }
-  return { cluster, client: await cluster.connect({ name: 'client', role: 'client', log: false, ...overNats }) }
+  return {
+    cluster,
+    client: await cluster.connect({ name: 'client', defaults: '0.5', role: 'client', log: false, ...overNats }),
+  }
 }

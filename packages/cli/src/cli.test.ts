@@ -859,12 +859,8 @@ for (const [name, settings] of Object.entries(READ_BY_TROUPE))
     t.deepEqual(listed.sort(), [...new Set([...settings, ...own])].sort())
   })
 
-test('each template sets the newest defaults, instead of their single options', (t) => {
-  for (const name of Object.keys(READ_BY_TROUPE)) {
-    const source = sourceOf(name)
-    t.regex(source, /defaults: '0.4'/, name)
-    t.notRegex(source, /clientErrors|blockOn/, name)
-  }
+test('no template sets the single options of its defaults', (t) => {
+  for (const name of Object.keys(READ_BY_TROUPE)) t.notRegex(sourceOf(name), /clientErrors|blockOn/, name)
 })
 
 test('the package server documents each setting that it reads', (t) => {

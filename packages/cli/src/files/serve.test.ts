@@ -102,3 +102,13 @@ test.serial('a host refuses a gateway beyond loopback without a password', async
   t.regex(host.out.text, /"FILES_PASWORD" is not a setting.*requires a password/s)
   t.regex(host.out.text, /the quotes around the value of FILES_GATEWAY/)
 })
+
+test('a host starts although its SEEDS names only a retired node', async (t) => {
+  const { url } = await startHost(t, {
+    SEEDS: `ws://127.0.0.1:${await freePort()}`,
+    PORT: String(await freePort()),
+    DATA_FOLDER: emptyFolder(t),
+    FILES_MIN_COPIES: '1',
+  })
+  t.true((await fetch(`${url}/note`, { method: 'PUT', body: 'hello' })).ok)
+})
