@@ -389,3 +389,8 @@ export const OVERLOADED = 'OVERLOADED'
 export function isOverloaded(cause: unknown): boolean {
   return read(cause, 'causeCode') === OVERLOADED
 }
+
+/** Checks an invariant. @throws {Error} if it is violated, which is a bug in Troupe */
+export function assert(holds: boolean, invariant: string): asserts holds {
+  if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
+}

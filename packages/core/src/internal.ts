@@ -44,7 +44,7 @@ export { SharedPayload } from './codec/encoded.ts'
 export { arrayOf, kindOf, REFUSED, Tagged, viewItem } from './codec/forms.ts'
 export { lostClassIn } from './codec/lost-class.ts'
 export { MAX_DEPTH } from './codec/well-formed.ts'
-export { isOverloaded, isRetryable, read, textsOf, toError } from './errors.ts'
+export { assert, isOverloaded, isRetryable, read, textsOf, toError } from './errors.ts'
 export { defined, editDistance } from './options.ts'
 export { AccessError, type Call, type Relay } from './remoting/clients/access.ts'
 export {

@@ -1,7 +1,7 @@
 import { AskError, ReplyError, TroupeError } from '@troupe/core'
 import type { Terms } from './partition.ts'
 
-export { BackupError } from '@troupe/core/internal'
+export { assert, BackupError } from '@troupe/core/internal'
 
 /** The revision of a key differs from the required one. Nothing was changed. */
 export class RevisionConflictError extends TroupeError {
@@ -210,11 +210,6 @@ export class WriteRejectedError extends TroupeError {
     super(`the replicas rejected the write to "${key}"; check that the value passes their validators`)
     this.key = key
   }
-}
-
-/** Checks an invariant. @throws {Error} if it is violated, which is a bug in Troupe */
-export function assert(holds: boolean, invariant: string): asserts holds {
-  if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
 }
 
 /** A query to the database of an engine has failed. Troupe retries it, and the node is not ready meanwhile. */

@@ -33,7 +33,3 @@ export class JobError extends TroupeError {
     this.retryable = reason === 'timeout'
   }
 }
-
-export function assert(holds: boolean, invariant: string): asserts holds {
-  if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
-}

@@ -1,7 +1,6 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import { Attempt, renewed } from '@troupe/core/internal'
+import { Attempt, assert, renewed } from '@troupe/core/internal'
 import type { EntityRef } from '@troupe/data'
-import { assert } from './errors.ts'
 import { type Next, type Outcome, outcomeTuple } from './format.ts'
 import {
   BATCH_BYTES,

@@ -1,5 +1,5 @@
+import { assert } from '@troupe/core/internal'
 import type { EntityRows } from '@troupe/data'
-import { assert } from '../errors.ts'
 import { dropExtra, type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'
 import { BATCH_BYTES, keyOf, MAX_PRIORITY, type NewJob, NO_JOB, prefixOf, type QueueContext } from '../messages.ts'
 

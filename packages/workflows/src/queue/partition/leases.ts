@@ -1,6 +1,5 @@
-import { renewed } from '@troupe/core/internal'
+import { assert, renewed } from '@troupe/core/internal'
 import type { EntityRows } from '@troupe/data'
-import { assert } from '../errors.ts'
 import { type HolderFields, holderOf, type State, type StoredJob, storedHolder } from '../format.ts'
 import { BATCH_JOBS, keyOf, type QueueContext } from '../messages.ts'
 import type { JobStore } from './job-store.ts'
