@@ -1,8 +1,9 @@
 import type { Context, Deferred, Forwarded, Handlers } from '@troupe/core'
+import { stashOrRefuse } from './commands.ts'
 import type { Links } from './core/raft-core.ts'
 import { HistoryLostError, ResultsDifferError } from './errors.ts'
 import type { Inner, Loaded, MemberRef } from './group.ts'
-import { Member, type MemberParts, stashOrRefuse } from './member.ts'
+import { Member, type MemberParts } from './member.ts'
 import { Peers } from './peers.ts'
 import { PLAIN } from './sessions.ts'
 import type { RaftStorage } from './storage.ts'
@@ -31,23 +32,23 @@ export function memberHandlers(
     return storage.close()
   })
   return {
-    write: (operation) => whenLoaded((member) => member.write([PLAIN, operation])),
-    $open: (request) => whenLoaded((member) => member.open(request)),
-    $write: (request) => whenLoaded((member) => member.writeOnce(request)),
-    $part: (request) => whenLoaded((member) => member.writePart(request) as Deferred<PartResult> | Forwarded),
+    write: (operation) => whenLoaded(({ commands }) => commands.write([PLAIN, operation])),
+    $open: (request) => whenLoaded(({ commands }) => commands.open(request)),
+    $write: (request) => whenLoaded(({ commands }) => commands.writeOnce(request)),
+    $part: (request) => whenLoaded(({ commands }) => commands.writePart(request) as Deferred<PartResult> | Forwarded),
     read: (query) => whenLoaded(({ queries }) => queries.read(query)),
-    $read: (request) => whenLoaded((member) => member.readInOrder(request)),
+    $read: (request) => whenLoaded(({ commands }) => commands.readInOrder(request)),
     $recent: (request) => whenLoaded((member) => member.readRecent(request)),
     followerRead: (query) => whenLoaded(({ queries }) => queries.followerRead(query)),
     staleRead: (query) => whenLoaded(({ queries }) => queries.staleRead(query)),
     $readIndex: () => whenLoaded(({ queries }) => queries.readIndex()),
     $entries: (range) => whenLoaded(({ queries }) => queries.entries(range)),
     status: () => whenLoaded((member) => member.status()),
-    change: (change) => whenLoaded((member) => member.change(change)),
-    $change: (change) => member?.changeAgain(change),
+    change: (change) => whenLoaded(({ commands }) => commands.change(change)),
+    $change: (change) => member?.commands.changeAgain(change),
     transfer: (to) => whenLoaded((member) => member.transfer(to)),
     settle: (members) => whenLoaded((member) => member.settle(members)),
-    $version: (change) => whenLoaded((member) => member.changeVersion(change)),
+    $version: (change) => whenLoaded(({ commands }) => commands.changeVersion(change)),
     $compact: () => whenLoaded((member) => member.compact()),
     $follow: (client) => whenLoaded((member) => member.follow(client)),
     $left: (client) => member?.left(client),
@@ -67,7 +68,7 @@ export function memberHandlers(
       registered = refs
       if (member === null) return
       peers.update(refs)
-      member.watchOthers()
+      member.failureDetector.watchOthers()
     },
     $met: (other) => {
       member?.meet(other)
@@ -88,9 +89,9 @@ export function memberHandlers(
       peers.update(registered)
       ctx.unstash()
     },
-    $lost: (other) => member?.lost(other),
+    $lost: (other) => member?.failureDetector.lost(other),
     $turn: () => member?.turn(),
     $tick: () => member?.tick(),
-    $sweep: () => member?.sweep(),
+    $sweep: () => member?.commands.sweep(),
   }
 }

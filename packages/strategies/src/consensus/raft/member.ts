@@ -6,56 +6,39 @@ import {
   type Forwarded,
   InvalidOptionError,
   type Ref,
-  StashFullError,
 } from '@troupe/core'
-import { Acknowledgements } from './acknowledgements.ts'
+import { assert } from '@troupe/core/internal'
 import { CatchUp } from './archived-entries.ts'
-import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
+import { Commands, stashOrRefuse } from './commands.ts'
+import { membersOf, voteResult } from './core/configuration.ts'
 import { isInFavour } from './core/election.ts'
-import type { Proposal } from './core/leadership.ts'
 import type { RaftMessage } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Ready } from './core/ready.ts'
-import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts'
+import { HistoryLostError, RaftRefusedError } from './errors.ts'
 import type { EventReporter } from './events.ts'
+import { FailureDetector } from './failure-detector.ts'
 import type {
-  AwaitedChange,
   Inner,
   Introduction,
   LeaderListener,
   MemberRef,
   RecentAnswer,
   RecentRead,
-  SessionRead,
-  SessionWrite,
   SnapshotPiece,
 } from './group.ts'
-import { ConnectionWatch, checkFounders, type Peers } from './peers.ts'
-import { OPENING, Proposals } from './proposals.ts'
+import { checkFounders, type Peers } from './peers.ts'
 import { Queries } from './queries.ts'
 import type { MemberHost } from './raft.ts'
 import type { RecentReads } from './recent-reads.ts'
 import { isReply, ResultChecks } from './result-checks.ts'
-import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
+import type { Command, Outcome, SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
-import type { VersionChange } from './state-version.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
-import type { Part } from './uploads.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
-import {
-  isChange,
-  isMemberList,
-  isMessageTo,
-  isPartWrite,
-  isPiece,
-  isRecentRead,
-  isSessionRead,
-  isSessionWrite,
-  isVersionChange,
-  isView,
-} from './well-formed.ts'
+import { isMemberList, isMessageTo, isPiece, isRecentRead, isView } from './well-formed.ts'
 import { Writes } from './writes.ts'
 
 /** The parts of a member, once its storage is loaded. */
@@ -82,31 +65,32 @@ export interface MemberParts {
   readonly firstLeader?: string
 }
 
-/** The leader drops an upload that has made no progress for this long, in ms. A client that still runs starts it again. */
-const IDLE_UPLOAD_MS = 15_000
-
 /** How long a turn may take before its remaining work waits for the next one, in ms. */
 const TURN_MS = 5
 
 /** Large messages from the leader's node delay an election by at most this time, in ms. They may belong to other groups. */
 const MAX_TRANSFER_MS = 10_000
 
-/** How long a configuration change waits for new members to become reachable, in ms. */
-const NEW_MEMBER_WAIT_MS = 1_000
+/**
+ * The phase of a member whose storage is loaded. Its role is another value, which the core has.
+ *
+ * - `bootstrapping`: it must start the group's first election, and waits for a quorum. Only one initial member begins here.
+ * - `replaying`: it has yet to apply the configuration changes in its log, so it does not know the voters.
+ * - `running`: only timeouts and messages start elections.
+ */
+type Phase = 'bootstrapping' | 'replaying' | 'running'
 
-/** Stashes the current message until the log is loaded, a leader is known, or backpressure ends. A full stash refuses it. */
-export function stashOrRefuse(ctx: Context<Inner>, id: string): Forwarded {
-  try {
-    return ctx.stash()
-  } catch (error) {
-    if (!(error instanceof StashFullError)) throw error
-    return ctx.replyError(new RaftRefusedError(id, 'full'))
-  }
+const NEXT_PHASE: Readonly<Record<Phase, Phase | null>> = {
+  bootstrapping: 'replaying',
+  replaying: 'running',
+  running: null,
 }
 
-/** Drives the Raft core: passes requests and messages to it, and performs its effects. A client's write starts at `writeOnce`. */
+/** Drives the Raft core: passes messages and the time to it, and performs its effects. `Commands` and `Queries` serve the clients. */
 export class Member {
+  readonly commands: Commands
   readonly queries: Queries
+  readonly failureDetector: FailureDetector
   readonly #ctx: Context<Inner>
   readonly #clock: Clock
   readonly #core: RaftCore
@@ -117,24 +101,16 @@ export class Member {
   readonly #catchUp: CatchUp | null
   readonly #codec = new DataCodec()
   readonly #heartbeatMs: number
-  readonly #maxOperationBytes: number
   readonly #electionMs: readonly [least: number, most: number]
   readonly #reporter: EventReporter | null
   readonly #views: Views | null
   readonly #writes: Writes
-  readonly #proposals: Proposals
-  readonly #acknowledgements: Acknowledgements
   readonly #results: ResultChecks
   readonly #clients: Map<string, Ref<LeaderListener>>
   readonly #host: MemberHost | null
   readonly #recent: RecentReads | null
+  #phase: Phase
   #isTurnQueued = false
-  /** Whether requests are stashed until an earlier write of their session has arrived. */
-  #hasEarlyRequests = false
-  /** Whether writes are stashed until the node has memory for them. */
-  #isThrottled = false
-  /** Whether writes are stashed until they can be acknowledged. */
-  #isHoldingWrites = false
   /** A new commit index. It is written with the next entries, or at a later tick. */
   #unsaved: Persist | null = null
   /** Whether entries were written since the last tick. */
@@ -142,15 +118,6 @@ export class Member {
   #tickAtMs = Infinity
   /** Whether the last tick was postponed. */
   #isDelayed = false
-  readonly #connections: ConnectionWatch
-  /** True from a lost connection with the leader until the next message of a leader. Nothing is watched meanwhile. */
-  #isLeaderLost = false
-  /** Whether this member must start the group's first election. Only one initial member does. */
-  #mustBootstrap: boolean
-  /** False until this member has applied the configuration changes in its log. */
-  #knowsVoters = false
-  /** Whether a `$sweep` is scheduled. */
-  #willSweep = false
 
   constructor(ctx: Context<Inner>, peers: Peers, parts: MemberParts) {
     this.#ctx = ctx
@@ -160,7 +127,6 @@ export class Member {
     this.#machine = parts.machine
     this.#peers = peers
     this.#heartbeatMs = parts.heartbeatMs
-    this.#maxOperationBytes = parts.maxOperationBytes
     this.#electionMs = parts.electionMs
     this.#reporter = parts.reporter
     this.#clients = parts.clients
@@ -168,10 +134,10 @@ export class Member {
     this.#recent = parts.recent
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
-    this.#mustBootstrap = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
+    const startsGroup = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
+    this.#phase = startsGroup ? 'bootstrapping' : 'replaying'
     this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
-    this.#acknowledgements = new Acknowledgements(core, parts.host?.rule ?? null)
-    this.#proposals = new Proposals(core.id, this.#acknowledgements)
+    this.commands = new Commands(ctx, this, peers, parts, this.#codec)
     this.#results = new ResultChecks(ctx, core, peers, parts.reporter)
     machine.onFailure((error) => {
       if (!ctx.signal.aborted) ctx.task(() => Promise.reject(error))
@@ -185,178 +151,25 @@ export class Member {
     const takeSnapshot = (): void => this.#snapshots.takeSoon()
     this.#catchUp = archive === undefined ? null : new CatchUp(ctx, core, archive, wake, takeSnapshot)
     this.queries = new Queries(ctx, this, core, machine, this.#views)
-    this.#connections = new ConnectionWatch((ref) => void ctx.self.tell('$lost', ref))
-    ctx.onStop(() => void this.#connections.watch([], 0))
+    this.failureDetector = new FailureDetector(ctx, this, peers, parts)
     this.wake()
+  }
+
+  #enter(next: Phase): void {
+    assert(NEXT_PHASE[this.#phase] === next, `a member that is ${this.#phase} does not begin ${next}`)
+    this.#phase = next
   }
 
   // Requests
 
-  /** @param request identifies the command across the retries of its client */
-  write(command: Command, request: string | null = null): Deferred<unknown> | Forwarded {
-    if (this.#core.role !== 'leader') return this.forwardToLeader()
-    const waiting = request === null ? undefined : this.#proposals.repliesOf(request, this.#core.term)
-    if (waiting !== undefined) {
-      waiting.push(this.#ctx.reply())
-      return waiting.at(-1)!
-    }
-    this.#isHoldingWrites ||= !this.#acknowledgements.isPossible
-    if (this.#isHoldingWrites || this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
-    let data: Uint8Array
-    try {
-      data = this.#codec.encode(command)
-    } catch (error) {
-      return this.#ctx.replyError(error)
-    }
-    if (data.length > this.#maxOperationBytes) return this.refuse('too-large')
-    return this.#proposal(this.#core.propose(data.slice()), request)
-  }
-
-  /** Backpressure: writes wait while they arrive faster than the state machine can write its files. */
-  #throttlesWrites(): boolean {
-    const room = this.#isThrottled ? null : (this.#machine.files?.room() ?? null)
-    if (room === null) return this.#isThrottled
-    this.#isThrottled = true
-    this.#ctx.task(async (signal) => {
-      await room
-      this.#isThrottled = false
-      if (!signal.aborted) this.#ctx.unstash()
-    })
-    return true
-  }
-
-  /** Opens a client session. @param name identifies the request; clients before 0.1.0 may send none */
-  open(name: string | undefined): Deferred<unknown> | Forwarded {
-    if (typeof name !== 'string') return this.write([OPEN])
-    const opened = this.#proposals.openedBy(OPENING + name)
-    return opened === undefined ? this.write([OPEN], OPENING + name) : this.#answerAgain(opened, true)
-  }
-
-  writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
-    if (!isSessionWrite(request)) return this.refuse('malformed')
-    const { session, sequence, answered, after = 0 } = request
-    if (this.#isEarly(session, after)) return this.#stashEarly()
-    let { operation } = request
-    try {
-      if (this.#host !== null && this.#core.role === 'leader') operation = this.#host.prepare(operation)
-    } catch (error) {
-      if (this.#machine.outcomeOf(session, sequence) === undefined) return this.#ctx.replyError(error)
-    }
-    return this.#writeUnlessApplied(request, [ONCE, session, sequence, answered, operation])
-  }
-
-  readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
-    if (!isSessionRead(request)) return this.refuse('malformed')
-    return this.#isEarly(request.session, request.after) ? this.#stashEarly() : this.queries.readInOrder(request)
-  }
-
   readRecent(request: RecentRead<unknown>): RecentAnswer<unknown> | Deferred<RecentAnswer<unknown>> | Forwarded {
     return isRecentRead(request) && this.#recent !== null ? this.#recent.read(request) : this.refuse('malformed')
-  }
-
-  /** Whether a request has overtaken the write that it must follow. A log keeps the order of its entries, so a proposal is enough. */
-  #isEarly(session: number, after: number): boolean {
-    const { role, term, log } = this.#core
-    if (after === 0 || role !== 'leader') return false
-    const isProposed = this.#proposals.repliesOf(`${session} ${after}`, term) !== undefined
-    return !isProposed && !this.#machine.hasSettled(session, after, log.applied)
-  }
-
-  #stashEarly(): Forwarded {
-    this.#hasEarlyRequests = true
-    return stashOrRefuse(this.#ctx, this.#core.id)
-  }
-
-  changeVersion(change: VersionChange): Deferred<unknown> | Forwarded {
-    if (!isVersionChange(change) || this.#host === null) return this.refuse('malformed')
-    return this.write({ from: change.from, to: change.to })
-  }
-
-  writePart(request: SessionWrite<Part>): Deferred<unknown> | Forwarded {
-    if (!isPartWrite(request)) return this.refuse('malformed')
-    const { session, sequence, answered, operation: part } = request
-    return this.#writeUnlessApplied(request, { session, sequence, answered, part })
-  }
-
-  #writeUnlessApplied({ session, sequence }: SessionWrite<unknown>, command: Command): Deferred<unknown> | Forwarded {
-    const outcome = this.#machine.outcomeOf(session, sequence)
-    return outcome === undefined ? this.write(command, `${session} ${sequence}`) : this.#answerAgain(outcome, false)
-  }
-
-  /** Answers the repetition of a request that was applied. */
-  #answerAgain(outcome: Outcome, opensSession: boolean): Deferred<unknown> | Forwarded {
-    if (this.#acknowledgements.needsLeader && this.#core.role !== 'leader') return this.forwardToLeader()
-    const reply = this.#ctx.reply<unknown>()
-    this.#acknowledgements.give({ reply, outcome, index: this.#core.log.applied, opensSession })
-    return reply
-  }
-
-  /** Drops idle uploads. Each member tracks them, because it may become the leader. A follower's proposal has no effect. */
-  sweep(): void {
-    this.#willSweep = false
-    for (const session of this.#machine.uploads.takeIdle())
-      this.#core.propose(this.#codec.encode({ session, part: null } satisfies Command).slice())
-    this.wake()
-  }
-
-  change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
-    if (!isChange(change)) return this.refuse('malformed')
-    if (this.#views !== null) return this.refuse('arbiter')
-    if (this.#core.role !== 'leader') return this.forwardToLeader()
-    if (this.#keepsMajority(change)) return this.#proposal(this.#core.proposeChange(change))
-    const reply = this.#ctx.reply<unknown>()
-    this.changeAgain({ change, reply, untilMs: this.#clock.now() + NEW_MEMBER_WAIT_MS + 2 * this.#core.lagMs(null) })
-    return reply
-  }
-
-  /** Retries a change until a quorum of its voters is reachable. New members may still be starting. */
-  changeAgain(awaited: AwaitedChange): void {
-    const { change, reply, untilMs } = awaited
-    const { id, role } = this.#core
-    if (role !== 'leader') return void reply.reject(new LeaderLostError(id, 'the operation was committed'))
-    if (!this.#keepsMajority(change)) {
-      if (this.#clock.now() >= untilMs) return void reply.reject(new RaftRefusedError(id, 'unreachable'))
-      this.#ctx.after(this.#heartbeatMs, '$change', awaited)
-      return
-    }
-    const proposal = this.#core.proposeChange(change)
-    if ('accepted' in proposal) return void this.#await(proposal.accepted, reply)
-    reply.reject(new RaftRefusedError(id, proposal.dropped === 'no-leader' ? 'no-member' : proposal.dropped))
-  }
-
-  /** Whether a quorum of the new configuration is reachable. Without one, the group could not even revert the change. */
-  #keepsMajority(change: ConfigurationChange): boolean {
-    const { configuration, id, leadership } = this.#core
-    const next = changedBy(configuration, change)
-    // The core rejects an invalid change with its reason.
-    if (typeof next === 'string' || isLeaving(change)) return true
-    const isReachable = (member: string): boolean => {
-      const progress = leadership?.progress.get(member)
-      if (progress === undefined) return this.#peers.get(member) !== undefined
-      return member === id || progress.isActive || progress.wasActive
-    }
-    return voteResult(next, isReachable) === 'won'
   }
 
   settle(members: readonly string[]): boolean | Forwarded {
     if (!isMemberList(members)) return this.refuse('malformed')
     if (this.#views === null) return this.refuse('no-arbiter')
     return this.#core.role === 'leader' ? this.#views.settle(members) : this.forwardToLeader()
-  }
-
-  #proposal(proposal: Proposal, request: string | null = null): Deferred<unknown> | Forwarded {
-    if ('dropped' in proposal) {
-      if (proposal.dropped === 'no-leader') return this.forwardToLeader()
-      return this.refuse(proposal.dropped)
-    }
-    const reply = this.#ctx.reply<unknown>()
-    this.#await(proposal.accepted, reply, request)
-    return reply
-  }
-
-  #await(entry: EntryId, reply: Deferred<unknown>, request: string | null = null): void {
-    this.#proposals.add(entry, reply, request)
-    this.wake()
   }
 
   refuse(reason: RaftRefusedError['reason']): Forwarded {
@@ -451,7 +264,7 @@ export class Member {
     } catch (cause) {
       throw cause instanceof RangeError ? new HistoryLostError(id, { cause }) : cause
     }
-    if (message.from === this.#core.leader) this.#isLeaderLost = false
+    this.failureDetector.heard(message.from)
     this.wake()
   }
 
@@ -498,7 +311,7 @@ export class Member {
   meet(other: Introduction): void {
     checkFounders(this.#core.id, this.#machine, other, this.#ctx.log)
     this.unquiesce()
-    if (this.#mustBootstrap) this.wake()
+    if (this.#phase === 'bootstrapping') this.wake()
   }
 
   // Turns
@@ -514,7 +327,7 @@ export class Member {
     this.#isTurnQueued = false
     const nowMs = this.#clock.now()
     this.#acknowledgeWrites()
-    if (this.#mustBootstrap) this.#bootstrap(nowMs)
+    if (this.#phase === 'bootstrapping') this.#bootstrap(nowMs)
     for (let ready = this.#core.ready(nowMs); ready !== null; ready = this.#core.ready(nowMs)) {
       this.#handleReady(ready, nowMs + TURN_MS)
       // A starting member may have to apply a million entries. It yields to the node's other work.
@@ -522,20 +335,15 @@ export class Member {
       this.wake()
       break
     }
-    if (!this.#knowsVoters) this.#leadIfAlone(nowMs)
-    if (!this.#willSweep && !this.#machine.uploads.isEmpty) {
-      this.#willSweep = true
-      this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
-    }
+    if (this.#phase === 'replaying') this.#leadIfAlone(nowMs)
+    this.commands.scheduleSweep()
     this.queries.answerApplied()
     this.#recent?.check()
-    this.#releaseWrites()
-    if (this.#hasEarlyRequests) this.#ctx.unstash()
-    this.#hasEarlyRequests = false
+    this.commands.release()
     if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
-    this.watchOthers()
+    this.failureDetector.watchOthers()
     // A later deadline needs no new timer: `tick` sets the next one. Each message of the leader moves the deadline.
     const { deadline } = this.#core
     if (deadline >= this.#tickAtMs) return
@@ -543,18 +351,11 @@ export class Member {
     this.#ctx.timer('tick').after(deadline - nowMs, '$tick')
   }
 
-  #releaseWrites(): void {
-    this.#acknowledgements.release()
-    if (!this.#isHoldingWrites || !this.#acknowledgements.isPossible) return
-    this.#isHoldingWrites = false
-    this.#ctx.unstash()
-  }
-
   /** After a restart, the only voter of a group campaigns immediately. */
   #leadIfAlone(nowMs: number): void {
     const { configuration, id, term, leader, log } = this.#core
     if (log.hasUnappliedChange) return
-    this.#knowsVoters = true
+    this.#enter('running')
     const isAlone = voteResult(configuration, (member) => member === id) === 'won'
     if (!isAlone || term === 0 || leader !== null || this.#views !== null) return
     this.#core.campaign(nowMs)
@@ -565,37 +366,8 @@ export class Member {
   #bootstrap(nowMs: number): void {
     const { configuration, id, term, leader } = this.#core
     if (voteResult(configuration, (member) => member === id || this.#peers.get(member) !== undefined) !== 'won') return
-    this.#mustBootstrap = false
+    this.#enter('replaying')
     if (term === 0 && leader === null) this.#core.campaign(nowMs)
-  }
-
-  /** Chooses the connections to watch. Call it after each turn, and when peers were added or removed. */
-  watchOthers(): void {
-    const { isQuiescent, leadership } = this.#core
-    const [least, most] = this.#electionMs
-    // A quiescent leader watches its followers only to report a lost one.
-    if (leadership !== null) {
-      const others = isQuiescent ? [...leadership.progress.keys()].flatMap((id) => this.#peers.get(id) ?? []) : []
-      if (this.#connections.watch(others, 2 * most) && isQuiescent) this.lost()
-      return
-    }
-    const leader = this.#isLeaderLost || this.#views !== null ? undefined : this.otherLeader
-    const isMissing = this.#connections.watch(leader === undefined ? [] : [leader], least)
-    if (isQuiescent && (isMissing || leader === undefined)) this.lost()
-  }
-
-  /** A watched connection is lost. A follower watches its leader, and a quiescent leader watches its followers. */
-  lost(other?: MemberRef): void {
-    const leader = this.otherLeader
-    // The notice is about an earlier leader.
-    if (other !== undefined && leader !== undefined && other.id !== leader.id) return
-    const nowMs = this.#clock.now()
-    // A watch reports only one loss, so the next turn must create a new one.
-    this.#connections.watch([], 0)
-    this.#isLeaderLost = this.#core.leadership === null
-    if (this.#isLeaderLost) this.#core.leaderLost(nowMs)
-    else this.#core.unquiesce(nowMs)
-    this.wake()
   }
 
   tick(): void {
@@ -712,7 +484,7 @@ export class Member {
     for (const { token, responses, install } of this.#writes.takeDone(this.#clock)) {
       install?.()
       if (token !== null) this.#core.persisted(token)
-      if (install !== null) this.#proposals.forgetUpTo(this.#core.log.applied)
+      if (install !== null) this.commands.proposals.forgetUpTo(this.#core.log.applied)
       for (const message of responses) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
         else this.#send(message)
@@ -731,7 +503,7 @@ export class Member {
       const outcome = this.#outcomeOf(entry)
       const checksum = this.#machine.checksumAt(entry.index)
       this.#host?.applied(entry, checksum === null ? null : outcome, this.#snapshots.stateBytes)
-      this.#proposals.applied(entry, outcome)
+      this.commands.proposals.applied(entry, outcome)
       this.#recent?.applied(entry.index)
       if (entry.index > this.#machine.reopenedAt) this.#results.applied(entry, checksum)
     }

@@ -1,14 +1,5 @@
 import type { Context, Logger } from '@troupe/core'
-import {
-  type ActorRef,
-  carriedMsOf,
-  firstUidOf,
-  hasRoomFor,
-  lagOf,
-  patiently,
-  tellAhead,
-  whenSilent,
-} from '@troupe/core/internal'
+import { type ActorRef, carriedMsOf, firstUidOf, hasRoomFor, lagOf, patiently, tellAhead } from '@troupe/core/internal'
 import type { RaftMessage } from './core/message.ts'
 import type { Links } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'
@@ -200,37 +191,4 @@ export function checkFounders(
   const error = new FoundersDifferError(id, founders, other.id, other.founders)
   if (other.founders.includes(id) && !isUsed) throw error
   log.error(error.message)
-}
-
-/**
- * Watches the connections with other members. A quiescent member gets no heartbeats, and has no other sign of a loss. A busy one
- * learns of it sooner than by missing heartbeats.
- */
-export class ConnectionWatch {
-  readonly #lost: (ref: MemberRef) => void
-  /** Ends the wait for the silence of each. */
-  readonly #watched = new Map<MemberRef, () => void>()
-
-  /** @param lost called once for each that is silent for too long, or whose connection is lost */
-  constructor(lost: (ref: MemberRef) => void) {
-    this.#lost = lost
-  }
-
-  /** Watches these members and no others. @returns whether one is missing that it has watched before */
-  watch(refs: readonly MemberRef[], silentMs: number): boolean {
-    let isMissing = false
-    for (const [ref, end] of this.#watched) {
-      if (refs.includes(ref)) continue
-      end()
-      this.#watched.delete(ref)
-      isMissing = true
-    }
-    for (const ref of refs)
-      if (!this.#watched.has(ref))
-        this.#watched.set(
-          ref,
-          whenSilent(ref, silentMs, () => this.#lost(ref)),
-        )
-    return isMissing
-  }
 }
