@@ -1,5 +1,5 @@
 import { type Context, DiskFailedError } from '@troupe/core'
-import { logRetry, toError } from '@troupe/core/internal'
+import { assert, logRetry, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
@@ -29,8 +29,37 @@ interface Held {
 interface Started {
   readonly ref: MemberRef
   member: RunningMember | null
-  phase: 'catching-up' | 'current' | 'stopping'
 }
+
+/** Each phase has the data of the replica in `held`, and its member in `started`. */
+type Phase =
+  /** `loading`: the disk has not been read. `spare`: this node has no replica. */
+  | { readonly name: 'loading' | 'spare'; readonly held: null; readonly started: null }
+  /** No member runs on the data: it has yet to start, may not run, or has failed. */
+  | { readonly name: 'stopped'; readonly held: Held; readonly started: null }
+  /** It reports the end of its log for the recovery of `view`. Under a later view it counts as stopped, or as a spare. */
+  | {
+      readonly name: 'frozen'
+      readonly held: Held | null
+      readonly started: null
+      readonly view: View
+      readonly last: EntryId
+    }
+  /** `current`: it has caught up with the primary. `stopping`: its member has not ended yet. */
+  | { readonly name: 'catching-up' | 'current' | 'stopping'; readonly held: Held; readonly started: Started }
+
+/** A new history replaces the data, which leads to `stopped`, or to `stopping` while the former member runs. */
+const NEXT_PHASES: Readonly<Record<Phase['name'], readonly Phase['name'][]>> = {
+  loading: ['spare', 'stopped'],
+  spare: ['stopped', 'frozen'],
+  stopped: ['catching-up', 'frozen', 'spare', 'stopped'],
+  frozen: ['catching-up', 'frozen', 'spare', 'stopped'],
+  'catching-up': ['current', 'stopping', 'stopped'],
+  current: ['catching-up', 'stopping', 'stopped'],
+  stopping: ['stopping', 'stopped'],
+}
+
+const SPARE: Phase = { name: 'spare', held: null, started: null }
 
 const RETRY_MS = 1_000
 const POLL_MS = 50
@@ -54,11 +83,10 @@ export class LocalReplica {
   readonly #settings: Settings
   readonly #newId: () => string
   readonly #files: ReplicaStorage
-  #held: Held | null = null
-  #started: Started | null = null
-  #frozen: { readonly view: View; readonly last: EntryId } | null = null
-  /** Undefined until the disk has been read. */
-  #saved: GroupRecord | null | undefined
+  #phase: Phase = { name: 'loading', held: null, started: null }
+  /** The record on the disk. */
+  #saved: GroupRecord | null = null
+  /** Whether a task is using the disk. No member starts meanwhile. */
   #isBusy = false
   #diskError: Error | null = null
 
@@ -71,24 +99,31 @@ export class LocalReplica {
     ctx.onStop(() => this.#files.close())
   }
 
+  #enter(next: Phase): void {
+    const { name } = this.#phase
+    assert(NEXT_PHASES[name].includes(next.name), `a replica does not go from ${name} to ${next.name}`)
+    this.#phase = next
+  }
+
+  /** The phase as the other nodes see it. */
   get state(): ReplicaState {
-    if (this.#saved === undefined) return { phase: 'loading' }
-    if (this.#frozen !== null && isSameView(this.#frozen.view, this.view))
-      return { phase: 'frozen', last: this.#frozen.last }
-    if (this.#held === null) return { phase: 'spare' }
-    if (this.#held.failure !== null) return { phase: 'failed', hasDiverged: hasDiverged(this.#held) }
+    const phase = this.#phase
+    if (phase.name === 'loading') return { phase: 'loading' }
+    if (phase.name === 'frozen' && isSameView(phase.view, this.view)) return { phase: 'frozen', last: phase.last }
+    if (phase.held === null) return { phase: 'spare' }
+    if (phase.held.failure !== null) return { phase: 'failed', hasDiverged: hasDiverged(phase.held) }
     if (this.leading !== null) return { phase: 'primary' }
-    return { phase: this.member !== null && this.#started?.phase === 'current' ? 'backup' : 'catching-up' }
+    return { phase: phase.name === 'current' && this.member !== null ? 'backup' : 'catching-up' }
   }
 
   get error(): Error | null {
-    return this.#diskError ?? this.#held?.failure ?? null
+    return this.#diskError ?? this.#phase.held?.failure ?? null
   }
 
   get hasWrites(): boolean {
-    const held = this.#held
+    const { held } = this.#phase
     if (held === null || held.history !== this.view?.history) return false
-    const member = this.#started?.member ?? null
+    const member = this.#phase.started?.member ?? null
     if (held.hasWrites || member === null) return held.hasWrites
     // A backup may not know yet that a write is acknowledged.
     const { log } = member.core
@@ -96,50 +131,50 @@ export class LocalReplica {
   }
 
   get digests(): Digests | null {
-    return this.#held?.history === this.view?.history ? (this.#held?.digests ?? null) : null
+    return this.#phase.held?.history === this.view?.history ? (this.#phase.held?.digests ?? null) : null
   }
 
   get isIdle(): boolean {
-    return this.#started === null || this.member?.core.isQuiescent === true
+    return this.#phase.started === null || this.member?.core.isQuiescent === true
   }
 
   /** The member while it leads. It knows the committed members only once it has applied an entry of its term. */
   get leading(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
     const member = this.member
-    if (member === null || this.#held?.history !== this.view?.history) return null
+    if (member === null || this.#phase.held?.history !== this.view?.history) return null
     const { leadership, log, term } = member.core
     const leads = leadership !== null && log.applied > leadership.inherited.index && term >= this.view!.term
-    return leads ? { member, ref: this.#started!.ref } : null
+    return leads ? { member, ref: this.#phase.started!.ref } : null
   }
 
   /** The member while it runs, in any role. */
   get running(): { readonly member: RunningMember; readonly ref: MemberRef } | null {
     const member = this.member
-    return member && { member, ref: this.#started!.ref }
+    return member && { member, ref: this.#phase.started!.ref }
   }
 
   get member(): RunningMember | null {
-    const member = this.#started?.phase === 'stopping' ? null : this.#started?.member
+    const member = this.#phase.name === 'stopping' ? null : this.#phase.started?.member
     return member?.signal.aborted === false ? member : null
   }
 
   get #isSaved(): boolean {
     const { view = null, replica } = this.#saved ?? {}
-    return isSameView(view, this.view) && (replica?.hasDiverged === true) === hasDiverged(this.#held)
+    return isSameView(view, this.view) && (replica?.hasDiverged === true) === hasDiverged(this.#phase.held)
   }
 
   /** Takes the next step towards the view. @param mayRun false keeps the replica's data, but stops its member */
   tick(mayRun: boolean): void {
     const { view } = this
-    const held = this.#held
-    if (this.#saved === undefined) return void this.#onDisk(() => this.#load())
+    const { held } = this.#phase
+    if (this.#phase.name === 'loading') return void this.#onDisk(() => this.#load())
     if (view === null) return
     const isOfHistory = held === null || held.history === view.history
     const isMember = isOfHistory && view.members.some(({ id }) => id === this.id)
     if (isMember) this.#checkLog(view)
     if (!isMember || !mayRun || view.phase === 'recovering') this.#stop()
     if (!this.#isSaved) return void this.#onDisk(() => this.#save(view, this.id, held))
-    if (this.#started !== null || this.#isBusy) return
+    if (this.#phase.started !== null || this.#isBusy) return
     if (!isMember) {
       if (held !== null) this.#onDisk(() => this.#drop(view))
     } else if (view.phase === 'recovering') {
@@ -160,12 +195,12 @@ export class LocalReplica {
         failure: null,
       }
       try {
-        if (isContinued) await restoreRaft(held.storage, raftBackup(this.#held!.storage), id)
+        if (isContinued) await restoreRaft(held.storage, raftBackup(this.#phase.held!.storage), id)
       } catch (error) {
         await this.#files.remove(id)
         throw error
       } finally {
-        if (isContinued) await this.#held!.storage.close()
+        if (isContinued) await this.#phase.held!.storage.close()
       }
       await this.#switchTo(view, id, held)
     })
@@ -204,22 +239,24 @@ export class LocalReplica {
     await this.#save(view, id, held, former)
     this.id = id
     this.view = view
-    this.#held = held
+    this.#stop()
+    const { started } = this.#phase
+    this.#enter(started === null ? stoppedWith(held) : { name: 'stopping', held, started })
     await this.#stopped()
     await this.#files.remove(former)
   }
 
   async #stopped(): Promise<void> {
     this.#stop()
-    while (this.#started !== null) await this.#ctx.sleep(POLL_MS)
+    while (this.#phase.started !== null) await this.#ctx.sleep(POLL_MS)
   }
 
   /** The replica counts as catching up until it has all that the primary has now. */
   catchUp(): void {
-    const started = this.#started
-    if (started?.phase !== 'current') return
-    started.phase = 'catching-up'
-    this.#ctx.task(() => this.#awaitCatchUp(started))
+    const phase = this.#phase
+    if (phase.name !== 'current') return
+    this.#enter({ ...phase, name: 'catching-up' })
+    this.#ctx.task(() => this.#awaitCatchUp(phase.held, phase.started))
   }
 
   /** Stores a snapshot before a graceful stop, because the next start may have other code, which must not replay this log. */
@@ -227,7 +264,7 @@ export class LocalReplica {
     const ctx = this.#ctx
     const member = this.member
     if (member === null || this.#settings.disk === null) return
-    const { ref } = this.#started!
+    const { ref } = this.#phase.started!
     const { log, leadership } = member.core
     const { lastIndex } = log
     // The backups learn of the last commit meanwhile.
@@ -246,12 +283,14 @@ export class LocalReplica {
 
   /** The member has failed, and is not restarted. */
   failed(error: Error): void {
-    if (this.#held !== null) this.#held.failure = error
+    if (this.#phase.held !== null) this.#phase.held.failure = error
   }
 
   ended(): void {
-    if (this.#held !== null) this.#held.hasWrites ||= this.hasWrites
-    this.#started = null
+    const phase = this.#phase
+    assert(phase.started !== null, 'only a member that was started ends')
+    phase.held.hasWrites ||= this.hasWrites
+    this.#enter(stoppedWith(phase.held))
   }
 
   /** No primary can tell the only voter that its folder is outdated. The group recovers by itself only if that loses no write. */
@@ -289,8 +328,8 @@ export class LocalReplica {
       const hasWrites = record.view.hasWrites || (await mayHaveWrites(storage))
       const failure = record.replica.hasDiverged ? new HistoryLostError(id, {}) : null
       this.id = id
-      this.#held = { history, storage, hasWrites, failure, isUnverified: true }
-    }
+      this.#enter(stoppedWith({ history, storage, hasWrites, failure, isUnverified: true }))
+    } else this.#enter(SPARE)
     this.#saved = record
     this.view = record?.view ?? this.view
   }
@@ -305,7 +344,7 @@ export class LocalReplica {
   async #create(view: View): Promise<void> {
     const held = { history: view.history, storage: this.#files.open(this.id), hasWrites: false, failure: null }
     await this.#save(view, this.id, held)
-    this.#held = held
+    this.#enter(stoppedWith(held))
   }
 
   /**
@@ -315,15 +354,16 @@ export class LocalReplica {
   async #drop(view: View): Promise<void> {
     await this.#files.remove(this.id)
     await this.#save(view, this.id, null)
-    this.#held = null
+    this.#enter(SPARE)
     this.id = this.#newId()
   }
 
   async #freeze(view: View): Promise<void> {
-    const stored = await this.#held?.storage.load()
-    await this.#held?.storage.close()
+    const { held } = this.#phase
+    const stored = await held?.storage.load()
+    await held?.storage.close()
     const { term, index } = stored?.entries.at(-1) ?? stored?.snapshot ?? ORIGIN
-    this.#frozen = { view, last: { term, index } }
+    this.#enter({ name: 'frozen', held, started: null, view, last: { term, index } })
   }
 
   #start(held: Held): void {
@@ -351,21 +391,22 @@ export class LocalReplica {
     const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), program.machine, options, host), {
       name: 'replica',
     })
-    const started: Started = { ref, member: null, phase: 'catching-up' }
-    this.#started = started
+    const started: Started = { ref, member: null }
+    this.#enter({ name: 'catching-up', held, started })
     this.#ctx.watch(ref, '$ended')
-    this.#ctx.task(() => this.#awaitCatchUp(started))
+    this.#ctx.task(() => this.#awaitCatchUp(held, started))
   }
 
   #stop(): void {
-    if (this.#started === null || this.#started.phase === 'stopping') return
-    this.#started.phase = 'stopping'
-    this.#ctx.stop(this.#started.ref)
+    const phase = this.#phase
+    if (phase.name !== 'catching-up' && phase.name !== 'current') return
+    this.#enter({ ...phase, name: 'stopping' })
+    this.#ctx.stop(phase.started.ref)
   }
 
-  async #awaitCatchUp(started: Started): Promise<void> {
+  async #awaitCatchUp(held: Held, started: Started): Promise<void> {
     const ctx = this.#ctx
-    const isWaiting = (): boolean => this.#started === started && started.phase === 'catching-up'
+    const isWaiting = (): boolean => this.#phase.started === started && this.#phase.name === 'catching-up'
     while (isWaiting()) {
       await ctx.sleep(POLL_MS)
       if (!isWaiting() || this.member?.core.leader == null) continue
@@ -374,13 +415,17 @@ export class LocalReplica {
         const untilMs = ctx.clock.now() + ROUND_MS
         while (isWaiting() && (this.member?.core.log.applied ?? 0) < index) await ctx.sleep(POLL_MS)
         if (!isWaiting() || ctx.clock.now() > untilMs) continue
-        started.phase = 'current'
-        this.#held!.isUnverified = false
+        this.#enter({ name: 'current', held, started })
+        held.isUnverified = false
       } catch (error) {
         if (!ctx.signal.aborted) logRetry(ctx, error, { what: 'cannot reach the primary' })
       }
     }
   }
+}
+
+function stoppedWith(held: Held): Phase {
+  return { name: 'stopped', held, started: null }
 }
 
 function hasDiverged(held: Held | null): boolean {
