@@ -114,7 +114,10 @@ export function closedKey(id: string): string {
 }
 
 export const DETACHED = 'detached:'
-/** Its row says that no names of an earlier version are missing. Its time tells these names from any others. */
+/**
+ * The key of the row which says that no names of an earlier version are missing. The row holds the time at which the names were created.
+ * Storage nodes store that time too, and so notice when the cluster has other names than those that their blocks belong to.
+ */
 export const COMPLETE = 'complete'
 /** Comes after all other keys. */
 export const LAST_KEY = '~'

@@ -23,7 +23,10 @@ export class Slots {
   #next: Slot | null = null
   /** The slots of the pending handlers, oldest first. */
   readonly #pending = new Set<Slot>()
-  /** The number of the latest message of each sender. The messages before it hold it up, and so share its rights. */
+  /**
+   * The number of the latest message from each kind of sender. A handler may be waiting for that message, so the limit may grant it a
+   * spare slot. The actor must first handle all earlier messages of its mailbox, so their slots are marked in the same way.
+   */
   readonly #latest: Record<Sender, number> = { holder: -1, actor: -1 }
 
   constructor(cell: Cell, limit: InFlightLimit) {

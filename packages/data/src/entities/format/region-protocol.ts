@@ -255,9 +255,10 @@ export interface SurvivalReport {
   readonly wasBlocked: boolean
 }
 
-/** A job or a message, with its isolated crashes before the attempt that has survived. */
+/** A job or a message that was running when its shard moved, and whose process did not crash. */
 export interface Survivor {
   readonly slot: string
+  /** The number of crashes in a row during which it ran alone, before that attempt began. See `Crashes`. */
   readonly alone: number
 }
 
