@@ -53,6 +53,8 @@ export interface Defaults {
   readonly ordersQueries: boolean
   /** Whether a member without stated seeds assumes that it may be the seed of a running cluster. */
   readonly mayBeSeed: boolean
+  /** Whether stopping nodes leave their votes to a minority of three or more replicas. The others then cannot start without it. */
+  readonly yieldsToMinority: boolean
 }
 
 const ORIGINAL: Defaults = {
@@ -80,6 +82,7 @@ const ORIGINAL: Defaults = {
   strictCacheAge: false,
   ordersQueries: false,
   mayBeSeed: false,
+  yieldsToMinority: false,
 }
 
 const OF_0_3: Defaults = {
@@ -107,6 +110,7 @@ const OF_0_3: Defaults = {
   strictCacheAge: false,
   ordersQueries: false,
   mayBeSeed: false,
+  yieldsToMinority: false,
 }
 
 // A bundler could not leave a spread out of a page.
@@ -132,6 +136,7 @@ const OF_0_5: Defaults = /* @__PURE__ */ Object.assign({}, OF_0_4, {
   strictCacheAge: true,
   ordersQueries: true,
   mayBeSeed: true,
+  yieldsToMinority: true,
 } as const)
 
 const BY_RELEASE: Readonly<Record<DefaultsRelease, Defaults>> = { '0.3': OF_0_3, '0.4': OF_0_4, '0.5': OF_0_5 }

@@ -6,6 +6,7 @@ import { type Keyspace, keyspace, store, synchronous } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const SMALL: Program = { minMembers: 1 }
+const NEWEST: Program = { ...SMALL, defaults: '0.5' }
 const SOON = { timeoutMs: 3_000 } as const
 
 async function filled(names: string, program: Program = SMALL): Promise<StoreCluster> {
@@ -59,20 +60,20 @@ test('a stopping node waits for a successor whose program opens the type just th
 })
 
 test('the last of three nodes takes writes after two have stopped together', async (t) => {
-  const cluster = await filled('abc')
+  const cluster = await filled('abc', NEWEST)
   await cluster.stop('ab')
   await t.notThrowsAsync(put(cluster, 'c', 'alone'))
 })
 
 slowTest('the last of five nodes has all shards after four have stopped together', async (t) => {
-  const cluster = await filled('abcde', { ...SMALL, keyspaces: { rows: { shards: 5 } } })
+  const cluster = await filled('abcde', { ...NEWEST, keyspaces: { rows: { shards: 5 } } })
   await cluster.stop('abcd')
   t.is(await cluster.count('e'), 10)
 })
 
 for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
   slowTest(`nodes that have stopped one after the other keep one history if they start as ${order}`, async (t) => {
-    const cluster = await filled('abc')
+    const cluster = await filled('abc', NEWEST)
     for (const name of 'abc') {
       await put(cluster, 'c', `before-${name}`)
       await cluster.stop(name)
@@ -80,7 +81,7 @@ for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
 
     const started: string[] = []
     for (const name of order) {
-      await cluster.start(name, SMALL)
+      await cluster.start(name, NEWEST)
       await cluster.untilReady(name, 30_000)
       started.push(name)
       // Only the last node has all writes.
@@ -90,6 +91,21 @@ for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
     t.is(await cluster.count('a'), 13)
     t.like(await cluster.during(cluster.on('a').status()), { missing: 0, atRisk: 0 })
   })
+
+test('with earlier defaults, any two of three nodes serve after all have stopped one after the other', async (t) => {
+  const cluster = await filled('abc')
+  for (const name of 'abc') await cluster.stop(name)
+  await cluster.start('ab', SMALL)
+  t.is(await cluster.count('a'), 10)
+})
+
+test('with earlier defaults, three nodes shrink to one if the first one is removed', async (t) => {
+  const cluster = await filled('abc')
+  await cluster.stop('a')
+  await cluster.during(cluster.store('c').remove('a', { force: true }))
+  await cluster.stop('b')
+  await t.notThrowsAsync(put(cluster, 'c', 'alone'))
+})
 
 test('any two of three nodes serve after all have stopped together', async (t) => {
   const cluster = await filled('abc')
