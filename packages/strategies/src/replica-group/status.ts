@@ -5,6 +5,7 @@ import {
   drainOf,
   hasEnded,
   heldViews,
+  isGivenUp,
   isUsable,
   primaryOf,
   type Report,
@@ -30,6 +31,8 @@ export interface ReplicaGroupStatus {
   readonly drained?: readonly string[]
   /** The number of connected nodes that may hold a replica despite those drains. Absent without `drained`. */
   readonly usableNodes?: number
+  /** The names of the lost nodes that a forced removal has given up, until the group recovers. Absent if there is none. */
+  readonly givenUp?: readonly string[]
   /** The version of the group's state. Absent while it is 1. */
   readonly version?: number
   /** Why writes wait or fail, with the way out; null while the group takes them. */
@@ -50,12 +53,14 @@ export function statusOf(reports: readonly Report[], settings: Settings): Omit<R
   })
   const drained = (view?.drained ?? []).map(({ node }) => node).sort()
   const usableNodes = reports.filter((one) => isUsable(one, view)).length
+  const givenUp = view?.members.filter((member) => isGivenUp(member, view, reports)).map(({ node }) => node) ?? []
   return {
     strategy,
     copies,
     primary,
     replicas: replicas.sort((a, b) => (a.node < b.node ? -1 : 1)),
     ...(drained.length > 0 && { drained, usableNodes }),
+    ...(givenUp.length > 0 && { givenUp: givenUp.sort() }),
     problem: conflictOf(reports, settings) ?? delayOf(reports, settings),
   }
 }

@@ -220,11 +220,15 @@ export function primaryOf(view: View | null, reports: readonly Report[]): Report
  */
 export function hasEnded(member: ViewMember, view: View, reports: readonly Report[]): boolean {
   if (reports.some(({ id }) => id === member.id)) return false
-  if (reports.some(({ givenUp }) => givenUp?.ids.includes(member.id) && isSameId(givenUp.view, view))) return true
+  if (isGivenUp(member, view, reports)) return true
   // Names need not be unique, and a node with a disk may get the former address of another one.
   const names = new Set(view.members.map(({ node }) => node))
   const isNamed = names.size > 1 && names.size === view.members.length
   const isItsNode = ({ node, address }: Report): boolean =>
     address === member.address ? node === member.node || !member.isDurable : node === member.node && isNamed
   return reports.some((one) => isItsNode(one) && one.replica.phase !== 'loading' && isSameView(one.view, view))
+}
+
+export function isGivenUp({ id }: ViewMember, view: View, reports: readonly Report[]): boolean {
+  return reports.some(({ givenUp }) => givenUp?.ids.includes(id) && isSameId(givenUp.view, view))
 }

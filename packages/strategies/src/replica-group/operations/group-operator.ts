@@ -18,6 +18,8 @@ export interface Deadline {
 const POLL_MS = 100
 /** Longer than an election. */
 const ELECTION_MS = 3_000
+/** A recovery that can begin does so within this time. */
+const RECOVERY_START_MS = 5_000
 const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY }
 
 /** The reachable nodes of a group at one moment, as this node sees them. */
@@ -135,6 +137,11 @@ export class GroupOperator {
     const waitsForOthers = ({ absent, view, reports }: Survey): boolean =>
       absent.some((member) => member.isVoter && member.node !== node && !hasEnded(member, view!, reports))
     const isDone = (next: Survey): boolean => !next.hasReplicaOn(node) || waitsForOthers(next)
+    const hasBegun = (next: Survey): boolean => isDone(next) || next.view?.phase === 'recovering'
+    // A node that waits to rejoin its cluster begins no recovery, and only the operator can end that wait.
+    const untilMs = Math.min(deadline.untilMs, this.#system.clock.now() + RECOVERY_START_MS)
+    if ((await this.#until({ ...deadline, untilMs }, hasBegun)) === null)
+      throw await this.#unavailable(`has given up ${node}, but cannot recover yet`)
     if ((await this.#until(deadline, isDone)) === null)
       throw await this.#unavailable(`has not recovered without ${node}`)
   }

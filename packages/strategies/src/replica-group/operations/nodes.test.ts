@@ -77,6 +77,27 @@ for (const hasDisks of [false, true]) {
   })
 }
 
+test('the last removal fails promptly if too few nodes are left, and one new node then recovers the group (O6)', async (t) => {
+  const cluster = await GroupCluster.started('abc', { hasDisks: true })
+  await cluster.write('a', 'x')
+  await cluster.world.advance(500)
+  for (const name of 'bc') cluster.world.crash(name)
+  await cluster.world.advance(15_000)
+  const remove = (name) => cluster.operate('a', (groups) => groups.remove(name, { force: true }))
+  await remove('b')
+  const startedMs = cluster.world.nowMs
+  const { message } = await t.throwsAsync(remove('c'), { code: 'GROUP_UNAVAILABLE' })
+
+  t.true(cluster.world.nowMs - startedMs < 15_000)
+  t.regex(message, /has given up c, but cannot recover yet.*start more nodes/)
+  t.like(await cluster.status('a'), { primary: null, givenUp: ['b', 'c'] })
+  cluster.add('d')
+  await cluster.boot('d')
+  await cluster.world.advance(20_000)
+  t.deepEqual(await cluster.read('d'), ['x'])
+  t.is((await cluster.status('a')).givenUp, undefined)
+})
+
 test('a partition that the cluster resolves against the quorum of a group starts no second history (O6)', async (t) => {
   const cluster = await GroupCluster.started('abcde')
   const [primary, backup, outside] = await cluster.holders('a')

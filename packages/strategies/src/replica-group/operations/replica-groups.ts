@@ -84,7 +84,7 @@ export class ReplicaGroups {
    * than `copies` would be left, or if a group has no quorum.
    *
    * @param options `force` removes it in both cases. A group without a quorum then gives up the writes that only lost nodes have, and
-   *   recovers when the last of those nodes is removed
+   *   recovers when the last of those nodes is removed. If it also needs new nodes for that, the call rejects, but the node stays given up
    * @returns rejects with {@link GroupUnavailableError}
    */
   async remove(node: string, options: GroupActionOptions & { readonly force?: boolean } = {}): Promise<void> {
