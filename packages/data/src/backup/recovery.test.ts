@@ -63,6 +63,13 @@ slowTest('a flipped bit anywhere in the only log costs at most one write, which 
   t.regex(warnings, /of "rows" lacks 1 of its log entries/)
 })
 
+slowTest('a recovery warns that it leaves out the replica groups in its folders', async (t) => {
+  const [files] = await stopped(await written('a'))
+  for (const name of ['replicas-board', 'replicas-board.1.log.1']) files.set(name, new Uint8Array())
+
+  t.regex((await recover(files)).warnings, /^replica group "board" is left out, so keep these folders[^\n]*$/)
+})
+
 slowTest('two folders fill the gaps of each other', async (t) => {
   const [a, b] = await stopped(await written('ab'), 'ab')
   const { count, doubted } = await recover(flipped(a, 'in rows 1'), flipped(b, 'in rows 3'))

@@ -13,7 +13,7 @@ import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-ke
 /** The data in the folders of stopped nodes. */
 export interface Recovery {
   readonly keyspaces: readonly RecoveredKeyspace[]
-  /** Keyspaces that are lost entirely, files that cannot be used, and assumptions about options that the folders do not have. */
+  /** Keyspaces that are lost entirely, replica groups, files that cannot be used, and assumptions about options that the folders do not have. */
   readonly warnings: readonly string[]
   /** Reads the folders again, and yields their data as a backup. */
   backup(): AsyncGenerator<Uint8Array, void, undefined>
@@ -88,6 +88,7 @@ export async function readFolders(
     const files = await disk.list()
     const own = keyspacesIn(files)
     if (own.length === 0 && !sources.asides.has(folder)) warnings.push(`${folder} contains no keyspaces or entities`)
+    warnings.push(...groupWarningsOf(files))
     for (const name of own) names.add(name)
     for (const name of own) if (files.includes(MARKER + name)) marked.set(name, folder)
   }
@@ -119,7 +120,7 @@ export async function readFolders(
     }
   }
   if (plans.length === 0)
-    throw new BackupError('mismatch', [...warnings, 'pass the data folders of the nodes'].join('; '))
+    throw new BackupError('mismatch', [...new Set(warnings), 'pass the data folders of the nodes'].join('; '))
   const keyspaces = plans.map(({ name, id, partition, revision }) => ({ name, id, partition, revision }))
   const release = Math.max(...plans.map(({ map }) => releaseOf(map).required))
   return {
@@ -128,6 +129,15 @@ export async function readFolders(
     warnings: [...new Set(warnings)],
     backup: () => writeBackup({ atMs: null, keyspaces, release }, pagesIn(sources, plans)),
   }
+}
+
+/** Each replica group on a disk has the file `replicas-NAME`. */
+function groupWarningsOf(files: readonly string[]): readonly string[] {
+  const groups = files.flatMap((file) => /^replicas-([\w-]+)$/.exec(file)?.[1] ?? [])
+  const wayOut = '"Operate a replica group" in the manual has the steps'
+  return groups.map(
+    (group) => `replica group "${group}" is left out, so keep these folders until you have saved it; ${wayOut}`,
+  )
 }
 
 function unknownPartition(name: string, { terms }: ShardMap): BackupError {

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, statusParts } from '@troupe/core/internal'
 import { droppedTypesOf } from '../../dropped/node.ts'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime } from '../../entities/turn/schedule.ts'
@@ -51,6 +51,8 @@ export class BackupRounds {
   #findings: (Pruned & { readonly backup: string; readonly lacks: readonly string[] }) | null = null
   /** The last failed attempt, and its time by the monotonic clock. */
   #failed: { readonly error: unknown; readonly atMs: number } | null = null
+  /** The replica groups of which this node has warned. */
+  readonly #omittedGroups = new Set<string>()
 
   constructor(system: ActorSystem, series: Series, options: RoundOptions) {
     this.#system = system
@@ -137,8 +139,19 @@ export class BackupRounds {
     this.#newest = made
     this.#overdueMs = null
     this.#system.log.info(`the backup ${made.name} is written and verified`)
+    this.#warnOfGroups()
     await this.#prune(made)
     return 0
+  }
+
+  #warnOfGroups(): void {
+    for (const { kind, name } of this.#system.extension(statusParts)) {
+      if (kind !== 'replicas' || this.#omittedGroups.has(name)) continue
+      this.#omittedGroups.add(name)
+      this.#system.log.warn(
+        `the scheduled backups omit replica group "${name}"; save it with "troupe backup --group ${name} FILE"`,
+      )
+    }
   }
 
   #after(wallMs: number): number {
