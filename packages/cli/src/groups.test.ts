@@ -46,7 +46,7 @@ async function served(t, names, zones) {
   const folder = emptyFolder(t)
   const [{ url }] = consoles
   const troupe = (...args) => called(args, { env: { TROUPE_CONSOLE: url, TROUPE_TOKEN: 'secret' }, folder })
-  return { group, holders, folder, troupe, url }
+  return { group, holders, folder, troupe, url, network, systems }
 }
 
 test('the command backs up, deletes and restores a replica group', async (t) => {
@@ -89,9 +89,18 @@ for (const [where, zones] of [
     await troupe('undrain', kept)
 
     const refused = await troupe('remove', kept)
-    t.regex(
-      refused.err,
-      zones === undefined ? /needs 3 replicas.*pass --force/ : /Warning: replica group sum still lists/,
-    )
-    t.is(refused.status, zones === undefined ? 1 : 0)
+    t.regex(refused.err, zones === undefined ? /needs 3 replicas.*pass --force/ : /group sum keeps its replica on/)
+    t.is(refused.status, 1)
   })
+
+test('remove says that a group has given up a node that the store refuses for lack of a quorum', async (t) => {
+  const { troupe, network, systems } = await served(t, 'wabc', 'xyz')
+  const [, , ...lost] = systems
+  for (const one of lost) for (const other of systems) if (one !== other) network.cut(one.address, other.address)
+  while (!/cannot reach b .*, c /.test((await troupe('status')).out)) await sleep(200)
+  const { status, err } = await troupe('remove', 'b', '--force')
+
+  t.regex(err, /Replica group sum has given up b.*cannot reach c /)
+  t.regex(err, /shards of "rows" have no quorum/)
+  t.is(status, 1)
+})

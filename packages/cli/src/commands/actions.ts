@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, KeyspaceView } from '@troupe/console'
 import { counted, keyspacesOf, replicaGroupsOf } from '@troupe/console/internal'
 import type { CompactionReport, DeletionReport } from '@troupe/data'
+import type { ReplicaGroupStatus } from '@troupe/data/internal'
 import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
@@ -262,22 +263,40 @@ export async function clearLoss(
 export async function remove(node: string, options: ActionOptions, terminal: Terminal): Promise<number> {
   const request = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
   const client = new ConsoleClient(options, terminal, request.timeoutMs)
+  // With force the groups act first, so they may have changed although the store refuses.
+  const forced = request.force ? await groupsOn(client, node) : new Map<string, ReplicaGroupStatus>()
   try {
     await client.post('/remove', request)
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
+    if (forced.size > 0 && error.status === FAILED) {
+      const listing = await groupsOn(client, node)
+      for (const group of forced.keys()) terminal.err(groupOutcomeOf(group, listing.get(group), node))
+    }
     // The node names the option of `store.remove`.
     throw new CommandError(error.message.replace('set "force"', 'pass --force'), error.status)
   }
+  const listing = await groupsOn(client, node)
+  for (const [group, status] of listing) terminal.err(groupOutcomeOf(group, status, node))
+  const isRemoved = [...listing.values()].every(({ givenUp }) => givenUp?.includes(node))
+  const outcome = listing.size === 0 ? 'has no replicas. Stop it if it is still running.' : 'has no other replicas.'
+  terminal.out(options.json ? JSON.stringify({ node, isRemoved }) : `${plain(node)} ${outcome}`)
+  return isRemoved ? DONE : FAILED
+}
+
+/** The replica groups that list a replica on a node, by name. */
+async function groupsOn(client: ConsoleClient, node: string): Promise<ReadonlyMap<string, ReplicaGroupStatus>> {
   const groups = [...replicaGroupsOf(await client.cluster())]
-  const keeping = groups.filter(([, { replicas }]) => replicas.some((replica) => replica.node === node))
-  for (const [group, { problem }] of keeping) {
-    const why = problem ?? "it could not move that replica, and the log of the console's node says why"
-    terminal.err(`Warning: replica group ${plain(group)} still lists ${plain(node)}: ${plain(why)}.`)
-  }
-  const outcome = keeping.length === 0 ? 'has no replicas. Stop it if it is still running.' : 'has no other replicas.'
-  terminal.out(options.json ? JSON.stringify({ node, isRemoved: true }) : `${plain(node)} ${outcome}`)
-  return DONE
+  return new Map(groups.filter(([, { replicas }]) => replicas.some((replica) => replica.node === node)))
+}
+
+/** Says what a removal has done to a group. @param status undefined if the group no longer lists the node */
+function groupOutcomeOf(group: string, status: ReplicaGroupStatus | undefined, node: string): string {
+  const title = `Replica group ${plain(group)}`
+  if (status === undefined) return `${title} has removed ${plain(node)}.`
+  const why = plain(status.problem ?? "the log of the console's node says why; correct that, and run this again")
+  if (status.givenUp?.includes(node)) return `${title} has given up ${plain(node)}, but does not serve yet: ${why}.`
+  return `${title} keeps its replica on ${plain(node)}: ${why}.`
 }
 
 /** @param isAsked whether the console is that of the node itself */
