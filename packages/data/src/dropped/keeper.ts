@@ -10,7 +10,8 @@ import {
 } from '@troupe/core'
 import { internalsOf, logRetry, neverRefused, nodeOf } from '@troupe/core/internal'
 import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
-import { type NodeRecord, nodeRecordFile } from '../embedded/folder/node-record.ts'
+import { nodeFolderOf } from '../embedded/folder/node-folder.ts'
+import type { NodeRecord } from '../embedded/folder/node-record.ts'
 import { type NodeWitness, nodeWitness } from '../embedded/folder/witness.ts'
 import { hostProtocol } from '../embedded/host/protocol.ts'
 import { byEntity } from '../entities/format/row-keys.ts'
@@ -182,7 +183,7 @@ export class Keeper extends DroppedTypes {
 
   /** @returns why the data is at risk; null if this node or others replicate it */
   async #keepOn(disk: Disk, name: string): Promise<string | null> {
-    const record = await recordOn(disk, name)
+    const record = await recordOn(this.system, disk, name)
     if (record?.map == null) {
       // A host repairs the folder from its peers.
       const listed = this.#unjoined.find((type) => type.name === name)
@@ -204,7 +205,8 @@ export class Keeper extends DroppedTypes {
   /** Several processes may share a folder, each with its own log. This one must not lock the log of one that is restarting. */
   async #owns(disk: Disk, { node, map, log }: NodeRecord): Promise<boolean> {
     if (this.system.members.length > 0 && new Map(map?.names).get(node) === this.system.name) return true
-    for (const name of this.#data.keyspaces.keys()) if ((await recordOn(disk, name))?.log === log) return true
+    for (const name of this.#data.keyspaces.keys())
+      if ((await recordOn(this.system, disk, name))?.log === log) return true
     return false
   }
 
@@ -249,7 +251,7 @@ export class Keeper extends DroppedTypes {
     await this.#catalog.load()
     const joined = this.#data.keyspaces.get(name)
     const disk = await this.#witness.diskOf(name)
-    const map = joined?.map() ?? (disk === null ? null : (await recordOn(disk, name))?.map)
+    const map = joined?.map() ?? (disk === null ? null : (await recordOn(this.system, disk, name))?.map)
     const holders = [
       ...new Map(map?.names).values(),
       ...(joined === undefined && disk === null ? [] : [this.system.name]),
@@ -292,7 +294,7 @@ export class Keeper extends DroppedTypes {
   async #eraseDeleted(name: string, erasesUnknown: boolean): Promise<void> {
     const { keyspaces, closing, deleted } = this.#data
     const disk = await this.#witness.diskOf(name)
-    const stored = disk === null ? null : ((await recordOn(disk, name))?.map ?? null)
+    const stored = disk === null ? null : ((await recordOn(this.system, disk, name))?.map ?? null)
     const joined = keyspaces.get(name)
     // A host uses the map of its peers while it loads its folder, so only the folder tells to which incarnation its files belong.
     const hasOwnFiles = joined?.options.disk === disk && stored !== null && stored.shards.length > 0
@@ -331,8 +333,9 @@ export class Keeper extends DroppedTypes {
 }
 
 /** @returns null if it is missing or cannot be read */
-function recordOn(disk: Disk, name: string): Promise<NodeRecord | null> {
-  return nodeRecordFile(disk, name)
+function recordOn(system: ActorSystem, disk: Disk, name: string): Promise<NodeRecord | null> {
+  return nodeFolderOf(system, disk)
+    .recordOf(name)
     .read()
     .catch(() => null)
 }

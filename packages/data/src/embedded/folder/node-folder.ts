@@ -69,6 +69,7 @@ export class NodeFolder {
     return [...this.#sections.values()].filter(({ log }) => log !== null)
   }
 
+  /** All parts of a system share this object, because a file that one reads cannot be opened, replaced or removed by another. */
   recordOf(keyspace: string): RecordFile<NodeRecord> {
     const file = this.#records.get(keyspace) ?? nodeRecordFile(this.disk, keyspace)
     this.#records.set(keyspace, file)
@@ -117,7 +118,7 @@ export class NodeFolder {
         if (!(error instanceof CorruptFolderError)) throw error
       })
       // After a crash, a marker without its record keeps the rest from being served, and lets the status list it.
-      await removeAll((name) => name === file.name)
+      await file.remove()
       for (const log of this.logs.heldBy(section)) if (await isIntact(log)) await log.dropAll(keyspace)
       await removeAll((name) => name.startsWith(`${stemOf(keyspace)}.`))
       for (const rows of this.asides.rowFolders) await rows.remove((replica) => replica.startsWith(`${keyspace}/`))

@@ -43,7 +43,11 @@ export function stemOf(keyspace: string): string {
   return `keyspace-${keyspace}`
 }
 
-/** From 2 on, the format of a record is the release that its map requires, so that no older version opens the folder. */
+/**
+ * For a folder that no system uses; otherwise call `NodeFolder.recordOf`.
+ *
+ * From 2 on, the format of a record is the release that its map requires, so that no older version opens the folder.
+ */
 export function nodeRecordFile(disk: Disk, keyspace: string): RecordFile<NodeRecord> {
   return new RecordFile(disk, `${stemOf(keyspace)}.node`, CURRENT, ({ map }) => map?.release?.required ?? UNNAMED)
 }

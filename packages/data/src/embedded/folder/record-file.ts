@@ -85,6 +85,15 @@ export class RecordFile<T> {
     return this.#serial.run(() => this.#write(value))
   }
 
+  /** Deletes the file, if it exists. */
+  remove(): Promise<void> {
+    return this.#serial.run(async () => {
+      if (!(await this.#disk.list()).includes(this.name)) return
+      await this.#disk.remove(this.name)
+      await this.#disk.sync()
+    })
+  }
+
   #encoded(value: T): Uint8Array {
     const encoded = codec.encode(value)
     const bytes = new Uint8Array(HEAD_BYTES + encoded.length)

@@ -1,6 +1,6 @@
 // Looks for a keyspace in a folder without opening it.
-import type { Disk } from '@troupe/core'
-import { MARKER, nodeRecordFile, stemOf } from './node-record.ts'
+import type { NodeFolder } from './node-folder.ts'
+import { MARKER, stemOf } from './node-record.ts'
 
 /** The evidence of a keyspace on one node. */
 export interface Trace {
@@ -15,12 +15,13 @@ export interface Trace {
   readonly founders: readonly string[]
 }
 
-export async function traceOf(disk: Disk, keyspace: string): Promise<Trace> {
-  const files = await disk.list()
+export async function traceOf(folder: NodeFolder, keyspace: string): Promise<Trace> {
+  const files = await folder.disk.list()
   const unknown = { keyspace, mayHaveData: true, node: null, founders: [] }
   if (files.includes(MARKER + keyspace)) return unknown
   // A record that cannot be read may have shards. The oldest folders have no marker.
-  const record = await nodeRecordFile(disk, keyspace)
+  const record = await folder
+    .recordOf(keyspace)
     .read()
     .catch(() => null)
   if (record === null) return unknown
@@ -33,10 +34,10 @@ export async function traceOf(disk: Disk, keyspace: string): Promise<Trace> {
  * @param except the id of a map to ignore
  * @returns the name of a file that shows that the keyspace exists or was proposed; null if there is none
  */
-export async function evidenceOf(disk: Disk, keyspace: string, except?: string): Promise<string | null> {
-  const data = dataIn(keyspace, await disk.list())
+export async function evidenceOf(folder: NodeFolder, keyspace: string, except?: string): Promise<string | null> {
+  const data = dataIn(keyspace, await folder.disk.list())
   if (data !== undefined) return data
-  const file = nodeRecordFile(disk, keyspace)
+  const file = folder.recordOf(keyspace)
   const map = (await file.read())?.map ?? null
   return map === null || map.id === except ? null : file.name
 }

@@ -136,7 +136,7 @@ export class NodeWitness {
     except: { readonly disk?: Disk; readonly id?: string | undefined },
   ): Promise<string | null> {
     for (const disk of this.#disks) {
-      const file = disk === except.disk ? null : await evidenceOf(disk, keyspace, except.id)
+      const file = disk === except.disk ? null : await evidenceOf(nodeFolderOf(this.#system, disk), keyspace, except.id)
       if (file !== null) return `the file ${file}`
     }
     return null
@@ -178,7 +178,8 @@ export class NodeWitness {
     const traces: Trace[] = []
     for (const disk of this.#disks)
       for (const name of keyspacesIn(await disk.list()))
-        if (!this.#joined.has(name)) traces.push(await this.#serial.run(() => traceOf(disk, name)))
+        if (!this.#joined.has(name))
+          traces.push(await this.#serial.run(() => traceOf(nodeFolderOf(this.#system, disk), name)))
     return traces
   }
 
