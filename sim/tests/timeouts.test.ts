@@ -3,6 +3,7 @@
 import { actor, protocol } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
 import { balancer, LeastConnections, node, pool, RoundRobin } from '@troupe/strategies/balancing'
+import { cache, MemoryStore } from '@troupe/strategies/caching'
 import { raftClient } from '@troupe/strategies/consensus'
 import { replicaGroup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
@@ -10,7 +11,7 @@ import test from 'ava'
 
 const Service = protocol('service')
 
-async function cluster(names, start = () => {}) {
+async function cluster(names, start = () => {}, log = false) {
   const world = new World({ seed: 1 })
   const started = {}
   for (const name of names)
@@ -19,7 +20,7 @@ async function cluster(names, start = () => {}) {
         defaults: '0.5',
         seeds: machine.others,
         membership: true,
-        log: false,
+        log,
       })
       started[name] = start(system, name)
     })
@@ -46,6 +47,12 @@ const HOSTS = {
   'a pool that counts': (system, service) => system.spawn(pool(service, { size: 2, strategy: new LeastConnections() })),
   'a balancer': (system, service) =>
     system.spawn(balancer({ targets: [system.spawn(node(service))], strategy: new RoundRobin() })),
+  'a cache': (system, service) => cacheOf(system, system.spawn(service)),
+  'a cache of a balancer': (system, service) => cacheOf(system, HOSTS['a balancer'](system, service)),
+}
+
+function cacheOf(system, source) {
+  return system.spawn(cache(new MemoryStore(), { load: (key) => source.ask('get', key) }))
 }
 
 for (const [host, start] of Object.entries(HOSTS))
@@ -55,10 +62,37 @@ for (const [host, start] of Object.entries(HOSTS))
       systemOf('a').register(Service, start(systemOf('a'), actor(Service, setup)))
       for (const asker of 'ab') {
         const ref = await world.during(systemOf(asker).find(Service))
-        t.regex(await timeoutOf(ref.ask('get')), new RegExp(`^timeout: .*the setup of /user/.*${cause}`))
+        t.regex(await timeoutOf(ref.ask('get', 'key')), new RegExp(`^timeout: .*the setup of /user/.*${cause}`))
       }
     }
   })
+
+const failsLater = async () => {
+  await null
+  throw new Error('DATABASE_URL is not set')
+}
+
+test('each get that shares a load names the setup that holds it up', async (t) => {
+  const { world, systemOf, timeoutOf } = await cluster('a')
+  const cached = HOSTS['a cache of a balancer'](systemOf('a'), actor(Service, failsLater))
+  const first = cached.ask('get', 'key').catch((error) => error)
+  await world.advance(500)
+  t.regex(await timeoutOf(cached.ask('getMany', ['key'], { timeoutMs: 500 })), /^timeout: .*DATABASE_URL/)
+  t.like(await world.during(first), { outcome: 'unknown', reason: 'timeout' })
+  t.regex((await first).message, /DATABASE_URL/)
+})
+
+test('a cache logs the cause that another node names after the get has timed out', async (t) => {
+  const warnings = []
+  const { world, systemOf, timeoutOf } = await cluster('ab', undefined, (_level, _path, text, error) => {
+    warnings.push(`${text}: ${error?.message}`)
+  })
+  systemOf('a').register(Service, systemOf('a').spawn(node(actor(Service, failsLater))))
+  const cached = cacheOf(systemOf('b'), await world.during(systemOf('b').find(Service)))
+  t.regex(await timeoutOf(cached.ask('get', 'key', { timeoutMs: 1_000 })), /^timeout: /)
+  await world.advance(5_000)
+  t.regex(warnings.join('\n'), /the ask of a load has timed out.*DATABASE_URL/)
+})
 
 test('a timeout names a pending handler, a suspension and a broken link', async (t) => {
   const { world, systemOf, timeoutOf } = await cluster('abc')

@@ -1,5 +1,5 @@
 import type { Context, Deferred, Forwarded } from '@troupe/core'
-import { captureContext, warnLimited } from '@troupe/core/internal'
+import { captureContext, currentAsk, warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { CacheEntries } from './cache-entries.ts'
 import { type CacheOptions, type Loader, versionOf } from './cache-options.ts'
@@ -206,7 +206,8 @@ export class LocalCache {
     const untilMs = askedAtMs + (remainingMs ?? Number.POSITIVE_INFINITY)
     // A poll is repeated, so its deadline is not that of the get.
     const dueAtMs = poll === undefined && Number.isFinite(untilMs) ? untilMs : undefined
-    const get = { context: captureContext(this.#ctx), askedAtMs, dueAtMs }
+    const ask = dueAtMs === undefined ? null : currentAsk(this.#ctx)
+    const get = { context: captureContext(this.#ctx), ask, askedAtMs, dueAtMs }
     const gathering = new Gathering(found, untilMs, get, poll && ((key) => this.polls.reserve(key, poll)))
     if (poll !== undefined && gathering.pending.length > 0) this.polls.waits(poll, gathering)
     this.finder.launch(loader)

@@ -56,6 +56,25 @@ const HANDLER_MISSING = 512
 /** Asks of this process that nobody waited for any more before they timed out: a full stash may have room again. */
 export let endedEarly = 0
 
+/** Receives the cause for which an ask may time out. See `Origin.heldUp`. */
+type HeldUpListener = (why: () => string | null) => void
+
+let heldUpListener: HeldUpListener | null = null
+
+/**
+ * Calls the user's code, and reports the causes that hold up the asks which it makes before its first await. Following it
+ * further would take a `Scope`, which slows down all promises of the process.
+ */
+export function reportingHeldUp<T>(listener: HeldUpListener, task: () => T): T {
+  const outer = heldUpListener
+  heldUpListener = listener
+  try {
+    return task()
+  } finally {
+    heldUpListener = outer
+  }
+}
+
 /** Data that only few asks have. */
 class More {
   /** The name it was asked by, once a forward has given it another. */
@@ -70,6 +89,7 @@ class More {
   whyLate: (() => string | null) | null = null
   /** The same from the actor where it waits. */
   whyHeldUp: (() => string | null) | null = null
+  onHeldUp: HeldUpListener | null = null
   /** The ask in whose place a router has made this one. */
   original: Origin | null = null
   caller: Caller | null = null
@@ -118,6 +138,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.message = message
     this.timeoutMs = timeoutMs
     this.#target = target
+    if (heldUpListener !== null) this.rare.onHeldUp = heldUpListener
     const scope = currentScope()
     if (scope?.isOpen !== true) return
     this.rare.scope = scope
@@ -267,6 +288,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   heldUp(why: () => string | null): void {
     const { rare } = this
     rare.whyHeldUp = why
+    rare.onHeldUp?.(why)
     if (rare.original !== null) askIn(rare.original).heldUp?.(why)
   }
 
@@ -428,6 +450,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     // The name is needed for messages.
     more.scope = null
     more.original = null
+    more.onHeldUp = null
     more.onEnd = null
     more.onAborted = null
     more.unlisten = null

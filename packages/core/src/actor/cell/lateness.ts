@@ -26,8 +26,13 @@ export function noteSetupTrouble(cell: Cell, origin: Origin): void {
 
 /** Names the cause for a timeout of the ask that an actor is handling. @param why called at the timeout; null for an unknown cause */
 export function explainTimeout(ctx: { readonly self: AnyRef }, why: () => string | null): void {
+  currentAsk(ctx)?.heldUp?.(why)
+}
+
+/** The ask that an actor is handling, for a cause that it learns later. Null for a plain tell. */
+export function currentAsk(ctx: { readonly self: AnyRef }): Pick<Origin, 'heldUp'> | null {
   const origin = cellOf(ctx.self)?.currentOrigin ?? null
-  if (origin !== null) askIn(origin).heldUp?.(why)
+  return origin === null ? null : askIn(origin)
 }
 
 function hasSetupTrouble({ life, state }: Cell): boolean {

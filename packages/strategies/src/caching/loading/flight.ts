@@ -1,4 +1,4 @@
-import type { RequestContext } from '@troupe/core/internal'
+import type { currentAsk, RequestContext } from '@troupe/core/internal'
 import type { Cached } from '../cached.ts'
 import type { Ticket } from '../stores/shared/shared-store.ts'
 import type { LoadCall } from './loads.ts'
@@ -6,6 +6,8 @@ import type { LoadCall } from './loads.ts'
 /** A get. Its times are those of the actor's clock. */
 export interface Get {
   readonly context: RequestContext
+  /** Receives the cause of a timeout. Null for a tell or a poll. */
+  readonly ask: ReturnType<typeof currentAsk>
   readonly askedAtMs: number
   /** When its caller gives up. Undefined if that is unknown. */
   readonly dueAtMs: number | undefined
@@ -50,6 +52,7 @@ export class Flight {
   #waiting: Waiter[] = []
   /** The number of gets that joined before the value may have been invalidated. */
   #early = Number.POSITIVE_INFINITY
+  #whyHeldUp: (() => string | null) | null = null
   #outcome: ((waiter: Waiter) => void) | null = null
 
   constructor(key: string, startedAtMs: number, behind: boolean) {
@@ -82,6 +85,13 @@ export class Flight {
     this.#waiting.push(waiter)
     this.untilMs = Math.max(this.untilMs, untilMs)
     waiter.flight = this
+    if (this.#whyHeldUp !== null) waiter.get.ask?.heldUp?.(this.#whyHeldUp)
+  }
+
+  /** An ask of the loader may time out for a known cause. The gets that wait, and later ones, name it if they time out. */
+  heldUp(why: () => string | null): void {
+    this.#whyHeldUp = why
+    for (const { get } of this.#waiting) get.ask?.heldUp?.(why)
   }
 
   /** The value may be invalidated from now on, which only the end of the load can tell. Further gets are late. */

@@ -5,6 +5,7 @@ import {
   RenewedMap,
   RenewedSet,
   type RequestContext,
+  reportingHeldUp,
   runAsHandler,
   warnLimited,
 } from '@troupe/core/internal'
@@ -248,6 +249,7 @@ export class Loads {
       warnLimited(
         this.#ctx,
         `the ask of a load has timed out, so its result is lost; raise its timeoutMs, and ${POOL_ADVICE}`,
+        error,
       )
     for (const flight of servedBy(call)) {
       this.#finder.failed(flight, error)
@@ -364,9 +366,12 @@ async function callLoader(call: LoadCall): Promise<readonly unknown[]> {
   const { load, loadMany, request } = call.loader
   const keys = call.flights.map(({ key }) => key)
   if (request !== undefined) return valuesOf(keys, await request(keys, call))
+  const heldUp = (why: () => string | null): void => {
+    for (const flight of call.flights) flight.heldUp(why)
+  }
   if (loadMany !== undefined && (keys.length > 1 || load === undefined))
-    return valuesOf(keys, await loadMany(keys, signalFor(loadMany, 1, call.abort)))
-  return [await load!(keys[0]!, signalFor(load!, 1, call.abort))]
+    return valuesOf(keys, await reportingHeldUp(heldUp, () => loadMany(keys, signalFor(loadMany, 1, call.abort))))
+  return [await reportingHeldUp(heldUp, () => load!(keys[0]!, signalFor(load!, 1, call.abort)))]
 }
 
 /** @throws {InvalidOptionError} if it is not a map */
