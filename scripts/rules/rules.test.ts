@@ -52,6 +52,32 @@ test('no test file uses test.only', (t) => {
   clean(t, exclusive(sources))
 })
 
+test("each name of core's internal entry serves several packages, and each hook serves one", (t) => {
+  const namesIn = (path: string, end: string): string[] =>
+    [...readFileSync(join(root, path), 'utf8').matchAll(new RegExp(`\\{([^{}]*)\\} from '${end}`, 'g'))].flatMap(
+      ([, list]) => list.split(',').flatMap((item) => /\w+/.exec(item.replace('type ', '')) ?? []),
+    )
+  const misplaced = (entry: string, fits: (users: number) => boolean): string[] => {
+    const specifier = `@troupe/core/${entry}`
+    const uses = sources
+      .filter(
+        ({ path, imports }) => !path.startsWith('packages/core/') && imports.some((one) => one.specifier === specifier),
+      )
+      .map(({ path }) => ({ user: path.replace('packages/', '').split('/')[0], names: namesIn(path, specifier) }))
+    const usersOf = (name: string) => new Set(uses.filter(({ names }) => names.includes(name)).map(({ user }) => user))
+    return namesIn(`packages/core/src/${entry}.ts`, '').filter((name) => !fits(usersOf(name).size))
+  }
+
+  t.deepEqual(
+    misplaced('internal', (users) => users > 1),
+    [],
+  )
+  t.deepEqual(
+    misplaced('hooks/internal', (users) => users === 1),
+    [],
+  )
+})
+
 test('`.ci/run release` runs every check', (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const words = readFileSync(join(root, '.ci/run'), 'utf8').split(/[\s;']+/)

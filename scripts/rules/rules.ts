@@ -127,7 +127,9 @@ export function directions(sources: readonly Source[]): string[] {
           report(line, `an adapter imports ${specifier}; of ours it may import @troupe/core only`)
       } else if (direction === undefined)
         report(line, `packages/${name} has no line in DIRECTIONS; add one to scripts/rules/rules.ts`)
-      else if (!direction.allowed(specifier)) report(line, `${name} imports ${specifier}; ${direction.wayOut}`)
+      // A package that may import core's internal entry may import its hooks too.
+      else if (!direction.allowed(specifier.replace('core/hooks/', 'core/')))
+        report(line, `${name} imports ${specifier}; ${direction.wayOut}`)
     }
   })
 }
@@ -156,7 +158,7 @@ const FLOORS: Readonly<Record<string, Floors>> = {
     ['cluster'],
     ['system-options.ts', 'node-cluster'],
     ['create-system.ts', 'client'],
-    ['threads', 'rx'],
+    ['threads', 'rx', 'hooks'],
     ['.'],
   ],
   [DATA]: [

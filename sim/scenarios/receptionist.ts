@@ -1,5 +1,6 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import { nodeOf, remoteIdOf } from '@troupe/core/internal'
+import { remoteIdOf } from '@troupe/core/hooks/internal'
+import { nodeOf } from '@troupe/core/internal'
 import type { SimulatedCluster } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks } from '../shared/checks/link-notes.ts'
 import { scenario } from '../shared/scenario.ts'

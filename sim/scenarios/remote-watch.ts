@@ -7,7 +7,8 @@ import {
   type Terminated,
   type Transport,
 } from '@troupe/core'
-import { nodeOf, remoteIdOf } from '@troupe/core/internal'
+import { remoteIdOf } from '@troupe/core/hooks/internal'
+import { nodeOf } from '@troupe/core/internal'
 import type { Dialect } from '@troupe/core/testing'
 import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { isLinked, noteLinks, noteStalls, notingDials } from '../shared/checks/link-notes.ts'

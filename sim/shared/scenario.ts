@@ -1,5 +1,5 @@
 import type { DefaultsRelease } from '@troupe/core'
-import { defaultsReleases } from '@troupe/core/internal'
+import { defaultsReleases } from '@troupe/core/hooks/internal'
 import { scenario as checkedScenario, type Scenario } from '@troupe/testkit'
 
 /** Each value of `defaults`, alternating with none. A new release then leaves the seeds without `defaults` as they were. */

@@ -11,7 +11,8 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { type GroupActions, internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
+import type { StoreActions } from '@troupe/core/hooks/internal'
+import { type GroupActions, internalsOf, nodeOf, storeActions, textsOf } from '@troupe/core/internal'
 import { removalRefusal } from './cluster-view.ts'
 import { entityAt } from './entities.ts'
 import { partsOf } from './parts.ts'

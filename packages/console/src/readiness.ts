@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
-import { type CheckResult, internalsOf, type ReadinessCheck, readinessOf } from '@troupe/core/internal'
+import type { CheckResult, ReadinessCheck } from '@troupe/core/hooks/internal'
+import { internalsOf, readinessOf } from '@troupe/core/internal'
 import type { KeyspaceView } from '@troupe/data/internal'
 import { causesOf, lacksNodes } from './health/refused-certificates.ts'
 

@@ -4,7 +4,8 @@
  */
 
 import { TroupeError } from '@troupe/core'
-import { editDistance, lostVariables } from '@troupe/core/internal'
+import { editDistance } from '@troupe/core/hooks/internal'
+import { lostVariables } from '@troupe/core/internal'
 import { lostInEnvFiles } from './env-files.ts'
 
 /** Returns the problem of a value that is not empty, and the way out. Null if the value is understood. */

@@ -1,6 +1,6 @@
 import { isIP, isIPv6 } from 'node:net'
 import { AddressInUseError, InvalidOptionError, ListenError, type MembershipOptions } from '@troupe/core'
-import { BY_MAJORITY_OF_SEEDS } from '@troupe/core/internal'
+import { BY_MAJORITY_OF_SEEDS } from '@troupe/core/hooks/internal'
 import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'

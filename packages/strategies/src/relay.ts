@@ -9,7 +9,8 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { ActorRef, defaultsAround, tellBy, warnLimited } from '@troupe/core/internal'
+import { defaultsAround } from '@troupe/core/hooks/internal'
+import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>

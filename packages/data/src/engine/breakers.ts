@@ -5,7 +5,8 @@ import {
   NewerFormatError,
   type TableMembershipOptions,
 } from '@troupe/core'
-import { backoffMs, type Deferred, type MemberChanges, type Renewal } from '@troupe/core/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
+import { backoffMs } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { isLease, Scheduler } from './scheduler.ts'

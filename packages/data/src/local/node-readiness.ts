@@ -1,5 +1,6 @@
 import { type ActorSystem, actor, alwaysResume, type Extension, extension, type Protocol, protocol } from '@troupe/core'
-import { internalsOf, nodeOf, readinessState, within, withLag } from '@troupe/core/internal'
+import { readinessState } from '@troupe/core/hooks/internal'
+import { internalsOf, nodeOf, within, withLag } from '@troupe/core/internal'
 import { JOINING_MS } from '../embedded/folder/witness.ts'
 import { OPEN_MS, SURGE_MS } from '../embedded/host/readiness.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'

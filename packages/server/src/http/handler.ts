@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ActorSystem, checkOptions, InvalidOptionError } from '@troupe/core'
-import { checkSystem, internalsOf, runContained } from '@troupe/core/internal'
+import { runContained } from '@troupe/core/hooks/internal'
+import { checkSystem, internalsOf } from '@troupe/core/internal'
 import type { Exchange } from './exchange.ts'
 import { type FetchClient, FetchExchange, type HonoRequest } from './fetch-exchange.ts'
 import { type FastifyReply, type FastifyRequest, NodeExchange, urlOf } from './node-exchange.ts'

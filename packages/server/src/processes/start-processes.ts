@@ -9,7 +9,7 @@ import {
   InvalidOptionError,
   is,
 } from '@troupe/core'
-import { majorityOfSeeds } from '@troupe/core/internal'
+import { majorityOfSeeds } from '@troupe/core/hooks/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { type Environment, secretOf } from '../settings.ts'
 import { addressOf, type ClusterProcess, type Identity, ManagedProcess, type Program } from './cluster-process.ts'

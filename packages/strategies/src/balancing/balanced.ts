@@ -1,5 +1,6 @@
 import { type AnyRef, type AskOptions, type Clock, InvalidOptionError, type Random, type Ref } from '@troupe/core'
-import { logOf, promiseAnswer } from '@troupe/core/internal'
+import { logOf } from '@troupe/core/hooks/internal'
+import { promiseAnswer } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { type Askable, type Choices, Chooser, type OutcomeListener } from './chooser.ts'
 import { NoRouteesError } from './errors.ts'

@@ -11,7 +11,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
-import { captureContext, inFrontOf } from '@troupe/core/internal'
+import { captureContext, inFrontOf } from '@troupe/core/hooks/internal'
 import { type AnyProtocol, orRefuse, refuse, refuseObserver, withRole } from '../relay.ts'
 import {
   type BalancerOptions,

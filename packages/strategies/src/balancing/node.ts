@@ -14,16 +14,14 @@ import {
 } from '@troupe/core'
 import {
   afterWait,
-  askingFor,
   captureContext,
-  defined,
   hosted,
   inFrontOf,
-  isOverloaded,
   isStopping,
   relayedByRouter,
   waitingFor,
-} from '@troupe/core/internal'
+} from '@troupe/core/hooks/internal'
+import { askingFor, defined, isOverloaded } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'

@@ -1,5 +1,6 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
-import { hasRunNoHandler, isDeclined, isOverloaded } from '@troupe/core/internal'
+import { hasRunNoHandler, isDeclined } from '@troupe/core/hooks/internal'
+import { isOverloaded } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 
 /**

@@ -9,7 +9,7 @@ import {
   is,
   type Protocol,
 } from '@troupe/core'
-import { withReads } from '@troupe/core/internal'
+import { withReads } from '@troupe/core/hooks/internal'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
 import { areKeys, CACHE_READS, Cache, localVersions, refuseMalformed } from './cache-protocol.ts'

@@ -15,7 +15,7 @@ import {
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
-import { relay } from '@troupe/core/internal'
+import { relay } from '@troupe/core/hooks/internal'
 import type { AnyProtocol } from '../relay.ts'
 import type { Guarantee } from '../replication/guarantee.ts'
 

@@ -9,7 +9,7 @@ import {
   type Supervision,
   TroupeError,
 } from '@troupe/core'
-import { relay } from '@troupe/core/internal'
+import { relay } from '@troupe/core/hooks/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import type { AnyProtocol } from '../relay.ts'
 

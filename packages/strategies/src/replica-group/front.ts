@@ -1,5 +1,6 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { defaultsAround, explainTimeout, type Handler, toError, warnLimited, withReads } from '@troupe/core/internal'
+import { defaultsAround, explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { type Handler, toError, warnLimited } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError } from './errors.ts'

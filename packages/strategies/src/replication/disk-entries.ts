@@ -1,5 +1,5 @@
 import { DataCodec, type Disk, type DiskFile, type DiskLock, FileClosedError, Serial } from '@troupe/core'
-import { checkFormat } from '@troupe/core/internal'
+import { checkFormat } from '@troupe/core/hooks/internal'
 import { isKnownDurable, recordAt, recordOf } from '../consensus/raft/storage/file-record.ts'
 import { EntriesDamagedError } from './errors.ts'
 import type { EntryStorage } from './kept-entries.ts'

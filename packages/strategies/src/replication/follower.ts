@@ -1,5 +1,6 @@
 import { AskError, type AskOptions, type Cancellable, type Context, type Ref } from '@troupe/core'
-import { hasRoomFor, nodeOf, overdueMs, toError, withLag } from '@troupe/core/internal'
+import { hasRoomFor } from '@troupe/core/hooks/internal'
+import { nodeOf, overdueMs, toError, withLag } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 import type { Copy } from './copy.ts'
 import type { Primary, Timing } from './primary.ts'

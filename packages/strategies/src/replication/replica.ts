@@ -8,7 +8,8 @@ import {
   type Protocol,
   requireOptions,
 } from '@troupe/core'
-import { defined, withReads } from '@troupe/core/internal'
+import { withReads } from '@troupe/core/hooks/internal'
+import { defined } from '@troupe/core/internal'
 import { orRefuse } from '../relay.ts'
 import { Copy } from './copy.ts'
 import { NotPrimaryError } from './errors.ts'

@@ -3,7 +3,8 @@
  * delivered. Both directions work part by part, so the caller can let other work run in between.
  */
 import { type AnyRef, NotSerializableError } from '@troupe/core'
-import { ActorRef, arrayOf, Cbor, kindOf, MAX_DEPTH, REFUSED, Tagged, viewItem } from '@troupe/core/internal'
+import { arrayOf, Cbor, kindOf, MAX_DEPTH, REFUSED, Tagged, viewItem } from '@troupe/core/hooks/internal'
+import { ActorRef } from '@troupe/core/internal'
 
 /** An encoded part of a value. Its refs stay beside the bytes, so that the message which carries it exports them. */
 export interface ValuePart {

@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref } from '@troupe/core'
-import { relay } from '@troupe/core/internal'
+import { relay } from '@troupe/core/hooks/internal'
 import { checkKey } from '../check-key.ts'
 import { answerLater, orRefuse } from '../relay.ts'
 import { ownerIn, refsOf } from './sharded.ts'

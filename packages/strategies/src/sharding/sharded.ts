@@ -9,7 +9,8 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { ActorRef, onlyReads, relay, withReads } from '@troupe/core/internal'
+import { relay, withReads } from '@troupe/core/hooks/internal'
+import { ActorRef, onlyReads } from '@troupe/core/internal'
 import { orRefuse } from '../relay.ts'
 import type { ShardingStrategy } from './strategy.ts'
 

@@ -1,4 +1,5 @@
-import { type Defect, defects, internalsOf, toError } from '@troupe/core/internal'
+import type { Defect } from '@troupe/core/hooks/internal'
+import { defects, internalsOf, toError } from '@troupe/core/internal'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import { World } from '../simulation/world.ts'

@@ -1,6 +1,6 @@
 import { checkOptions, type DefaultsRelease, InvalidOptionError, is } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
-import { isDefaultsRelease } from '@troupe/core/internal'
+import { isDefaultsRelease } from '@troupe/core/hooks/internal'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
 import type { Checker } from '../checkers/checker.ts'
 import type { HistoryEvent } from '../checkers/history.ts'

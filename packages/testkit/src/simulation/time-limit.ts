@@ -1,4 +1,4 @@
-import { withoutIsolation } from '@troupe/core/internal'
+import { withoutIsolation } from '@troupe/core/hooks/internal'
 import { giveUpEncoding } from '@troupe/core/testing'
 
 interface Script {

@@ -1,5 +1,5 @@
 import { checkOptions, type DefaultsRelease, is } from '@troupe/core'
-import { isDefaultsRelease } from '@troupe/core/internal'
+import { isDefaultsRelease } from '@troupe/core/hooks/internal'
 import type { LinkModel, MessageFault, NetworkEvent } from '@troupe/transport-memory/simulated'
 import type { DiskAtlas } from './disk/disk-atlas.ts'
 import type { DiskModel } from './disk/disk-model.ts'

@@ -8,6 +8,7 @@ import {
   requireOptions,
   TroupeError,
 } from '@troupe/core'
+import type { Schema } from '@troupe/core/hooks/internal'
 import {
   Attempt,
   type FacadeRequest,
@@ -15,7 +16,6 @@ import {
   JOB_OPTIONS,
   markReplied,
   type RequestedJob,
-  type Schema,
 } from '@troupe/core/internal'
 import { entitiesOf } from '@troupe/data'
 import { JobError, JobQueueFullError } from '../queue/errors.ts'

@@ -12,6 +12,7 @@ import {
   requireOptions,
   TroupeError,
 } from '@troupe/core'
+import type { Schema } from '@troupe/core/hooks/internal'
 import {
   clientUid,
   type Facade,
@@ -19,7 +20,6 @@ import {
   InternalError,
   internalsOf,
   markReplied,
-  type Schema,
 } from '@troupe/core/internal'
 import { type EntityRef, entitiesOf } from '@troupe/data'
 import { AUTOMATIC_PREFIX } from '@troupe/data/internal'

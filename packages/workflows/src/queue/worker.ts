@@ -1,13 +1,6 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
-import {
-  internalsOf,
-  logRetry,
-  renewed,
-  resumeTrace,
-  runDetached,
-  type WorkSpan,
-  warnLimited,
-} from '@troupe/core/internal'
+import type { WorkSpan } from '@troupe/core/hooks/internal'
+import { internalsOf, logRetry, renewed, resumeTrace, runDetached, warnLimited } from '@troupe/core/internal'
 import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
 import { outsideOfShards } from '@troupe/data/internal'
 import { codec, encodeData } from '../codec.ts'

@@ -1,13 +1,6 @@
 import { type ActorSystem, NotSerializableError, type Random } from '@troupe/core'
-import {
-  type Attempt,
-  internalsOf,
-  lostClassIn,
-  resumeTrace,
-  toError,
-  type WorkSpan,
-  warnLimited,
-} from '@troupe/core/internal'
+import type { WorkSpan } from '@troupe/core/hooks/internal'
+import { type Attempt, internalsOf, lostClassIn, resumeTrace, toError, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
 import { withoutFunctions } from '../codec.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
-import { bootstrapVotes, internalsOf, nodeOf } from '@troupe/core/internal'
+import { bootstrapVotes } from '@troupe/core/hooks/internal'
+import { internalsOf, nodeOf } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'

@@ -8,7 +8,8 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, Deferrals, internalsOf, logRetry, statusParts } from '@troupe/core/internal'
+import { Deferrals } from '@troupe/core/hooks/internal'
+import { type ActorRef, internalsOf, logRetry, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'

@@ -1,5 +1,6 @@
 import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
-import { markReplied, type Origin } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/hooks/internal'
+import { markReplied } from '@troupe/core/internal'
 import { identityOf } from '../format/callers.ts'
 import { type Cursor, packShown } from '../format/following.ts'
 import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcome.ts'

@@ -1,5 +1,5 @@
 import type { Caller } from '@troupe/core'
-import type { Origin } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/hooks/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'

@@ -1,5 +1,6 @@
 import type { Caller, Cancellable } from '@troupe/core'
-import { dueAskOf, isReplied, type Origin } from '@troupe/core/internal'
+import { dueAskOf, type Origin } from '@troupe/core/hooks/internal'
+import { isReplied } from '@troupe/core/internal'
 import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
 import { type EntityRequest, packRead, REMEMBERED_MS, TRACKED_ASK } from '../format/region-protocol.ts'
 import { invitesRetry, type RequestId } from '../format/request-ids.ts'

@@ -8,16 +8,8 @@ import {
   type Reply,
   SystemStoppedError,
 } from '@troupe/core'
-import {
-  type ActorRef,
-  ClusterRef,
-  callerIn,
-  handOn,
-  type Origin,
-  type PendingAsk,
-  type Watcher,
-  warnLimited,
-} from '@troupe/core/internal'
+import { ClusterRef, callerIn, handOn, type Origin, type PendingAsk, type Watcher } from '@troupe/core/hooks/internal'
+import { type ActorRef, warnLimited } from '@troupe/core/internal'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'

@@ -1,6 +1,7 @@
-import { withRole } from '@troupe/core/internal'
+import { withRole } from '@troupe/core/hooks/internal'
 
-export { type Handler, handlerOf, query, type Role, roleOf } from '@troupe/core/internal'
+export type { Role } from '@troupe/core/hooks/internal'
+export { type Handler, handlerOf, query, roleOf } from '@troupe/core/internal'
 
 /** The second argument of a job. */
 export interface JobContext {

@@ -1,5 +1,6 @@
 import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
-import { type ActorRef, Carrier, type Relay } from '@troupe/core/internal'
+import type { Relay } from '@troupe/core/hooks/internal'
+import { type ActorRef, Carrier } from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { EntityCodec } from '../format/codec.ts'
 import { gateOf } from '../format/gate-protocol.ts'

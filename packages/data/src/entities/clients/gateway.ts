@@ -1,5 +1,6 @@
 import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, relayed } from '@troupe/core'
-import { AccessError, ActorRef, internalsOf, markReplied, type Origin, spawnedActor } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/hooks/internal'
+import { AccessError, ActorRef, internalsOf, markReplied, spawnedActor } from '@troupe/core/internal'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
 import { Channel } from '../format/channel.ts'

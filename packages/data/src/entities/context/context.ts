@@ -8,7 +8,8 @@ import {
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
-import { asDeclined, Forwarded } from '@troupe/core/internal'
+import { asDeclined } from '@troupe/core/hooks/internal'
+import { Forwarded } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'

@@ -6,7 +6,7 @@ import {
   NoHandlersError,
   type Supervision,
 } from '@troupe/core'
-import { isHandlers } from '@troupe/core/internal'
+import { isHandlers } from '@troupe/core/hooks/internal'
 import type { Entity, EntityContext } from '../api/entity.ts'
 import { type AnyProtocol, Life } from '../runner/life.ts'
 import { behaviourOf, type Runner } from '../runner/runner.ts'

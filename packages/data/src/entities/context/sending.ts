@@ -1,6 +1,7 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
 import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
-import { ActorRef, Forwarded, onlyReads, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
+import type { PendingAsk } from '@troupe/core/hooks/internal'
+import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
 import { commitOutcome } from '../activation/commit.ts'
 import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'

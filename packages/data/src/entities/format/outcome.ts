@@ -1,16 +1,6 @@
 import { AskError, type DeadLetterReason, ReplyError } from '@troupe/core'
-import {
-  type AbandonReason,
-  failFor,
-  isReplied,
-  isRetryable,
-  markReplied,
-  type Origin,
-  read,
-  refuse,
-  textsOf,
-  toError,
-} from '@troupe/core/internal'
+import { type AbandonReason, failFor, type Origin, refuse } from '@troupe/core/hooks/internal'
+import { isReplied, isRetryable, markReplied, read, textsOf, toError } from '@troupe/core/internal'
 import { Channel } from './channel.ts'
 import type { EntityCodec } from './codec.ts'
 

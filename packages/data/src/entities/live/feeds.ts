@@ -1,5 +1,6 @@
 import { AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
-import { markReplied, SharedPayload } from '@troupe/core/internal'
+import { SharedPayload } from '@troupe/core/hooks/internal'
+import { markReplied } from '@troupe/core/internal'
 import { StreamError } from '../../rows/errors.ts'
 import { identityOf } from '../format/callers.ts'
 import type { EntityCodec } from '../format/codec.ts'

@@ -1,5 +1,6 @@
 import { AskError, type TerminationReason } from '@troupe/core'
-import { logRetry, type Watcher } from '@troupe/core/internal'
+import type { Watcher } from '@troupe/core/hooks/internal'
+import { logRetry } from '@troupe/core/internal'
 import { pause } from '../../time/sleep.ts'
 import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
 import { pathOf } from '../format/region-protocol.ts'

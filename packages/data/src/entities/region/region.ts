@@ -9,7 +9,8 @@ import {
   type Ref,
   type Supervision,
 } from '@troupe/core'
-import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/hooks/internal'
+import { type ActorRef, spawnedActor } from '@troupe/core/internal'
 import { isIn } from '../../rows/ownership.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { arrive } from '../activation/arrival.ts'

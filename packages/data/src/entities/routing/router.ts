@@ -1,14 +1,6 @@
 import type { ActorSystem, Caller, DeadLetterReason, Ref } from '@troupe/core'
-import {
-  type AbandonReason,
-  type ActorRef,
-  type Carrier,
-  firstUidOf,
-  internalsOf,
-  nodeOf,
-  type Origin,
-  type PendingAsk,
-} from '@troupe/core/internal'
+import type { AbandonReason, Origin, PendingAsk } from '@troupe/core/hooks/internal'
+import { type ActorRef, type Carrier, firstUidOf, internalsOf, nodeOf } from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { assert } from '../../rows/errors.ts'
 import { RequestMeter } from '../../shards/meters.ts'

@@ -1,14 +1,6 @@
 import { AskError, type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
-import {
-  type ActorRef,
-  causeOfInterruption,
-  inScopeOf,
-  interruptionOf,
-  type Origin,
-  promiseOf,
-  spawnedActor,
-  toError,
-} from '@troupe/core/internal'
+import { causeOfInterruption, inScopeOf, interruptionOf, type Origin, promiseOf } from '@troupe/core/hooks/internal'
+import { type ActorRef, spawnedActor, toError } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import { reject, startCommit } from '../activation/commit.ts'

@@ -1,5 +1,6 @@
 import type { Deferred } from '@troupe/core'
-import { asReplied, isOverloaded, spawnedActor, toError } from '@troupe/core/internal'
+import { asReplied } from '@troupe/core/hooks/internal'
+import { isOverloaded, spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'

@@ -1,13 +1,6 @@
 import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
-import {
-  type Carrier,
-  internalsOf,
-  logRetry,
-  type Overload,
-  type RetryOptions,
-  retry,
-  warnLimited,
-} from '@troupe/core/internal'
+import type { Overload, RetryOptions } from '@troupe/core/hooks/internal'
+import { type Carrier, internalsOf, logRetry, retry, warnLimited } from '@troupe/core/internal'
 import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'
 import { HandlerCost } from '../../shards/busy-time.ts'

@@ -1,4 +1,5 @@
-import { type Origin, RenewedMap } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/hooks/internal'
+import { RenewedMap } from '@troupe/core/internal'
 import { Channel } from '../format/channel.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { answerWith, type Outcome } from '../format/outcome.ts'

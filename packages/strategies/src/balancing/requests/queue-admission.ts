@@ -1,5 +1,6 @@
 import { AskError, type Context, type Deferred, relayed } from '@troupe/core'
-import { Admission, type DueAsk, LATER_WORK, overloadOf, type RequestContext } from '@troupe/core/internal'
+import { type DueAsk, LATER_WORK, overloadOf, type RequestContext } from '@troupe/core/hooks/internal'
+import { Admission } from '@troupe/core/internal'
 
 /** The time of an ask when it has entered a queue. */
 export type Arrival = Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>

@@ -1,5 +1,6 @@
 import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { askingFor, onAbort, relayedByRouter, waitingFor, warnLimited } from '@troupe/core/internal'
+import { relayedByRouter, waitingFor } from '@troupe/core/hooks/internal'
+import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
 import { passOn } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'

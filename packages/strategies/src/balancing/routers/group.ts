@@ -10,7 +10,7 @@ import {
   type Ref,
   requireOptions,
 } from '@troupe/core'
-import { inFrontOf } from '@troupe/core/internal'
+import { inFrontOf } from '@troupe/core/hooks/internal'
 import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'

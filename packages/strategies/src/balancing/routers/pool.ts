@@ -16,7 +16,8 @@ import {
   type Supervision,
   type Terminated,
 } from '@troupe/core'
-import { defined, hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/internal'
+import { hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/hooks/internal'
+import { defined } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
 import { isChoice } from '../strategy.ts'

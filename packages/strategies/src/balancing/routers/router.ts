@@ -12,15 +12,14 @@ import {
   type Ref,
 } from '@troupe/core'
 import {
-  askingFor,
   captureContext,
-  Forwarded,
   relay,
   relayedByRouter,
   type SharedQueue,
   threadLoadOf,
   waitingFor,
-} from '@troupe/core/internal'
+} from '@troupe/core/hooks/internal'
+import { askingFor, Forwarded } from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'

@@ -12,7 +12,8 @@ import {
   requireOptions,
   type Terminated,
 } from '@troupe/core'
-import { warnLimited, withReads } from '@troupe/core/internal'
+import { withReads } from '@troupe/core/hooks/internal'
+import { warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'

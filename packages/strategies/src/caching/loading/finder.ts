@@ -1,5 +1,6 @@
 import type { Context } from '@troupe/core'
-import { defaultsAround, warnLimited } from '@troupe/core/internal'
+import { defaultsAround } from '@troupe/core/hooks/internal'
+import { warnLimited } from '@troupe/core/internal'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, Loader } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'

@@ -1,5 +1,6 @@
 import type { Context } from '@troupe/core'
-import { RenewedMap, RenewedSet } from '@troupe/core/internal'
+import { RenewedSet } from '@troupe/core/hooks/internal'
+import { RenewedMap } from '@troupe/core/internal'
 import type { CacheOptions } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { Lateness } from './lateness.ts'

@@ -2,13 +2,12 @@ import { AskError, type Cancellable, type Context, InvalidOptionError, is } from
 import {
   askTimeoutOf,
   captureContext,
-  RenewedMap,
   RenewedSet,
   type RequestContext,
   reportingHeldUp,
   runAsHandler,
-  warnLimited,
-} from '@troupe/core/internal'
+} from '@troupe/core/hooks/internal'
+import { RenewedMap, warnLimited } from '@troupe/core/internal'
 import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'

@@ -1,5 +1,6 @@
 import type { Context } from '@troupe/core'
-import { askTimeoutOf, onAbort } from '@troupe/core/internal'
+import { askTimeoutOf } from '@troupe/core/hooks/internal'
+import { onAbort } from '@troupe/core/internal'
 import type { Loader } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { type LoadLimits, LoadQueue, type QueuedLoad } from './load-queue.ts'

@@ -1,5 +1,6 @@
 import { AskError, type AskOptions, type Context, type Deferred, ReplyError } from '@troupe/core'
-import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal'
+import { tellAhead } from '@troupe/core/hooks/internal'
+import { overdueMs, patiently, withLag } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
 import type { LeaderListener, LeaderNotice, MemberRef, RecentAnswer, SessionWrite } from './group.ts'
 import { Floor, type RecentReads } from './recent-reads.ts'

@@ -1,5 +1,6 @@
 import type { Context, Logger } from '@troupe/core'
-import { type ActorRef, carriedMsOf, firstUidOf, hasRoomFor, lagOf, patiently, tellAhead } from '@troupe/core/internal'
+import { hasRoomFor, tellAhead } from '@troupe/core/hooks/internal'
+import { type ActorRef, carriedMsOf, firstUidOf, lagOf, patiently } from '@troupe/core/internal'
 import type { RaftMessage } from './core/message.ts'
 import type { Links } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'

@@ -11,7 +11,8 @@ import {
   requireOptions,
   TroupeError,
 } from '@troupe/core'
-import { defined, urgent } from '@troupe/core/internal'
+import { urgent } from '@troupe/core/hooks/internal'
+import { defined } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import type { AcknowledgementRule } from './acknowledgements.ts'

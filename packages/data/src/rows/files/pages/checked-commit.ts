@@ -1,4 +1,4 @@
-import { mixed } from '@troupe/core/internal'
+import { mixed } from '@troupe/core/hooks/internal'
 import { CorruptFileError } from '../../corrupt-file.ts'
 import type { CheckedPages } from './checked-pages.ts'
 import { Cursor, type Step } from './cursor.ts'

@@ -1,5 +1,6 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
-import { mayBeDowned, nodeOf, warnLimited } from '@troupe/core/internal'
+import { mayBeDowned } from '@troupe/core/hooks/internal'
+import { nodeOf, warnLimited } from '@troupe/core/internal'
 import type { CacheTimer } from '../../cache-protocol.ts'
 import { canLoad } from '../../loading/finder.ts'
 import type { LocalCache } from '../../local-cache.ts'

@@ -1,5 +1,6 @@
 import { AskError, type AskOptions, relayed } from '@troupe/core'
-import { backoffMs, mayBeDowned } from '@troupe/core/internal'
+import { mayBeDowned } from '@troupe/core/hooks/internal'
+import { backoffMs } from '@troupe/core/internal'
 import type { CacheWrite } from '../../cache-protocol.ts'
 import { NoCachesError } from '../../errors.ts'
 import { StopTimers } from '../../stop-timers.ts'

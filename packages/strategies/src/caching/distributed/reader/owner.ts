@@ -1,5 +1,6 @@
 import { AskError, type AskOptions, type Context, type Ref, relayed, type Terminated } from '@troupe/core'
-import { ActorRef, retry, runUntraced, warnLimited, whenSilent } from '@troupe/core/internal'
+import { runUntraced, whenSilent } from '@troupe/core/hooks/internal'
+import { ActorRef, retry, warnLimited } from '@troupe/core/internal'
 import type { Cache, CacheTimer, CacheWrite } from '../../cache-protocol.ts'
 import { NOT_KEPT } from '../../cached.ts'
 import { Backlog } from '../backlog.ts'

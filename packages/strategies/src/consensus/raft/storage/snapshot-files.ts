@@ -1,5 +1,5 @@
 import { DataCodec, type Disk, type DiskFile, FileNotFoundError, Serial } from '@troupe/core'
-import { checkFormat } from '@troupe/core/internal'
+import { checkFormat } from '@troupe/core/hooks/internal'
 import type { SnapshotId } from '../core/message.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { ArchivedEntries, StateChunks, StoredSnapshot } from '../storage.ts'

@@ -1,0 +1,89 @@
+// Private parts of core that only one other package needs, by that package. These may change with any version.
+
+// For console
+
+export type { Refusals } from '../actor/ask/overload-log.ts'
+export { ContextKey } from '../actor/cell/context-keys.ts'
+export { isInternal, type TracedMessage } from '../actor/cell/tracing.ts'
+export type { CheckResult, ReadinessCheck } from '../system/readiness.ts'
+export type { StoreActions } from '../system/store-actions.ts'
+
+// For data
+
+export { causeOfInterruption, failFor, handOn, interruptionOf, refuse } from '../actor/ask/ask-failure.ts'
+export { callerIn } from '../actor/ask/caller.ts'
+export { type AbandonReason, askIn, type Origin } from '../actor/ask/origin.ts'
+export { dueAskOf, inScopeOf, type Overload } from '../actor/ask/overload.ts'
+export type { PendingAsk } from '../actor/ask/pending-ask.ts'
+export { asDeclined, asReplied } from '../actor/ask/replied.ts'
+export { isHandlers, promiseOf } from '../actor/cell/promise-of.ts'
+export { ClusterRef } from '../actor/cluster-ref.ts'
+export { type Role, withRole } from '../actor/handler-roles.ts'
+export type { Watcher } from '../actor/watcher.ts'
+export { bootstrapVotes } from '../cluster/membership/bootstrap-votes.ts'
+export { Deferrals } from '../cluster/membership/deferrals.ts'
+export type { Deferred, MemberChanges, Renewal } from '../cluster/membership/member-table.ts'
+export { SharedPayload } from '../codec/encoded.ts'
+export type { Relay } from '../remoting/clients/access.ts'
+export { RemoteReply } from '../remoting/inbound/answers.ts'
+export type { Association } from '../remoting/peers/association.ts'
+export { RemoteRef } from '../remoting/peers/remote-ref.ts'
+export { mixed } from '../remoting/wire/seal.ts'
+export { diskFolders } from '../runtime/disk.ts'
+export { asGrace } from '../runtime/grace.ts'
+export { readinessState } from '../system/readiness.ts'
+export type { RetryOptions } from '../system/retry.ts'
+
+// For server
+
+export { BY_MAJORITY_OF_SEEDS, majorityOfSeeds } from '../cluster/membership/options.ts'
+export { editDistance } from '../options.ts'
+export type { Call } from '../remoting/clients/access.ts'
+export type { AdmittedRequest, Arrival, RequestAdmission } from '../remoting/clients/requests.ts'
+export { runContained } from '../runtime/isolation.ts'
+export { mustBeAwaited } from '../system/awaited.ts'
+
+// For sim
+
+export { remoteIdOf } from '../actor/ref.ts'
+export { defaultsReleases } from '../system/defaults.ts'
+
+// For strategies
+
+export { hosted, urgent, withReads } from '../actor/actor.ts'
+export { hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
+export { afterWait } from '../actor/ask/overload.ts'
+export { reportingHeldUp } from '../actor/ask/pending-ask.ts'
+export { isDeclined } from '../actor/ask/replied.ts'
+export { askTimeoutOf, relay } from '../actor/cell/incarnation.ts'
+export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
+export { waitingFor } from '../actor/cell/resources.ts'
+export { isRestarting, overloadOf } from '../actor/queued-for.ts'
+export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
+export { defaultsAround, isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
+export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
+export { Cbor } from '../codec/cbor.ts'
+export { arrayOf, kindOf, REFUSED, Tagged, viewItem } from '../codec/forms.ts'
+export { MAX_DEPTH } from '../codec/well-formed.ts'
+export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
+export { whenSilent } from '../remoting/peers/remote-ref.ts'
+export { type DueAsk, LATER_WORK } from '../runtime/admission.ts'
+export { checkFormat } from '../runtime/disk.ts'
+export { RenewedSet } from '../runtime/renewed.ts'
+export { logOf } from '../system/actor-log.ts'
+
+// For testkit
+
+export { isInGrace } from '../runtime/grace.ts'
+export { withoutIsolation } from '../runtime/isolation.ts'
+export { isDefaultsRelease } from '../system/defaults.ts'
+export type { Defect } from '../system/status-parts.ts'
+
+// For transport-ws
+
+export { CertificateError } from '../transport/certificate-refusals.ts'
+
+// For workflows
+
+export type { WorkSpan } from '../actor/cell/tracing.ts'
+export type { Schema } from '../remoting/clients/exposure.ts'
