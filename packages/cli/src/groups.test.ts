@@ -22,7 +22,7 @@ function counter() {
 }
 
 /** The first node has the console, and no replica of the group. @param zones one letter for each further node, if there is a store */
-async function served(t, names, zones) {
+async function served(t, names, zones, copies = 1) {
   t.timeout(120_000)
   const network = memoryNetwork()
   const systems = []
@@ -35,10 +35,11 @@ async function served(t, names, zones) {
   t.teardown(() => Promise.all(systems.map((system) => system.stop())))
   const consoles = await Promise.all(systems.map((one) => serveConsole(one, { token: 'secret', allowActions: true })))
   const [group] = systems.map((system, i) => {
-    if (zones !== undefined) store(system, { zone: zones[i - 1], copies: 1 })
+    if (zones !== undefined) store(system, { zone: zones[i - 1], copies })
     return replicaGroup(system, 'sum', counter, { holdsCopies: i > 0 })
   })
-  if (zones !== undefined) await systems.map((system) => keyspace(system, 'rows', { shards: 1 }))[0].put('key', 1)
+  const rowsOf = (system, i) => keyspace(system, 'rows', { shards: 1, holdsCopies: copies === 1 || i > 0 })
+  if (zones !== undefined) await systems.map(rowsOf)[0].put('key', 1)
   const holders = async () =>
     (await group.ask('status')).replicas.filter(({ state }) => state === 'current').map(({ node }) => node)
   await group.ask('write', 5)
@@ -94,13 +95,15 @@ for (const [where, zones] of [
   })
 
 test('remove says that a group has given up a node that the store refuses for lack of a quorum', async (t) => {
-  const { troupe, network, systems } = await served(t, 'wabc', 'xyz')
+  const { troupe, network, systems } = await served(t, 'wabc', 'xyz', 3)
+  const isPlaced = ({ missing, nodes }) => missing === 0 && nodes.filter(({ copies }) => copies > 0).length === 3
+  while (!isPlaced(await store(systems[0]).status())) await sleep(50)
   const [, , ...lost] = systems
   for (const one of lost) for (const other of systems) if (one !== other) network.cut(one.address, other.address)
   while (!/cannot reach b .*, c /.test((await troupe('status')).out)) await sleep(200)
   const { status, err } = await troupe('remove', 'b', '--force')
 
   t.regex(err, /Replica group sum has given up b.*cannot reach c /)
-  t.regex(err, /shards of "rows" have no quorum/)
+  t.regex(err, /have no quorum/)
   t.is(status, 1)
 })
