@@ -67,6 +67,8 @@ export interface BalancingStrategy {
    * report their load do so with each answer, and when `probe` returns them.
    */
   readonly learnsFrom?: Feedback
+  /** @internal Makes `nothing` the default, for the strategies that have been released without `learnsFrom`. */
+  readonly ignoresLoad?: boolean
   /** Whether equal keys go to the same target. A target that returns after an outage then gets each key back once. */
   readonly byKey?: boolean
   /**
@@ -118,8 +120,8 @@ export interface BalancingStrategy {
 
 export type Feedback = 'nothing' | 'answers' | 'reports'
 
-export function feedbackOf({ learnsFrom = 'answers' }: BalancingStrategy): Feedback {
-  return learnsFrom
+export function feedbackOf({ learnsFrom, ignoresLoad = false }: BalancingStrategy): Feedback {
+  return learnsFrom ?? (ignoresLoad ? 'nothing' : 'answers')
 }
 
 export function copyForZone(strategy: BalancingStrategy): BalancingStrategy {

@@ -32,7 +32,7 @@ import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 export interface RouterOptions {
   /**
    * Chooses the routee for each message. The router proxies each ask to count it, which costs one extra ask. Errors reach the
-   * caller unchanged. It only forwards asks for a strategy with `learnsFrom: 'nothing'`, such as `RoundRobin`.
+   * caller unchanged. It only forwards asks for a strategy that needs no feedback, such as `RoundRobin`.
    *
    * Tells and messages that bypass the router never count as in flight.
    */

@@ -1,5 +1,5 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import type { BalancingStrategy, Target } from '../strategy.ts'
 import { Chance, type ChanceArguments } from './chance.ts'
 
 /** How the targets are drawn. */
@@ -14,7 +14,8 @@ export interface RandomChoiceOptions {
  */
 export class RandomChoice implements BalancingStrategy {
   readonly name: string
-  readonly learnsFrom?: Feedback = 'nothing'
+  /** @internal */
+  readonly ignoresLoad: boolean = true
   readonly #chance: Chance<RandomChoiceOptions>
   readonly #weighted: boolean
   #list: readonly Target[] = []

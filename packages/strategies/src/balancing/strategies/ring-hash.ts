@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import type { BalancingStrategy, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { Seats } from './seats.ts'
 
@@ -26,7 +26,8 @@ const SEATS = 2 ** 20
 export class RingHash implements BalancingStrategy {
   readonly name = 'ring-hash'
   readonly byKey = true
-  readonly learnsFrom?: Feedback = 'nothing'
+  /** @internal */
+  readonly ignoresLoad: boolean = true
   readonly #options: RingHashOptions
   readonly #keyless = new RoundRobin()
   readonly #seats: Seats<Float64Array>

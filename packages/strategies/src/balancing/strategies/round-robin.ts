@@ -1,5 +1,5 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import type { BalancingStrategy, Target } from '../strategy.ts'
 import { Chance, type ChanceArguments } from './chance.ts'
 
 export interface RoundRobinOptions {
@@ -12,7 +12,8 @@ export interface RoundRobinOptions {
  */
 export class RoundRobin implements BalancingStrategy {
   readonly name = 'round-robin'
-  readonly learnsFrom?: Feedback = 'nothing'
+  /** @internal */
+  readonly ignoresLoad: boolean = true
   readonly #chance: Chance<RoundRobinOptions>
   #drawsStart: boolean
   #next = 0

@@ -1,5 +1,5 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import type { BalancingStrategy, Target } from '../strategy.ts'
 import { Chance, type ChanceArguments } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 import type { RoundRobinOptions } from './round-robin.ts'
@@ -26,7 +26,8 @@ const MAX_TURNS = 100
  */
 export class Weighted implements BalancingStrategy {
   readonly name = 'weighted'
-  readonly learnsFrom?: Feedback = 'nothing'
+  /** @internal */
+  readonly ignoresLoad: boolean = true
   readonly #turns = new PerTarget<Turn>(() => ({ current: 0, lost: 0 }))
   readonly #maxFails: number
   readonly #chance: Chance<WeightedOptions>
