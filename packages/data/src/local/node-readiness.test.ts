@@ -46,6 +46,18 @@ for (const [where, program] of [
   })
 }
 
+for (const opensAfterMs of [3_000, 8_000])
+  test(`a new node that opens a kept type after ${opensAfterMs} ms still waits for a rebuild on another node`, async (t) => {
+    const cluster = await filled('abc')
+    await cluster.stop('a')
+    await cluster.start('d')
+    await cluster.world.advance(5_000)
+    await cluster.start('e', { opensAfterMs })
+    await cluster.untilReady('e')
+
+    t.like(await cluster.during(cluster.on('b').status()), { missing: 0, atRisk: 0 })
+  })
+
 test('the successor of a single node is not ready before it has opened and copied the type', async (t) => {
   const cluster = await filled('a')
   await cluster.start('b', { minMembers: 1, opensAfterMs: 10_000 })

@@ -73,6 +73,8 @@ export class NodeWitness {
   /** The disk of the store comes first. */
   readonly #disks = new Set<Disk>()
   readonly #joined = new Set<string>()
+  /** The keyspaces that a host of this process has found without a stored map. */
+  readonly #empty = new Set<string>()
   /** The ids of the maps that this node has promised, by keyspace, unless the promise is on a disk. */
   readonly #promised = new Map<string, string>()
   readonly #serial = new Serial()
@@ -117,6 +119,19 @@ export class NodeWitness {
       this.#system.extension(catalog).use(disk)
     }
     if (keyspace !== undefined) this.#joined.add(keyspace)
+  }
+
+  /**
+   * Call it when a host has loaded its folder. A host restarts when the program opens a kept type. It then finds the map that its
+   * predecessor has saved, although the node is still new.
+   *
+   * @returns whether this process has started without a map of the keyspace
+   */
+  noteLoad(keyspace: string, hasMap: boolean): boolean {
+    if (!hasMap) this.#empty.add(keyspace)
+    const wasEmpty = this.#empty.has(keyspace)
+    if (!wasEmpty) this.hadData = true
+    return wasEmpty
   }
 
   /** Call it for a store without a place for data, and for a keyspace of which the node holds no replicas. */

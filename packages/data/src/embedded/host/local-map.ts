@@ -13,7 +13,7 @@ import type { Inner } from './protocol.ts'
 export class LocalMap {
   /** The map that the folder had at the start, until this node is admitted. */
   stored: ShardMap | null = null
-  /** Whether the folder had no map at the start. */
+  /** Whether the folder had no map at the start of this process. */
   wasEmpty = false
   readonly #ctx: Context<Inner>
   readonly #identity: Identity

@@ -36,11 +36,10 @@ export class Startup {
 
   /** @returns false if this node was refused meanwhile */
   loaded(stored: ShardMap | null): boolean {
-    const { system, identity, map, bootstrap } = this.#node
+    const { system, options, identity, map, bootstrap } = this.#node
     if (identity.refusal !== null) return false
     map.stored = stored
-    map.wasEmpty = stored === null
-    system.extension(nodeWitness).hadData ||= !map.wasEmpty
+    map.wasEmpty = system.extension(nodeWitness).noteLoad(options.name, stored !== null)
     identity.loaded()
     if (stored !== null) bootstrap.rollout.firstMap(stored)
     return true
