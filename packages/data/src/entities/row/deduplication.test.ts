@@ -12,3 +12,15 @@ test('a read that must run again is not overtaken by the retry of a later read (
     [outcomes[0], undefined, undefined],
   )
 })
+
+test('the small answer of a read is kept between large answers and a write (E3)', (t) => {
+  const records = new Deduplication()
+  const session = records.open('sender')
+  for (let number = 1; number <= 8; number++)
+    records.settle(session, session.add(number, Infinity), new Uint8Array(10_000), true)
+  const answer = new Uint8Array(20)
+  records.settle(session, session.add(9, Infinity), answer, false)
+  session.persist()
+
+  t.is(records.outcomeOf('sender', 9), answer)
+})

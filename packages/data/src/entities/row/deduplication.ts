@@ -203,8 +203,10 @@ export class Deduplication {
   /** Gives a record its outcome, unless its sender has given up. @param isSaved whether the turn is saved */
   settle(session: Session, record: RequestRecord, outcome: Outcome, isSaved: boolean): void {
     if (record.phase === 'dropped') return
-    // One turn may settle more replies than fit. The answers of reads must not block their sender.
-    const roomBytes = isSaved ? (this.isFull(session.client) ? 0 : Infinity) : MAX_SESSION_BYTES / 2 - session.bytes
+    // The answers of reads must not block their sender. A small one costs little beside its record.
+    const forReadBytes = Math.max(RECORD_BYTES, MAX_SESSION_BYTES / 2 - session.bytes)
+    // One turn may settle more replies than fit.
+    const roomBytes = isSaved ? (this.isFull(session.client) ? 0 : Infinity) : forReadBytes
     session.settle(record, outcome, Math.min(MAX_OUTCOME_BYTES, roomBytes))
   }
 
