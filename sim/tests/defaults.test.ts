@@ -8,7 +8,7 @@ import { scenarioNames } from '../shared/scenario-files.ts'
 
 test.serial('every scenario draws from all values of defaults', async (t) => {
   for (const name of scenarioNames()) {
-    const { defaults } = (await import(`./scenarios/${name}.ts`))[constantName(name)]
+    const { defaults } = (await import(`../scenarios/${name}.ts`))[constantName(name)]
     t.deepEqual(defaults, name === 'run-programs' ? ALL_DEFAULTS.filter(Boolean) : ALL_DEFAULTS, name)
   }
 })
