@@ -32,7 +32,7 @@ export function isOfKeyspaces(name: string): boolean {
  * @param recheckOneIn one seed in so many runs twice, to check that only the seed decides
  */
 export async function passes(t: ExecutionContext, name: string, from: string, recheckOneIn: number): Promise<void> {
-  const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
+  const scenario: Scenario | undefined = (await import(`../scenarios/${name}.ts`))[constantName(name)]
   if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
 
   const exploration = await explore(scenario, { seeds: seedsOf(name), from, recheckOneIn })

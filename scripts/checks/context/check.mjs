@@ -110,7 +110,7 @@ async function usesMocks() {
 
 /** A file with a real leak shows that the flag works. */
 function reportsNoLeak() {
-  const sources = (name) => `../../../packages/${name}/src/index.ts`
+  const sources = (name) => `../../../../packages/${name}/src/index.ts`
   const imports = ['core', 'data', 'workflows', 'strategies', 'server', 'testkit'].map(
     (name) => `await import('${sources(name)}')`,
   )
