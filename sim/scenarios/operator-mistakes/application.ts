@@ -92,7 +92,10 @@ export class Application {
     this.#site = site
     this.#ledger = site.ledger
     const { isByRange, shards, replaceAfterMs, ballast } = site.configuration
-    const option = node.mistake === 'wrong-options' ? this.#pick(['partition', 'replicate', 'copies']) : null
+    // No option is wrong for a lone node that has yet to create the keyspace.
+    const mayCreate = site.deployed.length === 1 && site.ledger.acknowledged(null).length === 0
+    const hasWrongOption = node.mistake === 'wrong-options' && !mayCreate
+    const option = hasWrongOption ? this.#pick(['partition', 'replicate', 'copies']) : null
     // Another number of replicas is also a step of a rolling update.
     this.#wrong = node.mistake === 'foreign-folder' ? node.mistake : option === 'copies' ? null : option
     const filling = withFillingDisk(node, site.ledger.clock, site.configuration.fullDisks)
