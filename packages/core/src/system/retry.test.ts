@@ -104,6 +104,17 @@ test('an expected failure is a warning once it has lasted a minute, and not when
   t.is((await failEvery(600_000, 3, { what: 'cannot compare', maxDelayMs: 600_000 })).length, 1)
 })
 
+test('retry warns of an expected failure whose attempts take more than a minute', async (t) => {
+  const { runtime, system, lines } = await start()
+  const timeOut = () => new Promise((_, reject) => system.after(90_000, () => reject(new Error('no answer'))))
+  void retry(system, timeOut, { what: 'cannot save', isExpected: true })
+  await runtime.advance(300_000)
+  t.deepEqual(
+    lines.filter((line) => line.startsWith('warn')),
+    ['warn: cannot save; still retrying after 180 s'],
+  )
+})
+
 test('work that succeeds after each expected failure causes no warning', async (t) => {
   const { runtime, system, lines, times, failing } = await start()
   for (let i = 0; i < 10; i++) {

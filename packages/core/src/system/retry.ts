@@ -60,6 +60,7 @@ export function retry<T>(
 export function retry<T>(host: RetryHost, work: () => Promise<T>, options: Omit<RetryOptions, 'isOver'>): Promise<T>
 export async function retry<T>(host: RetryHost, work: () => Promise<T>, options: RetryOptions): Promise<T | null> {
   const { delayMs = DELAY_MS, maxDelayMs = delayMs, untilMs = Number.POSITIVE_INFINITY, isFinal, isOver } = options
+  let failedMs: number | null = null
   for (let failures = 0; ; failures++) {
     try {
       const result = await work()
@@ -68,9 +69,12 @@ export async function retry<T>(host: RetryHost, work: () => Promise<T>, options:
     } catch (error) {
       if (isFinal?.(error) === true) throw error
       if (isOver?.() === true) return null
-      logRetry(host, error, options)
+      const nowMs = host.clock.now()
+      // These failures are one streak, however long each attempt takes.
+      logRetry(host, error, { ...options, maxDelayMs: Math.max(maxDelayMs, nowMs - (failedMs ?? nowMs)) })
+      failedMs = nowMs
       const pauseMs = backoffMs(delayMs, maxDelayMs, failures)
-      await pause(host, Math.max(0, Math.min(pauseMs, untilMs - host.clock.now())))
+      await pause(host, Math.max(0, Math.min(pauseMs, untilMs - nowMs)))
       if (isOver?.() === true) return null
       if (host.clock.now() >= untilMs) throw error
     }

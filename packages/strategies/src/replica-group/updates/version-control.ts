@@ -106,7 +106,7 @@ export class VersionControl {
       this.#ctx.log.info(`replica group "${this.#settings.name}" has changed from version ${from} to ${to}`)
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
-      logRetry(this.#ctx, error, { what: 'cannot change the version' })
+      logRetry(this.#ctx, error, { what: 'cannot change the version', maxDelayMs: CHANGE_MS })
     } finally {
       this.#isChanging = false
     }
