@@ -19,8 +19,8 @@ const TYPES_ONE_IN = 4
 
 /**
  * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, doubtful row files,
- * damaged logs, deleted files, types that come and go, partitions, lost zones, replaced machines and simultaneous stops. Nothing acknowledged is
- * lost or expires early, a wrong node does not serve, and the cluster recovers.
+ * damaged logs, deleted files, types that come and go, partitions, lost zones, replaced machines and simultaneous stops. Nothing
+ * acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
  */
 export const operatorMistakes = storeScenario({
   name: 'operator-mistakes',

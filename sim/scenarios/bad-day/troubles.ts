@@ -20,7 +20,7 @@ const WORKERS: readonly string[] = ['w1', 'w2', 'w3', 'w4']
 const BURST = 300
 const PATIENT = { timeoutMs: 30_000 } as const
 
-/** What a trouble works with. `services` are those of a running node. */
+/** The context of a trouble. `services` are those of a running node. */
 interface Scene {
   readonly world: World
   readonly day: Day

@@ -1,4 +1,4 @@
-// What a node reports to consoles about its keyspaces and entities. All views are plain data. Nodes of older commits leave out the optional fields.
+// A node's reports to consoles about its keyspaces and entities. All views are plain data. Older nodes leave out the optional fields.
 import type { HotKey } from './busy-time.ts'
 import type { ReleaseStatus } from './status.ts'
 

@@ -86,7 +86,7 @@ export function takesRequests(reports: readonly Report[], { majority }: Settings
   return informed.length >= Math.min(majority, view.members.filter(({ isVoter }) => isVoter).length)
 }
 
-/** Of a majority of nodes, the one with the lowest id starts. */
+/** The node with the lowest id starts the group, once it sees a majority of the nodes. */
 function emptyStart(reports: readonly Report[], { terms, majority }: Settings): BootstrapStep | null {
   if (reports.some(({ replica }) => replica.phase === 'loading')) return null
   const ids = reports.filter((one) => one.isEligible && areCompatible(one.terms, terms)).map(({ id }) => id)

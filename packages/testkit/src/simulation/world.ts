@@ -5,6 +5,7 @@ import type { Mistake } from '../nemesis/fault-options.ts'
 import type { DiskModel } from './disk/disk-model.ts'
 import { type Files, SimulatedDisk } from './disk/simulated-disk.ts'
 import { EventLoop } from './event-loop.ts'
+import { FallbackClock } from './fallback-clock.ts'
 import { Findings } from './findings.ts'
 import { Host } from './host.ts'
 import { addressOf, Machine, type MachineContext, type Program } from './machine.ts'
@@ -13,7 +14,6 @@ import { Process } from './process.ts'
 import { seedOf } from './seed.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import { type AmbientCallError, NoNodeError, NotInTimeError } from './simulation-error.ts'
-import { StandByClock } from './stand-by-clock.ts'
 import type { RunServices } from './stand-ins.ts'
 import { Trace } from './trace.ts'
 import type { Violation } from './violation.ts'
@@ -51,7 +51,7 @@ export class World {
   readonly #options: WorldOptions
   readonly #findings = new Findings(() => this.nowMs)
   readonly #loop: EventLoop
-  readonly #standBy: StandByClock
+  readonly #fallbackClock: FallbackClock
   readonly #machineContext: MachineContext
   readonly #machines = new Map<string, Machine>()
   readonly #retired = new Set<string>()
@@ -76,7 +76,7 @@ export class World {
     const onAmbientCall = (error: AmbientCallError): void => this.#onAmbientCall(error)
     const host = new Host(trap ? { onAmbientCall, services: this.#newServices() } : null)
     this.#loop = new EventLoop(this.trace, faulted, host, options)
-    this.#standBy = new StandByClock(this.#loop)
+    this.#fallbackClock = new FallbackClock(this.#loop)
     this.#outsideProcess = new Process('world', 0, new VirtualClock(this.#loop, 0), null)
     this.network = this.#newNetwork()
     this.#machineContext = {
@@ -272,8 +272,8 @@ export class World {
 
   /** Advances time to `untilMs`, or until `isOver` returns true or a violation is found. */
   async run(untilMs: number, isOver: () => boolean = () => false): Promise<void> {
-    const standingBy = this.#standBy.yieldToTest()
-    if (standingBy !== null) await standingBy
+    const advancing = this.#fallbackClock.yieldToTest()
+    if (advancing !== null) await advancing
     await this.#run(untilMs, isOver)
   }
 
@@ -335,7 +335,7 @@ export class World {
   }
 
   #finishing<T>(what: string, step: Promise<T>): Promise<T> {
-    return this.#standBy.finishing(step, async (isOver) => {
+    return this.#fallbackClock.finishing(step, async (isOver) => {
       await this.#findings.check(() => this.#run(this.nowMs + WITHIN_MS, isOver))
       if (!isOver()) throw new NotInTimeError(what, WITHIN_MS)
     })

@@ -4,11 +4,11 @@ import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
 import type { HostView } from './hosts.ts'
 
-interface Move {
+interface MoveProgress {
   readonly phase: SlowMove['phase']
   readonly sinceMs: number
   /** The names of its offline nodes. */
-  away: readonly string[]
+  offline: readonly string[]
   failure: string | null
   isLogged: boolean
 }
@@ -22,7 +22,7 @@ export class Moves {
   readonly #keyspace: Named
   readonly #log: Logger
   /** By group number. */
-  readonly #moves = new Map<number, Move>()
+  readonly #moves = new Map<number, MoveProgress>()
 
   constructor(keyspace: Named, log: Logger) {
     this.#keyspace = keyspace
@@ -38,12 +38,18 @@ export class Moves {
       const phase = phaseOf(map!, group)
       if (phase !== this.#moves.get(group.number)?.phase) this.#moves.delete(group.number)
       if (phase === null) continue
-      const move = this.#moves.get(group.number) ?? { phase, sinceMs: nowMs, away: [], failure: null, isLogged: false }
+      const move = this.#moves.get(group.number) ?? {
+        phase,
+        sinceMs: nowMs,
+        offline: [],
+        failure: null,
+        isLogged: false,
+      }
       this.#moves.set(group.number, move)
       const names = new Map(map!.names)
-      const isThere = (node: string): boolean =>
+      const isOnline = (node: string): boolean =>
         hosts.some((host) => host.node === node && host.isConnected && host.version !== null)
-      move.away = group.copies.filter(({ node }) => !isThere(node)).map(({ node }) => names.get(node) ?? node)
+      move.offline = group.copies.filter(({ node }) => !isOnline(node)).map(({ node }) => names.get(node) ?? node)
       const error = errorOf(move)
       if (move.isLogged || error === null || nowMs - move.sinceMs < STUCK_MS) continue
       move.isLogged = true
@@ -78,7 +84,7 @@ function phaseOf({ transfers }: ShardMap, { number, copies }: Group): SlowMove['
   return transfers.some(({ source }) => source === number) ? 'transferring' : null
 }
 
-function errorOf({ away, failure }: Move): string | null {
-  const reasons = [away.length > 0 ? `the replicas on ${away.join(', ')} are offline` : null, failure]
+function errorOf({ offline, failure }: MoveProgress): string | null {
+  const reasons = [offline.length > 0 ? `the replicas on ${offline.join(', ')} are offline` : null, failure]
   return reasons.filter((reason) => reason !== null).join('; ') || null
 }

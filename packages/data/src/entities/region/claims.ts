@@ -18,7 +18,7 @@ const RETRY_MS = 50
 /** The interval for checking a claim that may have ended unnoticed, and a node that has borrowed a shard. */
 const CHECK_MS = 500
 
-/** What claims need from the actor of their region. */
+/** The part of a region's actor that its claims use. */
 export interface RegionActor extends EntityActors {
   /** Keeps `router.regions` current from now on. */
   followRegions(): void

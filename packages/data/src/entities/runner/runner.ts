@@ -24,7 +24,7 @@ const EXPLAIN_MS = 250
 /** The asks whose `EXPLAIN_MS` have a timer. */
 const explained = /* @__PURE__ */ new WeakSet<Inbound>()
 
-/** What the runners of one shard share. */
+/** The resources that the runners of one shard share. */
 export interface RunnerHost {
   readonly shard: ClaimedShard
   readonly addresses: Addresses

@@ -154,7 +154,7 @@ export function spreadMoves(
     if (source === undefined) break
     const { shard, from, to } = handoverFrom(source)!
     // A chain must not depend on earlier moves of this round, which may fail.
-    if (moves.some((move) => move.shard === shard || from !== source)) break
+    if (moves.some((move) => move.shard === shard) || (moves.length > 0 && from !== source)) break
     moves.push(leadMove({ shard, leader: from }, to, 'leader-count'))
     // The rest of a chain waits until this move has succeeded, or a failing move would make the others oscillate.
     if (from !== source) break

@@ -143,7 +143,7 @@ export function withReplicaMoves(map: ShardMap, moves: readonly ReplicaMove[]): 
   return { ...map, control: changed(map.control), shards: map.shards.map(changed), lastNumber }
 }
 
-/** @param number that of the new replica */
+/** @param number the number in the id of the new replica */
 function afterMove(copies: readonly Replica[], { from, to }: ReplicaMove, number: number): readonly Replica[] {
   const old = copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
   return to === null ? old : [...old, { node: to, id: replicaId(to, number), isJoining: true }]
@@ -179,7 +179,7 @@ class Placement {
   readonly #usable: readonly string[]
   readonly #spared: ReadonlyMap<string, unknown>
   /** Nodes that are lost, draining, or spared all replicas. */
-  readonly #over: ReadonlySet<string>
+  readonly #excluded: ReadonlySet<string>
   readonly #offline: readonly string[]
   readonly #successors: ReadonlyMap<string, string>
   /** The number of shard replicas on each usable node, without the leaving ones. */
@@ -196,11 +196,11 @@ class Placement {
     this.#draining = draining
     this.#topology = new Topology(map)
     this.#usable = usable
-    this.#over = new Set([...draining, ...lost, ...[...spared.keys()].filter((node) => spared.get(node) === 'all')])
+    this.#excluded = new Set([...draining, ...lost, ...[...spared.keys()].filter((node) => spared.get(node) === 'all')])
     this.#spared = spared
     const holders = [control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node))
     this.#successors = successors
-    this.#offline = holders.filter((node) => !this.#over.has(node)).map((node) => successors.get(node) ?? node)
+    this.#offline = holders.filter((node) => !this.#excluded.has(node)).map((node) => successors.get(node) ?? node)
     this.#load = new Map(usable.map((node) => [node, 0]))
     for (const { copies } of shards) for (const replica of copies) if (!replica.isLeaving) this.#count(replica.node, 1)
   }
@@ -223,7 +223,7 @@ class Placement {
   repaired<G extends Group>(group: G, wanted: number, spareVoters: ReadonlySet<string>): G {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
     // A node that is briefly offline keeps its replicas.
-    const good = staying.filter(({ node }) => !this.#over.has(node) && this.#mayHold(group, node))
+    const good = staying.filter(({ node }) => !this.#excluded.has(node) && this.#mayHold(group, node))
     const added: Replica[] = []
     for (let i = good.length; i < wanted; i++) {
       const node = this.#best(group, [...good, ...added], [...group.copies, ...added])
@@ -236,13 +236,13 @@ class Placement {
     // Beside a single other replica, a lost one would block every change.
     const lacksThird = wanted >= MIN_VOTERS && good.length + added.length === MIN_VOTERS - 1
     const third = lacksThird ? bad.find((replica) => isVoter(replica) && spareVoters.has(replica.node)) : undefined
-    const going = new Set(bad.filter((replica) => replica !== third))
+    const removals = new Set(bad.filter((replica) => replica !== third))
     for (let i = good.length; i > wanted; i--) {
-      const surplus = this.#worstFirst(good.filter((replica) => !going.has(replica)))[0]!
-      going.add(surplus)
+      const surplus = this.#worstFirst(good.filter((replica) => !removals.has(replica)))[0]!
+      removals.add(surplus)
       this.#count(surplus.node, -1)
     }
-    const removed = [...going]
+    const removed = [...removals]
     let repaired = group
     for (let i = 0; i < Math.max(added.length, removed.length); i++) {
       const from = removed[i]?.node ?? null
@@ -259,7 +259,7 @@ class Placement {
     if (from === null) return 'missing'
     if (this.#draining.includes(from)) return 'drained'
     if (this.#spared.has(from)) return 'stood-in'
-    return this.#over.has(from) ? 'lost' : 'surplus'
+    return this.#excluded.has(from) ? 'lost' : 'surplus'
   }
 
   /** Moves one replica of a settled group to a zone or machine in which the group has fewer. @returns the same group if there is none */

@@ -20,7 +20,7 @@ const FIRST_SPLIT = 1 / 64
 
 /** A shard of this many times the size limit does not wait for the split of another one. */
 const OVERDUE = 1.25
-/** A shard of this many times the size limit is split even if that aborts jobs. Otherwise overlapping jobs would let it grow for ever. */
+/** A shard of this many times the size limit is split even if that aborts jobs. Otherwise overlapping jobs would let it grow without limit. */
 const OVERSIZED = 2
 /** Concurrent splits share the event loop with the requests. */
 const MAX_SPLITS = 8
@@ -29,7 +29,7 @@ const RETRY_CHANGE = 0.25
 
 export function size(snapshot: Snapshot): readonly (Split | Merge)[] {
   const { map, limits, indivisible } = snapshot
-  if (limits.replicate.hasFixedShards === true || !isCalm(snapshot)) return []
+  if (limits.replicate.hasFixedShards === true || !areReplicasSettled(snapshot)) return []
   const known = resizable(snapshot)
   if (lacksShards(map, limits)) return toFirstShards(snapshot, known)
   // Such a shard must not keep others from being split, and each search for its middle reads all of its rows.
@@ -59,7 +59,7 @@ export function whyOtherCount(snapshot: Snapshot): string | null {
     return 'its replication strategy cannot split or merge shards; to change their number, copy the rows to a new keyspace'
   const asked = map.askedShards ?? map.shards.filter(({ first }) => first !== null).length
   if (asked <= limits.shards || lacksShards(map, limits) || map.transfers.length > 0) return null
-  const isFinal = isCalm(snapshot) && resizable(snapshot).length === length && size(snapshot).length === 0
+  const isFinal = areReplicasSettled(snapshot) && resizable(snapshot).length === length && size(snapshot).length === 0
   return isFinal ? 'they are too large or too busy to merge; they will merge when that changes' : null
 }
 
@@ -69,7 +69,7 @@ export function isOversized({ bytes }: ShardLoad, limits: SizeLimits): boolean {
 }
 
 /** The rows of a rebalancing or demoted replica would be copied twice. But the move of a pinned shard may never end. */
-function isCalm({ map, loads }: Snapshot): boolean {
+function areReplicasSettled({ map, loads }: Snapshot): boolean {
   const pinned = pinnedShards(loads)
   return map.shards.every(
     ({ number, copies }) => pinned.has(number) || copies.every(({ isLeaving, isDemoted }) => !isLeaving && !isDemoted),

@@ -8,7 +8,7 @@ type Advance = (isOver: () => boolean) => Promise<void>
  * Advances virtual time for a test that awaits a step, such as the stop of a machine, and does not advance time itself. Such a test
  * would never continue.
  */
-export class StandByClock {
+export class FallbackClock {
   readonly #loop: EventLoop
   /** The number of times that the test has advanced time. */
   #runs = 0
@@ -39,7 +39,7 @@ export class StandByClock {
     const afterRun = Promise.allSettled([step])
       .then(() => this.#advancing)
       .then(() => step)
-    return Noticing.of(afterRun, (fail) => inNextHostTurn(() => void this.#advance(isOver, advance).catch(fail)))
+    return WatchedPromise.of(afterRun, (fail) => inNextHostTurn(() => void this.#advance(isOver, advance).catch(fail)))
   }
 
   async #advance(isOver: () => boolean, advance: Advance): Promise<void> {
@@ -54,15 +54,15 @@ export class StandByClock {
   }
 }
 
-/** A promise that notices its first `await` or `then`. */
-class Noticing<T> extends Promise<T> {
+/** A promise that reports its first `await` or `then`. */
+class WatchedPromise<T> extends Promise<T> {
   #onAwaited: (() => void) | null = null
 
   static {
-    // Both read `constructor`.
-    Object.defineProperty(Noticing.prototype, 'constructor', {
-      get(this: Noticing<unknown>) {
-        if (!(#onAwaited in this)) return Noticing
+    // `await` and `then` both read `constructor`, and `await` calls no `then` of a native promise.
+    Object.defineProperty(WatchedPromise.prototype, 'constructor', {
+      get(this: WatchedPromise<unknown>) {
+        if (!(#onAwaited in this)) return WatchedPromise
         this.#onAwaited?.()
         this.#onAwaited = null
         return Promise
@@ -73,7 +73,7 @@ class Noticing<T> extends Promise<T> {
   /** @param onAwaited gets a function that rejects the promise */
   static of<T>(source: Promise<T>, onAwaited: (fail: (error: unknown) => void) => void): Promise<T> {
     let fail = (_error: unknown): void => {}
-    const promise = new Noticing<T>((resolve, reject) => {
+    const promise = new WatchedPromise<T>((resolve, reject) => {
       fail = reject
       source.then(resolve, reject)
     })
