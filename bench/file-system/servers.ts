@@ -1,7 +1,7 @@
 /** The clusters of the bench `file-costs`. Each has three storage processes and a gateway on loopback, and SeaweedFS also a master. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '@troupe/test-tools/free-port'
@@ -49,12 +49,8 @@ export async function startTroupe(
 }
 
 /** Bundles the executable of the last release. @returns its path */
-export async function releasedCommand(folder: string): Promise<string> {
-  await releasedProgram(join(folder, 'packages/files/src/command.ts'), folder)
-  // As the main module, the bundle would also start the two other programs in it.
-  const command = join(folder, 'released-command.mjs')
-  await writeFile(command, "import './released.mjs'\n")
-  return command
+export function releasedCommand(folder: string): Promise<string> {
+  return releasedProgram(join(folder, 'packages/cli/src/command.ts'), folder)
 }
 
 export async function startSeaweed(folder: string): Promise<Server> {
