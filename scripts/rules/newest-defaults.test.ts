@@ -1,4 +1,5 @@
 // The programs that we show do what the manual advises: they run the newest `defaults`.
+// `troupe files serve` does not, because they would change working set-ups.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import test from 'ava'
@@ -7,13 +8,7 @@ import { scan } from './source-scan.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const NEWEST = `defaults: '${defaultsReleases().at(-1)}'`
-const FOLDERS = [
-  'examples',
-  'packages/cli/templates',
-  'packages/cli/src/demo',
-  'packages/cli/src/files',
-  'packages/files/src/nodes',
-]
+const FOLDERS = ['examples', 'packages/cli/templates', 'packages/cli/src/demo', 'packages/files/src/nodes']
 const START = /\b(?:createSystem|startNode|startServer|(?:cluster|processes)\.connect)\(/g
 
 function filesIn(folder: string): string[] {
@@ -37,7 +32,7 @@ const files = FOLDERS.flatMap(filesIn)
   .filter((path) => /\.(?:tsx?|md)$/.test(path) && !/\.(?:test|browser)\.ts$/.test(path))
   .map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
 
-test('each system of an example, a template, the demo or "files serve" has the newest defaults', (t) => {
+test('each system of an example, a template or the demo has the newest defaults', (t) => {
   const shared = files.flatMap(({ text }) =>
     Array.from(text.matchAll(/^export const ([A-Z]+) = \{([^}]*)/gm), ([, name, options]) =>
       options.includes(NEWEST) ? name : [],

@@ -311,10 +311,10 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   const listed = 'lookup' in seeds ? [] : seeds
   const needsMajority = minMembers === 'majority-of-seeds' || BY_MAJORITY_OF_SEEDS in Object(membership)
   const seedMajority = needsMajority && listed.length > 0 ? majorityOfSeeds(listed) : null
-  const isStated = Reflect.get(options, HAS_STATED_SEEDS) === true
-  const foundingSeeds = countsOnlySeeds && isStated ? [...new Set(listed)] : undefined
+  const foundingSeeds = countsOnlySeeds && HAS_STATED_SEEDS in options ? [...new Set(listed)] : undefined
   // Without `SEEDS`, `startNode` guesses a seed.
-  const hasStatedSeeds = listed.length > 0 && (isStated || !(BY_MAJORITY_OF_SEEDS in Object(membership)))
+  const hasStatedSeeds =
+    listed.length > 0 && (HAS_STATED_SEEDS in options || !(BY_MAJORITY_OF_SEEDS in Object(membership)))
   return {
     ...(supervise !== undefined && { supervise }),
     ...(clientErrors !== undefined && { clientErrors }),

@@ -112,3 +112,18 @@ test('a host starts although its SEEDS names only a retired node', async (t) => 
   })
   t.true((await fetch(`${url}/note`, { method: 'PUT', body: 'hello' })).ok)
 })
+
+test.serial('two of three hosts serve after all have stopped one by one, without the last', async (t) => {
+  const folder = emptyFolder(t)
+  const ports = [await freePort(), await freePort(), await freePort()]
+  const SEEDS = ports.map((port) => `ws://127.0.0.1:${port}`).join()
+  const start = (i) =>
+    startHost(t, { SEEDS, NAME: `h${i}`, PORT: String(ports[i]), DATA_FOLDER: join(folder, `h${i}`) })
+  const hosts = await Promise.all([0, 1, 2].map(start))
+  await until('all replicas exist', async () => (await (await fetch(`${hosts[0].url}/?cluster`)).json()).isWhole)
+  t.true((await fetch(`${hosts[0].url}/note`, { method: 'PUT', body: 'hello' })).ok)
+  for (const host of hosts) t.is(await host.end('SIGTERM'), 0)
+
+  const [{ url }] = await Promise.all([0, 1].map(start))
+  await until('the file is read', async () => (await (await fetch(`${url}/note`)).text()) === 'hello')
+})

@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import type { ActorSystem } from '@troupe/core'
-import { HAS_STATED_SEEDS } from '@troupe/core/internal'
 import type { Engine } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { COPIES, type GatewayOptions, joinFileSystem, startGateway } from '@troupe/files/internal'
@@ -11,9 +10,6 @@ import { startNode } from '@troupe/server'
 import { listOf, Settings } from '@troupe/server/internal'
 import type { Terminal } from '../terminal.ts'
 import { DEFAULT_PORT, SETTINGS } from './settings.ts'
-
-/** Any nodes count for the majority of `SEEDS`. A file system whose list names retired nodes must still start after a full stop. */
-const BY_ANY_NODES = { [HAS_STATED_SEEDS]: false }
 
 /** A stop gives running transfers as long as `startServer` gives its requests, in ms. */
 const DRAIN_MS = 15_000
@@ -57,7 +53,9 @@ export async function startFilesNode(
   const folder = roles.storage ? join(settings.folder(settings.nodeEndpoint('PORT').port), 'blocks') : undefined
 
   const engine = database === undefined ? undefined : await engineAt(database)
-  const system = await startNode({ engine, env, defaults: '0.5', ...BY_ANY_NODES })
+  // Later defaults would keep existing file systems from starting after a full stop: with retired nodes in `SEEDS`, or without the
+  // host that stopped last.
+  const system = await startNode({ engine, env, defaults: '0.3' })
   for (const warning of settings.warningsOf('FILES_', Object.keys(SETTINGS))) system.log.warn(warning)
   const stopped = untilStopped(system)
   try {
