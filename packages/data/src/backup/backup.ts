@@ -58,7 +58,7 @@ export async function* backup(
   const { timeoutMs = 30_000, omit = [] } = options
   for (const { kind, name } of system.extension(statusParts))
     if (kind === 'replicas')
-      warnLimited(system, `a backup does not include replica group "${name}"; save its state with a query`)
+      warnLimited(system, `a backup does not include replica group "${name}"; save it with "troupe backup --group"`)
   const { engine } = system.extension(localData)
   if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit, notes)
   await untilKept(system)
