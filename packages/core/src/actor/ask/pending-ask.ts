@@ -166,6 +166,11 @@ export class PendingAsk implements Origin, LazyTimeout {
     return this.#target.toString()
   }
 
+  /** Names the target in the error of its handler. */
+  get targetInCause(): string {
+    return this.target
+  }
+
   /** The promise of the answer, whose type only the caller knows. To be called once. */
   answer(): Promise<never> {
     const answer = new Answer(keepResolve)

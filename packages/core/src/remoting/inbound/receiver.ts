@@ -96,7 +96,7 @@ export class Receiver {
       }
       case Kind.failure: {
         const pending = sender.askOf(envelope[1])
-        if (pending) failFromWire(pending, pending.target, envelope)
+        if (pending) failFromWire(pending, pending.targetInCause, envelope)
         return
       }
       case Kind.onlyReads:

@@ -46,6 +46,24 @@ test('a failed ask names the protocol and the node of a remote actor, also after
   await world.stop()
 })
 
+test('the failure of a forwarded ask names the protocol and the node of the remote actor', async (t) => {
+  const world = new World()
+  const [a, b] = await world.pair()
+  const Office = protocol('office')
+  const office = actor(Office, () => ({
+    sell() {
+      throw new Error('closed')
+    },
+  }))
+  a.system.register(Office, a.system.spawn(office, { name: 'sales' }))
+  const found = await world.during(b.system.find(Office))
+  const front = b.system.spawn(actor(Office, (ctx) => ({ sell: () => ctx.forward(found) })))
+
+  const { message } = await world.during(front.ask('sell').catch((error) => error))
+  t.regex(message, /: office on a at memory:\/\/a\/user\/sales failed: closed$/)
+  await world.stop()
+})
+
 test('a node that only dials is reached over its own link', async (t) => {
   const world = new World()
   const a = await world.node('a')

@@ -253,11 +253,18 @@ export class RemoteRef<P> extends ActorRef<P> {
 class RelayedAsk extends PendingAsk {
   readonly onRead: (() => void) | undefined
   readonly #origin: Origin
+  readonly #target: Asked
 
   constructor(target: Asked, message: string, origin: Origin, onRead: (() => void) | undefined) {
     super(target, message, origin.remainingMs() ?? 0)
     this.onRead = onRead
     this.#origin = origin
+    this.#target = target
+  }
+
+  /** The asker's error names only the actor that has forwarded the ask, such as a balancer. */
+  override get targetInCause(): string {
+    return this.#target.describe?.() ?? this.target
   }
 
   override get heldLimits(): readonly number[] | null {
