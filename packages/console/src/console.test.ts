@@ -102,7 +102,8 @@ slowTest('/readyz waits for the keyspaces of a node', async (t) => {
   const { system, get } = await served(t)
   const seats = keyspace<number>(system, 'seats')
   await seats.put('a', 1)
-  t.is((await get('/readyz')).status, 200)
+  // The other shards may still be starting.
+  while (!(await get('/readyz')).ok) await sleep(10)
 
   // Without a node that holds copies it is never ready.
   keyspace(system, 'trips', { holdsCopies: false })
@@ -136,8 +137,9 @@ slowTest('a node that cannot read its folder says so in /readyz and /metrics, an
 
   rmSync(folder)
   await seats.put('a', 1)
-  t.is((await readiness()).status, 200)
-  t.deepEqual([await gauge('ready'), await gauge('shards'), await gauge('shards_without_majority')], ['1', '4', '0'])
+  // The other shards may still be starting, and a probe of a busy machine times out.
+  while ((await readiness()).status !== 200 || (await gauge('ready')) !== '1') await sleep(10)
+  t.deepEqual([await gauge('shards'), await gauge('shards_without_majority')], ['4', '0'])
 })
 
 slowTest('/statusz names a busy entity by its key', async (t) => {
