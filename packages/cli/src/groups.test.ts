@@ -80,7 +80,7 @@ for (const [where, zones] of [
       t.true(metrics.includes(`troupe_group_${line}`), line)
     t.is(/replica group sum .*losing zone . would stop it/.test((await troupe('status')).out), zones !== undefined)
 
-    if (zones !== undefined) t.regex((await troupe('backup', 'store.backup')).err, /omits the replica groups sum/)
+    if (zones !== undefined) t.regex((await troupe('backup', 'store.backup')).err, /omits replica groups: sum/)
 
     const [removed, kept] = await holders()
     t.regex((await troupe('remove', removed)).out, /has no replicas/)

@@ -9,7 +9,7 @@ const root = resolve(import.meta.dirname, '../../..')
 const MAX_BYTES = 16 * 2 ** 20
 /** The block size of most file systems. The size is computed as `du` would find it there, so it is the same on each machine. */
 const BLOCK_BYTES = 4096
-/** What typical pages import. */
+/** The imports of typical pages. */
 const PAGES = [
   "export { createSystem } from 'troupe/client'; export * from 'troupe/transport-ws/browser'",
   "export { entities } from 'troupe/data/client'; export * from 'troupe/workflows/client'",

@@ -212,7 +212,7 @@ async function* download(options: BackupCommandOptions, terminal: Terminal): Chu
   const omitted = chunks.headers['troupe-omitted-groups']
   if (omitted !== undefined)
     terminal.err(
-      `Warning: this omits the replica groups ${plain(String(omitted))}. Save each with "troupe backup --group NAME".`,
+      `Warning: this omits replica groups: ${plain(String(omitted))}. Save each with "troupe backup --group NAME".`,
     )
   try {
     yield* chunks
