@@ -61,8 +61,9 @@ function lackOfReplicas(survey: Survey, subject: string, status: KeyspaceView): 
   let remedy = 'wait until they have caught up, and stop no node meanwhile'
   if (lagging.length > 0)
     remedy = `check the link and the disk of ${lagging.join(', ')}, and stop no other node meanwhile`
+  const verb = unavailable.length === 1 ? 'is' : 'are'
   if (unavailable.length > 0)
-    remedy = `check that ${unavailable.join(', ')} ${unavailable.length === 1 ? 'is' : 'are'} running, and stop no other node meanwhile`
+    remedy = `check that ${unavailable.join(', ')} ${verb} running, and stop no other node meanwhile`
   if (bare.length > 0) remedy = 'deploy a program that opens the keyspace, or use "troupe remove"'
   if (offline.length > 0) remedy = 'start the offline nodes, or use "troupe remove" for one that is lost'
   return [{ severity: 'warning', kind: 'replicas-missing', subject, cause, remedy }]
