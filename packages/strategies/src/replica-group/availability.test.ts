@@ -24,10 +24,10 @@ async function untilReady(cluster, name, stepMs = 1) {
 }
 
 for (const [moment, reach] of [
-  ['its first write', (cluster) => writePatiently(cluster, 'a')],
-  ['one node is ready', (cluster) => untilReady(cluster, 'a')],
+  ['its first write (O1)', (cluster) => writePatiently(cluster, 'a')],
+  ['one node is ready (O1) [release]', (cluster) => untilReady(cluster, 'a')],
 ])
-  test(`a new group survives a crash right after ${moment} (O1)`, async (t) => {
+  test(`a new group survives a crash right after ${moment}`, async (t) => {
     for (const seed of SEEDS)
       for (const delayMs of [0, 25, 70, 300]) {
         const cluster = await slowThirdNode(seed, delayMs)

@@ -48,7 +48,7 @@ test('a query sees exactly the writes that were told before it, and the local re
   )
 })
 
-test('three replicas answer at least 2.6 times as many costly queries as the primary, while another node writes', async (t) => {
+test('three replicas answer at least 2.6 times as many costly queries as the primary, while another node writes [release]', async (t) => {
   const answeredBy = async (reads) => {
     const { world, refs } = await counterSite({ reads })
     let count = 0

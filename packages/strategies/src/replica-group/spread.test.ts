@@ -28,7 +28,7 @@ test('a group survives the loss of any zone, and returns to that zone (O4)', asy
   }
 })
 
-test('zones that a rolling update adds move the replicas, and no write fails (O4)', async (t) => {
+test('zones that a rolling update adds move the replicas, and no write fails (O4) [release]', async (t) => {
   const optionsOf = (node) => (node.name === 'w' ? { holdsCopies: false } : node.version === '2' ? inZone(node) : {})
   for (const seed of [1, 2, 3]) {
     const cluster = await GroupCluster.started([...NODES, 'w'], { seed, hasDisks: true, optionsOf })
@@ -48,7 +48,7 @@ test('zones that a rolling update adds move the replicas, and no write fails (O4
   }
 })
 
-test('groups spread evenly over the nodes, also over new ones, and then stay (O4)', async (t) => {
+test('groups spread evenly over the nodes, also over new ones, and then stay (O4) [release]', async (t) => {
   const groups = Array.from({ length: 8 }, (_, i) => `g${i}`)
   for (const seed of [1, 2]) {
     const cluster = await GroupCluster.started('abc', { seed, groups })

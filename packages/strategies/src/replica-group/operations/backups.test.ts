@@ -127,7 +127,7 @@ test('a restore changes nothing if the code cannot load the state, and leaves no
   t.is(await cluster.during(ref.ask('write')), 1)
 })
 
-test('a restore without force erases no write that races with it (O7)', async (t) => {
+test('a restore without force erases no write that races with it (O7) [release]', async (t) => {
   const chunks = await backupWith('saved')
   const outcomes = new Set()
   for (let afterMs = 0; afterMs < 150; afterMs += 4) {
@@ -146,7 +146,7 @@ test('a restore without force erases no write that races with it (O7)', async (t
   t.true(outcomes.has('fulfilled') && outcomes.has('rejected'))
 })
 
-test('a restore that a crash interrupts leaves the old or the new state, and can be repeated (O7)', async (t) => {
+test('a restore that a crash interrupts leaves the old or the new state, and can be repeated (O7) [release]', async (t) => {
   const chunks = await backupWith('saved')
   for (let afterMs = 1; afterMs < 400; afterMs += afterMs < 30 ? 1 : 25) {
     const cluster = await GroupCluster.started('abcw', { seed: afterMs, hasDisks: true, optionsOf: withClient })
