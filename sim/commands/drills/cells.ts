@@ -103,17 +103,24 @@ function withoutWaitingWork(overBudget: DrillReport['overBudget']): DrillReport[
   return onlyWaits ? others : overBudget
 }
 
-/** These take long, and mostly repeat what another cell shows. */
+/** The events that the gate runs for the costly programs. Their other cells mostly repeat what a cheaper program shows. */
+const GATE_EVENTS: Readonly<Record<string, readonly AnyEvent[]>> = {
+  pool: ['overload', 'batch'],
+  replicas: ['rolling-restart', 'surge-update', 'scale', 'rush', 'batch', 'crash', 'pause', 'overload'],
+  files: ['rolling-restart', 'rush', 'batch', 'crash', 'pause', 'full-disk', 'full-restart', 'overload'],
+  shop: ['rollback'],
+  'engine-shop': ['rollback'],
+  hasty: [],
+  'two-nodes': ['rolling-restart'],
+  memory: [],
+  late: [],
+  entities: ['rolling-restart', 'replace-machines', 'rush', 'batch', 'crash', 'pause', 'full-disk', 'full-restart'],
+  work: ['rolling-restart', 'batch', 'crash', 'pause', 'full-disk'],
+  'engine-work': ['scale'],
+}
+
 export function isForRelease({ program, event }: Cell): boolean {
-  if (program === 'hasty' || program === 'late' || program === 'memory') return true
-  if (program === 'shop') return event !== 'rollback'
-  if (event === 'surge-rollback' && ['replicas', 'files', 'two-nodes', 'entities', 'work'].includes(program))
-    return true
-  const copiesAll = event === 'surge-update' || event === 'scale'
-  if (program === 'files') return copiesAll
-  if (program === 'work') return event === 'replace-machines' || event === 'overload' || event === 'full-restart'
-  if (program === 'engine-work') return event !== 'scale'
-  return program === 'pool' && event !== 'overload' && event !== 'batch'
+  return GATE_EVENTS[program]?.includes(event) === false
 }
 
 /** Leaves out the events for which the program has no option, such as a slow database without a database. */
