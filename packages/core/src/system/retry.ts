@@ -81,7 +81,10 @@ export async function retry<T>(host: RetryHost, work: () => Promise<T>, options:
   }
 }
 
-/** Logs a failure that a timer or a message retries, by the same rule as `retry`. */
+/**
+ * Logs a failure that a timer or a message retries, by the same rule as `retry`. If a minute can pass between two failures, give that
+ * time as `maxDelayMs`.
+ */
 export function logRetry(
   host: Pick<RetryHost, 'clock' | 'log'>,
   error: unknown,

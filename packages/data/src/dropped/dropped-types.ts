@@ -53,7 +53,7 @@ export abstract class DroppedTypes {
       this.#timer = null
       this.search().catch((error) => {
         if (internalsOf(system).isStopping) return
-        logRetry(system, error, { what: 'cannot list the stored types' })
+        logRetry(system, error, { what: 'cannot list the stored types', maxDelayMs: 2 * SEARCH_MS })
         this.searchAgain()
       })
     })

@@ -1,4 +1,5 @@
 import { type Actor, type ActorSystem, actor, type Protocol, protocol, type Ref } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import { BlockStore, nodeOf } from '../blocks/block-store.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import type { TaskHealth } from '../model/background.ts'
@@ -57,8 +58,10 @@ export function collector(options: CollectorOptions): Actor<Collector> {
         known = new Set(all.map(({ id }) => id))
       },
       $catchUp: () => {
-        // The next round repeats this work, and reports a failure.
-        inTurn((stores) => collection.catchUp(stores)).catch((error) => ctx.log.debug('deletions are postponed', error))
+        // The next round repeats this work.
+        inTurn((stores) => collection.catchUp(stores)).catch((error) =>
+          logRetry(ctx, error, { what: 'cannot pass on the deletions', isExpected: true }),
+        )
       },
       $round: () => {
         const round = inTurn((stores) => collection.run(stores))

@@ -1,5 +1,6 @@
 // The two rules of all background work: it yields to requests, and a lasting failure is a fault.
 import type { ActorSystem } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 
 /** A scan rests this many times as long as it has worked. */
 const REST = 3
@@ -55,7 +56,7 @@ export class TaskHealth {
     const { clock, log } = this.#system
     this.#failingSinceMs ??= clock.now()
     if (clock.now() - this.#failingSinceMs < FAILING_MS)
-      return void log.debug('a background task of the files will be repeated', error)
+      return void logRetry(this.#system, error, { what: 'a background task of the files has failed', isExpected: true })
     if (this.failure === null) log.warn(this.#consequence, error)
     this.failure = `${this.#consequence}: ${error.message}`
   }

@@ -215,7 +215,7 @@ export class Controller {
       if (hasDiverged) await this.#ref.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS })
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
-      logRetry(this.#ctx, error, { what: 'cannot change the replicas' })
+      logRetry(this.#ctx, error, { what: 'cannot change the replicas', maxDelayMs: hasDiverged ? SNAPSHOT_MS : 0 })
     } finally {
       this.#step = null
     }

@@ -112,7 +112,8 @@ export class LostWaits {
     try {
       if (await search.nextPage()) this.#continueAfter(PAGE_MS, search)
     } catch (error) {
-      if (search === this.#search) logRetry(system, error, { what: `cannot check the waiting runs of ${runs.name}` })
+      const what = `cannot check the waiting runs of ${runs.name}`
+      if (search === this.#search) logRetry(system, error, { what, maxDelayMs: RETRY_MS + CHECK.timeoutMs })
       this.#continueAfter(RETRY_MS, search)
     }
   }

@@ -44,6 +44,8 @@ const HOUR_MS = 3_600_000
  * days: a reply is kept for one day before it is deleted, and the history of a row leaves with the second compaction.
  */
 export const PERIOD_MS: number = 20 * HOUR_MS
+/** The time between two attempts of a scheduled compaction. */
+export const ATTEMPT_MS: number = 10 * 60_000
 /** A sweep has stalled if no row is deleted for this long. After a failover, that of events continues within a minute. */
 const STALLED_MS = 120_000
 const SWEEP_POLL_MS = 200
@@ -191,7 +193,7 @@ export class Compaction {
   }
 
   #failed(error: unknown): null {
-    logRetry(this.#host.system, error, { what: `cannot compact a replica of ${this.title}` })
+    logRetry(this.#host.system, error, { what: `cannot compact a replica of ${this.title}`, maxDelayMs: ATTEMPT_MS })
     return null
   }
 }

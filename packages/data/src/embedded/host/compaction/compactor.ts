@@ -14,7 +14,7 @@ import { logRetry, nodeOf } from '@troupe/core/internal'
 import { replyWith } from '../../../shards/replies.ts'
 import type { NodeFolder } from '../../folder/node-folder.ts'
 import { nodeWitness } from '../../folder/witness.ts'
-import { type Compaction, type CompactionResult, PERIOD_MS, SETTLE_MS, type Sweeps } from './compaction.ts'
+import { ATTEMPT_MS, type Compaction, type CompactionResult, PERIOD_MS, SETTLE_MS, type Sweeps } from './compaction.ts'
 
 /** The result of `store.compact`. */
 export interface CompactionReport {
@@ -33,8 +33,6 @@ interface CompactorAgent {
 
 const CompactorAgent: Protocol<CompactorAgent> = /* @__PURE__ */ protocol<CompactorAgent>('troupe/compactor')
 
-/** The time between two attempts of a scheduled compaction. */
-const ATTEMPT_MS = 10 * 60_000
 const TIMEOUT_MS = 10 * 60_000
 
 /** Compacts the keyspaces of a node together, so that their log is rewritten once. */
@@ -67,7 +65,9 @@ export class Compactor {
     this.#nextAttemptMs = Number.POSITIVE_INFINITY
     void this.#serial
       .run(() => this.#compactDue())
-      .catch((error) => logRetry(this.#system, error, { what: 'cannot compact the files of this node' }))
+      .catch((error) =>
+        logRetry(this.#system, error, { what: 'cannot compact the files of this node', maxDelayMs: ATTEMPT_MS }),
+      )
       .finally(() => {
         this.#nextAttemptMs = clock.now() + ATTEMPT_MS
       })
