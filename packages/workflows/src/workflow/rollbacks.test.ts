@@ -1,4 +1,5 @@
 // Each change of docs/guides/workflow-changes.md, with a run that the new release starts and the old one ends.
+import { AskError } from '@troupe/core'
 import { store } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
@@ -293,4 +294,14 @@ test('a run that must undo an added step after a rollback is blocked until a dow
   await stage.during(stage.run.retry({ downgrade: true }))
   await stage.error(t)
   t.deepEqual(counts(), { charge: 1, reserve: 1, refund: 1 })
+})
+
+test('a search for lost waits that keeps timing out is a warning', async (t) => {
+  const stage = await begun((ctx) => ctx.waitFor('go'))
+  const timeout = new AskError('flow', 'list', 'unknown', 'timeout', 'no answer')
+  const next = () => new Promise((_, reject) => stage.system.after(30_000, () => reject(timeout)))
+  stage.runs.entities.list = () => ({ [Symbol.asyncIterator]: () => ({ next }) })
+  await stage.world.advance(200_000)
+
+  t.regex(stage.log.join('\n'), /cannot check the waiting runs of flow; still retrying after 120 s/)
 })
