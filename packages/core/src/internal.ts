@@ -19,7 +19,6 @@ export { ActorRef, nodeOf } from './actor/ref.ts'
 
 // Links, peers and clients
 
-export { HAS_STATED_SEEDS } from './cluster/membership/options.ts'
 export { lostClassIn } from './codec/lost-class.ts'
 export { AccessError } from './remoting/clients/access.ts'
 export { type Facade, type FacadeRequest, JOB_OPTIONS, type RequestedJob } from './remoting/clients/exposure.ts'

@@ -1,4 +1,4 @@
-import { HAS_STATED_SEEDS } from '@troupe/core/internal'
+import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { MEMBERSHIP_BY_SEEDS, Settings } from './settings.ts'
