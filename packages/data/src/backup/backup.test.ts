@@ -538,16 +538,30 @@ for (const hasMarker of [true, false])
     },
   )
 
+slowTest('a backup has the rows of a new keyspace whose only node is away, because the others stand in', async (t) => {
+  const cluster = await StoreCluster.start('abc', OLD)
+  await cluster.restart('a', BOTH)
+  await cluster.fill('a', 3)
+  await cluster.stop('a')
+  const { keyspaces } = await cluster.during(checkBackup(cluster.store('b').backup()))
+  t.deepEqual(keyspaces, [
+    { name: 'old', rows: 0 },
+    { name: 'rows', rows: 3 },
+  ])
+})
+
 slowTest(
   'a backup fails while the only node of a new keyspace is away, whether or not the others have joined it',
   async (t) => {
+    // No other node can stand in for a keyspace with this strategy.
+    const program = { keyspaces: { old: {}, rows: { replicate: primaryBackup() } } }
     const cluster = await StoreCluster.start('abc', OLD)
-    await cluster.restart('a', BOTH)
+    await cluster.restart('a', program)
     await cluster.fill('a', 3)
     t.deepEqual(await namesInBackup(cluster, 'b'), ['old', 'rows'])
     await cluster.stop('a')
     await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /would lack "rows"/ })
-    await cluster.restart('b', BOTH)
+    await cluster.restart('b', program)
     await cluster.world.advance(5_000)
     await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" may have data/ })
   },
