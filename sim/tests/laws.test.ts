@@ -658,8 +658,8 @@ const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-an
 /** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
 const FIRST_SEEDS = {
   'clock-hides-stalls': 9,
-  'incomplete-folder-is-emptied': 41,
-  'old-fence': 42,
+  'incomplete-folder-is-emptied': 118,
+  'old-fence': 79,
   'step-before-the-save': 3,
   'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 52,
