@@ -3,6 +3,7 @@ import { AskError, InvalidOptionError } from '@troupe/core'
 import { pause } from '../../time/sleep.ts'
 import { type Region, regionProtocol, type WaitingFilter } from '../format/region-protocol.ts'
 import type { Runner } from '../runner/runner.ts'
+import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import type { Discard } from '../shard/waiting-work.ts'
 import type { ShardEntities } from './shard-entities.ts'
@@ -13,6 +14,8 @@ const ROUND_MS = 10_000
 /** A sender has a window of messages in flight. It sends the next ones within this time. */
 const QUIET_MS = 1_000
 const POLL_MS = 100
+/** A node whose claim of a shard is not confirmed within this time counts as one that has not answered. */
+const CONFIRM_MS = 5_000
 /** A program may keep sending such messages. */
 const MAX_TOTAL_MS = 600_000
 
@@ -75,11 +78,12 @@ function filterOf(
 export async function discardIn(entities: ShardEntities, filter: WaitingFilter): Promise<number> {
   const { shard } = entities
   const { type, waiting } = shard
-  if (filter.type !== type.name) return shard.outbox.discard(filter)
+  if (filter.type !== type.name) return discardUnsent(shard, filter)
   const matches = ({ name }: { readonly name: string }): boolean => (filter.message ?? name) === name
   const reported = [...waiting.reported()].flatMap(([key, work]) => (work.some(matches) ? key : []))
   const keys = [...new Set([...takeUnfinished(entities, filter), ...reported])].slice(0, ROUND_KEYS)
   if (keys.length === 0) return 0
+  await confirmClaim(shard)
   const order: Discard = { keys: new Set(keys), name: filter.message, names: new Set(), moved: 0 }
   waiting.discards.add(order)
   for (const key of keys) {
@@ -100,6 +104,25 @@ export async function discardIn(entities: ShardEntities, filter: WaitingFilter):
   // The next round starts when the slowest node has ended this one.
   if (quietMs < QUIET_MS) unfinished.set(entities, { ...filter, keys, untilMs: type.clock.now() + 2 * ROUND_MS })
   return order.moved
+}
+
+/** Moves the messages that wait in the outbox for a node to open their type. */
+async function discardUnsent(shard: ClaimedShard, filter: WaitingFilter): Promise<number> {
+  if (![...shard.outbox.waiting()].some(({ type }) => type === filter.type)) return 0
+  await confirmClaim(shard)
+  return shard.outbox.discard(filter)
+}
+
+/** A dead letter is reported before its save. So an owner that is cut off would report work that the next owner then handles. */
+async function confirmClaim(shard: ClaimedShard): Promise<void> {
+  const { clock, system } = shard.type
+  const untilMs = clock.now() + CONFIRM_MS
+  let isConfirmed = false
+  shard.confirm(() => {
+    isConfirmed = true
+  })
+  while (!isConfirmed && !shard.isOver && clock.now() < untilMs) await pause(system, POLL_MS)
+  if (!isConfirmed || shard.isOver) throw new Error(`this node cannot confirm that it owns shard ${shard.number}`)
 }
 
 function takeUnfinished(entities: ShardEntities, { message }: WaitingFilter): readonly string[] {

@@ -136,6 +136,23 @@ for (const [where, waitMs] of [
     t.deepEqual(await cluster.ask('x', 'read'), [2])
   })
 
+test('an owner that is cut off moves nothing to the dead letters, because it could not save that (E5)', async (t) => {
+  const { cluster, partOn, waiting } = await rolledBack({ nodes: THREE })
+  await cluster.world.advance(20_000)
+  const owner = THREE.find((node) => partOn(node).read().waiting.length > 0)
+  cluster.world.network.partition([[owner], THREE.filter((node) => node !== owner)])
+  const moving = discard(cluster, partOn(owner))
+  cluster.systems.get(owner).after(4_000, () => cluster.world.network.heal())
+  const reports = []
+  cluster.systems.get(owner).after(3_900, () => reports.push(...cluster.deadLetters))
+  await moving
+  t.deepEqual(reports, [])
+
+  await cluster.world.advance(30_000)
+  await discard(cluster, partOn(owner))
+  t.deepEqual([waiting(), cluster.deadLetters.length], [[], 4])
+})
+
 slowTest('an operator also moves the messages beyond the window of their sender', async (t) => {
   const { cluster, send, deploy, partOn, waiting } = await rolledBack({ nodes: THREE })
   const numbers = Array.from({ length: 600 }, (_, i) => 10 + i)
