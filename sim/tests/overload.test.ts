@@ -139,7 +139,7 @@ for (const [target, how, factor, hasEngine] of [
       }
       const capacity = 1_000 / COST_MS
       const report = await world.offer({
-        perSecond: factor * capacity,
+        perSecond: 1.05 * capacity,
         warmUpMs: 3 * TIMEOUT_MS,
         forMs: 6_000,
         request,
@@ -172,11 +172,11 @@ for (const [target, latencyMs, ms] of [
 
 /** A request that fails if its answer leaves less than a quarter of the timeout. */
 const withLaterWork =
-  ({ clock }, ask) =>
+  ({ clock }, ask, timeoutMs = TIMEOUT_MS) =>
   async (index) => {
     const sentMs = clock.now()
     await ask(index)
-    if (clock.now() - sentMs > 0.75 * TIMEOUT_MS) throw new Error('too late')
+    if (clock.now() - sentMs > 0.75 * timeoutMs) throw new Error('too late')
   }
 
 for (const target of ['a local actor', 'a remote actor', 'a hot entity', 'a balancer of nodes'])
@@ -207,6 +207,49 @@ for (const [target, how, ms, factor, timeouts] of [
     const perSecond = (factor * 1_000) / ms
     const report = await scene.world.offer({ perSecond, warmUpMs: timeouts * TIMEOUT_MS, forMs: 20_000, request })
     t.true(report.perSecond >= 950 / ms, JSON.stringify(report))
+  })
+
+// The 64 requests that a node serves at once take 70 % of the timeout.
+for (const [target, workers, ms] of [
+  ['an actor', 1, 22],
+  ['a pool', 3, 66],
+])
+  test.serial(`the queues of a node and of ${target} behind it count as one (law 20)`, async (t) => {
+    const scene = await start()
+    const service = serviceOf(scene.handlerOf('awaits'))
+    const hosted = workers === 1 ? service : pool(service, { size: workers, strategy: () => new LeastConnections() })
+    const front = (await balanced(scene, hostOf(hosted), 1))()
+    const request = withLaterWork(scene.b.system, () => front.ask('work', { ms }))
+    for (let i = 0; i < 82; i++) request(i).catch(() => {})
+    const capacity = (workers * 1_000) / ms
+    const load = { perSecond: factor * capacity, warmUpMs: 5 * TIMEOUT_MS, forMs: 20_000 }
+    const report = await scene.world.offer({ ...load, request })
+    t.true(report.perSecond >= 0.9 * capacity, JSON.stringify(report))
+  })
+
+test.serial(
+  'a balancer whose queue is full at three quarters of the timeout leaves callers time (law 20)',
+  async (t) => {
+    const timeoutMs = 12_000
+    const scene = await start()
+    const front = (await TARGETS['a balancer with maxInFlight'](scene, scene.handlerOf('awaits')))()
+    const ask = () => front.ask('work', { ms: 100 }, { timeoutMs })
+    const request = withLaterWork(scene.b.system, ask, timeoutMs)
+    for (let i = 0; i < 240; i++) request(i).catch(() => {})
+    const report = await scene.world.offer({ perSecond: 10.7, warmUpMs: 6 * timeoutMs, forMs: 120_000, request })
+    t.true(report.perSecond >= 9.5, JSON.stringify(report))
+  },
+)
+
+for (const target of ['a local actor', 'a remote actor', 'a hot entity'])
+  test.serial(`${target} answers the asks that still wait at the end of a rush (law 20)`, async (t) => {
+    const scene = await start({ hasEngine: true })
+    const refOf = await TARGETS[target](scene, scene.handlerOf('awaits'))
+    const request = (index) => refOf(index).ask('work', { ms: 20 })
+    const report = await scene.world.offer({ perSecond: 100, forMs: 20_000, request })
+    // One timeout has room for 100. A queue that keeps shedding answers 50.
+    const answeredAfterRush = report.answered - 20 * report.perSecond
+    t.true(answeredAfterRush >= 85, JSON.stringify(report))
   })
 
 test.serial('a balancer tries a stalled target again as soon as the other one is overloaded (law 20)', async (t) => {

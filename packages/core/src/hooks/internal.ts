@@ -52,7 +52,7 @@ export { defaultsReleases } from '../system/defaults.ts'
 
 export { hosted, urgent, withReads } from '../actor/actor.ts'
 export { hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
-export { afterWait } from '../actor/ask/overload.ts'
+export { throughQueue } from '../actor/ask/overload.ts'
 export { reportingHeldUp } from '../actor/ask/pending-ask.ts'
 export { isDeclined } from '../actor/ask/replied.ts'
 export { askTimeoutOf, relay } from '../actor/cell/incarnation.ts'

@@ -18,6 +18,8 @@ export interface DueAsk {
   readonly remainingMs: number
   /** A remote caller gives up this much earlier than `remainingMs` says. */
   readonly roundTripMs: number
+  /** See `EarlierQueue.backlogFactor`; 1 without such a queue. */
+  readonly backlogFactor: number
 }
 
 export function hasWaited(remainingMs: number, timeoutMs: number): boolean {
@@ -62,9 +64,10 @@ export class Admission {
   /** @param behind the number of messages that would gain from a refusal */
   refuses(ask: DueAsk, behind: number): boolean {
     const overload = this.#current()
-    const { name, timeoutMs, remainingMs, roundTripMs } = ask
+    const { name, timeoutMs, remainingMs, roundTripMs, backlogFactor } = ask
     const usableMs = remainingMs - roundTripMs
-    const isShed = this.#shedding.sheds(timeoutMs, usableMs - this.#usualMs, behind, this.#clock.now())
+    const backlog = Math.round(behind * backlogFactor)
+    const isShed = this.#shedding.sheds(timeoutMs, usableMs - this.#usualMs, backlog, this.#clock.now())
     if (!hasWaited(remainingMs, timeoutMs)) return false
     if (isShed && behind > 0) return true
     if (overload === null) return false
@@ -75,11 +78,13 @@ export class Admission {
     return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
   }
 
-  /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows. */
-  expired(timeoutMs: number): void {
+  /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows: `allowedMs`. */
+  expired(timeoutMs: number, allowedMs: number): void {
     // An impatient caller, such as a health check, says nothing about the asks that the queue is serving.
     if (timeoutMs < this.#servedTimeoutMs) return
-    this.#shedding.wasLate(timeoutMs, this.#clock.now())
+    // A queue whose limit leaves callers time for further work has no need to shed.
+    const fullMs = Math.max(allowedMs, (1 - LATER_WORK) * timeoutMs)
+    this.#shedding.wasLate(timeoutMs, fullMs, this.#clock.now())
   }
 
   /** Call it when the handler of an ask starts. @returns a function to call when it has ended; null if its time does not matter */
@@ -105,7 +110,7 @@ export class Admission {
     this.#current()?.add(ask, tookMs, nowMs)
     if (!isLate || !followsLate) return
     const handlerMs = this.#usualMs
-    this.#shedding.wasLate(ask.timeoutMs, nowMs)
+    this.#shedding.wasLate(ask.timeoutMs, ask.timeoutMs - ask.roundTripMs, nowMs)
     this.#overload ??= new Measurements(handlerMs, nowMs)
     this.#overload.untilMs = nowMs + Math.max(OVERLOAD_TIMEOUTS * ask.timeoutMs, OVERLOAD_HANDLERS * handlerMs)
   }

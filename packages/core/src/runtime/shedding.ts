@@ -1,9 +1,11 @@
 /** An ask is old when its answer would leave its caller less than this share of the timeout. */
 const OLD_SHARE = 0.5
-/** A queue is short when an answer leaves this share of the timeout, and full when its backlog needs as much. */
+/** A queue is short when an answer leaves this share of the timeout, and full when its backlog needs as much of the longest wait. */
 const NEARLY_ALL = 0.9
 /** A backlog has grown when it exceeds its baseline by this factor. Under a steady load, asks then wait for 60 % of their timeout. */
 const GROWTH = 1.2
+/** The load has ebbed when the answers exceed the arrivals by more than this number. One is the noise of even arrivals. */
+const EBB = 1
 
 // These durations are in timeouts.
 /** An overload is lasting if its queue has not been short for this long. A slow call or a short rush is not. */
@@ -30,6 +32,7 @@ export class SheddingPeriod {
  * period, and sheds again only if its backlog then grows.
  *
  * - A full queue cannot grow. It sheds for one period, which makes room.
+ * - When a rush ends, its remaining asks delay nobody. So a period sheds nothing while the load has ebbed.
  * - The backlog of users who pause between their requests grows by chance. So only late answers renew the alert, never growth.
  */
 export class Shedding {
@@ -38,6 +41,10 @@ export class Shedding {
   #baseline = Number.POSITIVE_INFINITY
   /** The backlog at the latest turn of an old ask. */
   #backlog = 0
+  /** The backlog after the latest turn, if one ask replaces each answered one. */
+  #steadyBacklog = 0
+  /** The answers less the arrivals, since the backlog last grew. */
+  #decline = 0
   /** The age at which the latest old ask has become old. A more patient caller must not reset the baseline. */
   #oldFromMs = Number.POSITIVE_INFINITY
   /** It begins with an old ask, and ends when the queue is short. */
@@ -58,8 +65,19 @@ export class Shedding {
     return this.#backlog > GROWTH * this.#baseline + 1
   }
 
+  get #hasEbbed(): boolean {
+    return this.#decline > EBB && this.#backlog <= this.#baseline
+  }
+
   /** Call it at the turn of each ask. @param leftMs the time that its caller would have left after the answer */
   sheds(timeoutMs: number, leftMs: number, behind: number, nowMs: number): boolean {
+    this.#decline = Math.max(0, this.#decline + this.#steadyBacklog - behind)
+    const isShed = this.#isTooOld(timeoutMs, leftMs, behind, nowMs)
+    this.#steadyBacklog = isShed ? behind - 1 : behind
+    return isShed
+  }
+
+  #isTooOld(timeoutMs: number, leftMs: number, behind: number, nowMs: number): boolean {
     if (leftMs >= OLD_SHARE * timeoutMs) {
       if (timeoutMs - leftMs > this.#oldFromMs) return false
       this.#baseline = behind
@@ -72,11 +90,16 @@ export class Shedding {
     this.#congestion ??= { sinceMs: nowMs, answers: 0, wasLate: false }
     const alert = this.#alert
     if (alert === null || nowMs >= alert.untilMs) return false
-    if (nowMs < this.#period.untilMs) return true
+    if (nowMs < this.#period.untilMs) return !this.#hasEbbed
     if (!this.#hasGrown) return false
-    this.#period.untilMs = nowMs + alert.period * timeoutMs
+    this.#shedUntil(nowMs + alert.period * timeoutMs)
     alert.period = Math.min(MAX_PERIOD, 2 * alert.period)
     return true
+  }
+
+  #shedUntil(untilMs: number): void {
+    this.#period.untilMs = Math.max(this.#period.untilMs, untilMs)
+    this.#decline = 0
   }
 
   /** Call it for each answer. */
@@ -84,8 +107,8 @@ export class Shedding {
     if (this.#congestion !== null) this.#congestion.answers++
   }
 
-  /** Call it when the queue has repeatedly failed to answer in time. */
-  wasLate(timeoutMs: number, nowMs: number): void {
+  /** Call it when the queue has repeatedly failed to answer in time. @param fullMs the longest wait that it allows */
+  wasLate(timeoutMs: number, fullMs: number, nowMs: number): void {
     const congestion = this.#congestion
     if (congestion !== null) congestion.wasLate = true
     const isLasting = congestion !== null && nowMs - congestion.sinceMs >= LASTING * timeoutMs
@@ -94,14 +117,14 @@ export class Shedding {
     const alert = this.#alert
     if (nowMs >= alert.untilMs) alert.length = Math.max(FIRST_ALERT, BACKOFF * alert.length)
     alert.untilMs = nowMs + alert.length * timeoutMs
-    if (congestion !== null && this.#needsRoom(congestion, timeoutMs, nowMs))
-      this.#period.untilMs = Math.max(this.#period.untilMs, nowMs + FIRST_PERIOD * timeoutMs)
+    if (congestion !== null && this.#needsRoom(congestion, timeoutMs, fullMs, nowMs))
+      this.#shedUntil(nowMs + FIRST_PERIOD * timeoutMs)
   }
 
-  /** A backlog that equals its baseline usually belongs to a batch. A limit before the queue has the same effect, so it gets one late trial. */
-  #needsRoom({ sinceMs, answers }: Congestion, timeoutMs: number, nowMs: number): boolean {
+  /** A backlog that equals its baseline usually belongs to a batch. A burst before a mild overload has the same effect, so it gets one late trial. */
+  #needsRoom({ sinceMs, answers }: Congestion, timeoutMs: number, fullMs: number, nowMs: number): boolean {
     const lastedMs = nowMs - sinceMs
-    const isFull = (this.#backlog + 1) * (lastedMs / answers) > NEARLY_ALL * timeoutMs
+    const isFull = (this.#backlog + 1) * (lastedMs / answers) > NEARLY_ALL * fullMs
     if (!isFull) return false
     if (Math.abs(this.#backlog - this.#baseline) > 1) return true
     const hasShed = this.#period.untilMs > sinceMs

@@ -13,12 +13,12 @@ import {
   type Supervision,
 } from '@troupe/core'
 import {
-  afterWait,
   captureContext,
   hosted,
   inFrontOf,
   isStopping,
   relayedByRouter,
+  throughQueue,
   waitingFor,
 } from '@troupe/core/hooks/internal'
 import { askingFor, defined, isOverloaded } from '@troupe/core/internal'
@@ -142,6 +142,7 @@ class Node {
   /** The callers that wait for the end of draining; null before it begins. */
   #drained: Deferred<void>[] | null = null
   #whenIdle: (() => void) | null = null
+  readonly #backlogFactor = (): number => 1 + this.#waiting.length / this.#limits.maxInFlight
 
   constructor(
     ctx: Context<Inner>,
@@ -239,7 +240,9 @@ class Node {
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
     const options = askingFor(caller, waitingFor(reply, timeoutMs), isTold)
-    this.#service.ask(name, payload, arrival === null ? options : afterWait(options, arrival)).then(
+    const waitedMs = arrival === null ? 0 : arrival.timeoutMs - timeoutMs
+    const queue = { waitedMs, roundTripMs: arrival?.roundTripMs ?? 0, backlogFactor: this.#backlogFactor }
+    this.#service.ask(name, payload, throughQueue(options, queue)).then(
       (value) => {
         onEnd?.()
         this.#answered++

@@ -22,8 +22,8 @@ export interface AskOptions {
  */
 export const FOR_TELL: unique symbol = Symbol.for('troupe.forTell')
 
-/** Marks options of an ask that continues a queued one. Its value is the ask's `Origin.roundTripMs`. @internal */
-export const WAY_BACK: unique symbol = Symbol.for('troupe.wayBack')
+/** Marks options of an ask that a `node` passes on. Its value is the ask's `Origin.earlierQueue`. @internal */
+export const EARLIER_QUEUE: unique symbol = Symbol.for('troupe.earlierQueue')
 
 /** Marks options of an ask that a router makes in place of another. Its value is the `Origin` of that one. @internal */
 export const IN_PLACE_OF: unique symbol = Symbol.for('troupe.inPlaceOf')

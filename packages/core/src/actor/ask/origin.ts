@@ -25,6 +25,8 @@ export interface Origin {
   readonly timeoutMs?: number
   /** The round trip to the node of its caller, in ms. */
   readonly roundTripMs?: number
+  /** The queue of the `node` that has passed the ask on. */
+  readonly earlierQueue?: EarlierQueue | null
   /**
    * The ids of the `InFlightLimit`s whose handlers wait for this ask, directly or through other asks. It is empty for the ask of another
    * local actor, and null if no actor is known to wait.
@@ -52,6 +54,16 @@ export interface Origin {
   undelivered(reason: DeadLetterReason, cause?: Error): boolean
   /** Time left for the answer in ms, 0 when whoever waited has given up, null when nobody waits. */
   remainingMs(): number | null
+}
+
+/** A queue before a limit of asks in flight. Admission control counts it and the next queue as one. */
+export interface EarlierQueue {
+  /** The time that the ask has spent in it. */
+  readonly waitedMs: number
+  /** See `Origin.roundTripMs`. */
+  readonly roundTripMs: number
+  /** The current backlog of both queues, divided by the asks in flight. It is a factor, because the routees of a pool share that backlog. */
+  readonly backlogFactor: () => number
 }
 
 /**

@@ -1,13 +1,13 @@
 import { OVERLOADED, ReplyError } from '../../errors.ts'
-import { Admission, type DueAsk, hasWaited, MARGIN, spareMs } from '../../runtime/admission.ts'
+import { Admission, type DueAsk, hasWaited, spareMs } from '../../runtime/admission.ts'
 import type { Lanes } from '../../runtime/lanes.ts'
 import type { Cancellable, Runtime } from '../../runtime/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
 import { SheddingPeriod } from '../../runtime/shedding.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
-import { type AskOptions, WAY_BACK } from './ask.ts'
+import { type AskOptions, EARLIER_QUEUE } from './ask.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
-import { askIn, isAwaited, type Origin } from './origin.ts'
+import { askIn, type EarlierQueue, isAwaited, type Origin } from './origin.ts'
 import { type Miss, OverloadLog, type Refusals } from './overload-log.ts'
 
 /** The definition of an actor or an entity. */
@@ -96,7 +96,7 @@ export class Overload {
     const waitMs = spareMs(ask)
     if (waitMs <= 0) return null
     return this.#timers.after(waitMs, () => {
-      this.#admissionOf(kind)?.expired(ask.timeoutMs)
+      this.#admissionOf(kind)?.expired(ask.timeoutMs, ask.timeoutMs)
       refuse()
     })
   }
@@ -139,14 +139,17 @@ export function dueAskOf(
   remainingMs: number | null = origin.remainingMs(),
 ): DueAsk | null {
   if (remainingMs === null) return null
-  const { timeoutMs = remainingMs, roundTripMs = 0 } = askIn(origin)
-  return { name, timeoutMs, remainingMs, roundTripMs }
+  const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue } = askIn(origin)
+  const waitedMs = earlierQueue?.waitedMs ?? 0
+  const backlogFactor = earlierQueue?.backlogFactor() ?? 1
+  return { name, timeoutMs: waitedMs + timeoutMs, remainingMs, roundTripMs, backlogFactor }
 }
 
-/** Options for passing on an ask that has waited in a queue. The next queue keeps the margin of the original timeout. */
-export function afterWait(options: AskOptions, original: Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>): AskOptions {
-  const waitedMs = original.timeoutMs - options.timeoutMs! || 0
-  return { ...options, [WAY_BACK]: Math.round(original.roundTripMs + MARGIN * waitedMs) } as AskOptions
+/** Marks the options of an ask that comes out of a queue. It changes them, because a copy would slow each request of a `node`. */
+export function throughQueue(options: AskOptions, queue: EarlierQueue): AskOptions {
+  const marked: AskOptions & { [EARLIER_QUEUE]?: EarlierQueue } = options
+  marked[EARLIER_QUEUE] = queue
+  return marked
 }
 
 /** Calls the handler of an ask, whose own asks then inherit its `heldLimits`. */

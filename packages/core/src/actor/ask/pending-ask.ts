@@ -15,7 +15,7 @@ import {
 } from './ask.ts'
 import { endedWithAsker, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
-import { type AbandonReason, askIn, type Origin } from './origin.ts'
+import { type AbandonReason, askIn, type EarlierQueue, type Origin } from './origin.ts'
 
 /** The asked ref. It makes its path only when somebody reads it. */
 export interface Asked {
@@ -96,6 +96,7 @@ class More {
   /** The handler that has made it, if `maxInFlight` follows that. */
   scope: Scope | null = null
   roundTripMs = 0
+  earlierQueue: EarlierQueue | null = null
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -152,6 +153,18 @@ export class PendingAsk implements Origin, LazyTimeout {
 
   set roundTripMs(ms: number) {
     this.rare.roundTripMs = ms
+  }
+
+  /** It is inherited from the ask in whose place a router has made this one. */
+  get earlierQueue(): EarlierQueue | null {
+    const more = this.#more
+    if (more === null) return null
+    return more.earlierQueue ?? (more.original && askIn(more.original).earlierQueue) ?? null
+  }
+
+  cameThrough(queue: EarlierQueue): void {
+    this.rare.earlierQueue = queue
+    this.roundTripMs = Math.max(this.roundTripMs, queue.roundTripMs)
   }
 
   get heldLimits(): readonly number[] | null {

@@ -1,9 +1,9 @@
 import type { UnawaitedAsks } from '../ask/answer.ts'
-import { type AskOptions, FOR_TELL, WAY_BACK, wrongWaitOptions } from '../ask/ask.ts'
+import { type AskOptions, EARLIER_QUEUE, FOR_TELL, wrongWaitOptions } from '../ask/ask.ts'
 import { callerIn } from '../ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, QUEUED, refusedOffer } from '../ask/offer.ts'
-import { type Head, headOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type EarlierQueue, type Head, headOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
 import { wrongName } from '../protocol.ts'
 import { ActorRef } from '../ref.ts'
@@ -164,7 +164,7 @@ export class LocalRef<P> extends ActorRef<P> {
 /** Applies the options that only Troupe's own actors set. */
 function applyMarks(pending: PendingAsk, options: AskOptions): void {
   if (FOR_TELL in options) pending.markForTell()
-  if (WAY_BACK in options) pending.roundTripMs = options[WAY_BACK] as number
+  if (EARLIER_QUEUE in options) pending.cameThrough(options[EARLIER_QUEUE] as EarlierQueue)
   pending.actFor(callerIn(options)).inPlaceOf(options)
 }
 

@@ -51,19 +51,19 @@ export class QueueAdmission {
    * Call it for a request that has waited for as long as the queue allows. That limit may prevent late answers, so repeated expiries
    * stand for them. A queue that serves nothing between two expiries has an outage, not an overload.
    */
-  expired({ arrival }: QueuedRequest): void {
+  expired({ arrival }: QueuedRequest, waitedMs: number): void {
     if (arrival === null) return
     const previousMs = this.#expiredAtMs
     this.#expiredAtMs = this.#ctx.clock.now()
     const isRepeated = this.#expiredAtMs - previousMs < arrival.timeoutMs
-    if (isRepeated && this.#servedAtMs > previousMs) this.#admission.expired(arrival.timeoutMs)
+    if (isRepeated && this.#servedAtMs > previousMs) this.#admission.expired(arrival.timeoutMs, waitedMs)
   }
 
   /** Call it for a request that leaves the queue. @returns false if it has refused the request */
   admit(request: QueuedRequest, behind: number): boolean {
     const { name, reply, dueMs, arrival } = request
     if (arrival === null) return true
-    const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), ...arrival }
+    const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), backlogFactor: 1, ...arrival }
     if (!this.#admission.refuses(ask, behind)) {
       this.#servedAtMs = this.#ctx.clock.now()
       request.onEnd = this.#admission.time(ask)
@@ -79,7 +79,7 @@ export class QueueAdmission {
     return false
   }
 
-  /** The next queue gets a constant number of asks, so an overload looks like a batch there, and it would not shed. */
+  /** This queue refuses the asks that would be late, so the next one would see no late answer, and would not shed. */
   #reserveLaterWork(request: QueuedRequest, { timeoutMs, roundTripMs }: Arrival): void {
     request.arrival = { timeoutMs, roundTripMs: roundTripMs + LATER_WORK * timeoutMs }
   }

@@ -164,7 +164,7 @@ export class RequestQueue {
   expire(request: Request, targets: number): void {
     if (!this.#queue.remove(request)) return
     this.#left(request)
-    this.#admission.expired(request)
+    this.#admission.expired(request, this.#ctx.clock.now() - request.waitsSinceMs)
     this.#timedOut(request, targets)
   }
 
