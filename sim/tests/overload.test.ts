@@ -139,7 +139,7 @@ for (const [target, how, factor, hasEngine] of [
       }
       const capacity = 1_000 / COST_MS
       const report = await world.offer({
-        perSecond: 1.05 * capacity,
+        perSecond: factor * capacity,
         warmUpMs: 3 * TIMEOUT_MS,
         forMs: 6_000,
         request,
@@ -222,7 +222,7 @@ for (const [target, workers, ms] of [
     const request = withLaterWork(scene.b.system, () => front.ask('work', { ms }))
     for (let i = 0; i < 82; i++) request(i).catch(() => {})
     const capacity = (workers * 1_000) / ms
-    const load = { perSecond: factor * capacity, warmUpMs: 5 * TIMEOUT_MS, forMs: 20_000 }
+    const load = { perSecond: 1.05 * capacity, warmUpMs: 5 * TIMEOUT_MS, forMs: 20_000 }
     const report = await scene.world.offer({ ...load, request })
     t.true(report.perSecond >= 0.9 * capacity, JSON.stringify(report))
   })
