@@ -225,6 +225,31 @@ test('messages to a type that no node has any more are reported, and can be move
   t.deepEqual([noted, partOf(cluster, 'a', 'till').read().waiting], [['count'], []])
 })
 
+test('an owner that is cut off moves no message of its outbox to the dead letters (E5)', async (t) => {
+  const till = (ctx) => ({ pay: () => ctx.tell(ctx.entity({ id: 'audit' }, 'x'), 'note') })
+  let program = { till, audit: () => ({ note: () => new Promise(() => {}) }) }
+  const cluster = await EntityCluster.start(() => program, { nodes: THREE })
+  await cluster.ask('one', 'pay')
+  program = { till }
+  await cluster.restart(THREE)
+  await cluster.world.advance(20_000)
+  const owner = THREE.find((node) => partOf(cluster, node, 'till').read().waiting.length > 0)
+  const part = partOf(cluster, owner, 'till')
+  cluster.world.network.partition([[owner], THREE.filter((node) => node !== owner)])
+  const moving = part.act(
+    { action: 'discard', type: 'audit' },
+    { signal: new AbortController().signal, onProgress() {} },
+  )
+  await cluster.world.advance(4_000)
+  t.deepEqual(cluster.deadLetters, [])
+
+  cluster.world.network.heal()
+  await cluster.during(moving)
+  await cluster.world.advance(30_000)
+  await discard(cluster, part, { type: 'audit' })
+  t.deepEqual(cluster.deadLetters, ['unhandled note /entities/audit/x'])
+})
+
 slowTest('waiting work causes few setups, and runs as soon as one node has its handlers', async (t) => {
   const keys = Array.from({ length: 30 }, (_, i) => `k${i}`)
   const { cluster, counts, deploy, waiting, active } = await rolledBack({ keys, nodes: THREE })
