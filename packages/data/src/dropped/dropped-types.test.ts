@@ -1,10 +1,11 @@
 // [slow]
-import { protocol } from '@troupe/core'
+import { AskError, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { byColumn, columnGroups, entities, entity, keyspace, memoryEngine, primaryBackup, store } from '../index.ts'
 import { MemoryBucket } from '../testing/memory-bucket.ts'
+import { droppedTypesOf } from './node.ts'
 import { partitionNamed } from './strategies.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
@@ -175,4 +176,16 @@ test('the name of a partition by columns is enough to rebuild it', (t) => {
     const rebuilt = partitionNamed(partition.name)
     t.deepEqual([rebuilt.name, rebuilt.starts(6)], [partition.name, partition.starts(6)])
   }
+})
+
+test('a search for dropped types that keeps timing out is a warning', async (t) => {
+  const site = await start('a')
+  const { system } = site.on.a
+  const timeout = new AskError('catalog', 'list', 'unknown', 'timeout', 'no answer')
+  const types = droppedTypesOf(system)
+  types.search = () => new Promise((_, reject) => system.after(40_000, () => reject(timeout)))
+  types.programChanged()
+  await site.world.advance(200_000)
+
+  t.regex(site.log.join('\n'), /cannot list the stored types; still retrying after 140 s/)
 })
