@@ -2,8 +2,9 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createSystem, protocol } from '@troupe/core'
+import { AskError, createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
+import { raftGroup } from '@troupe/strategies/consensus'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import {
@@ -17,8 +18,11 @@ import {
   store,
   voting,
 } from '../../../index.ts'
+import { groupName } from '../../../shards/shard-map.ts'
 import { ASK } from '../../../testing/simulated.ts'
 import { StoreCluster } from '../../../testing/store-cluster.ts'
+import { nodeRecordFile } from '../../folder/node-record.ts'
+import { compactor } from './compactor.ts'
 
 const SECRET = 'ada@example.org'
 const HOUR_MS = 3_600_000
@@ -168,6 +172,36 @@ test('a node compacts by itself within two days, also if it restarts in between'
 
   t.deepEqual(filesWithSecret(cluster, 'a'), [])
   t.is(await cluster.count('a'), 21)
+})
+
+const timeOut = () => Promise.reject(new AskError('member', '$compact', 'unknown', 'timeout', 'no answer'))
+
+/** Lets three scheduled compactions of the node `a` pass. */
+async function passAttempts(cluster) {
+  cluster.world.setClockError('a', 22 * HOUR_MS)
+  await cluster.world.advance(21 * 60_000)
+}
+
+test('a scheduled compaction of a replica that keeps timing out is a warning', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  await writeAndErase(cluster)
+  const { map } = await cluster.during(nodeRecordFile(cluster.disk('a'), 'rows').read())
+  const [member] = cluster.system('a').findAll(raftGroup(groupName('rows', map, map.shards[0].number)))
+  const ask = member.ask.bind(member)
+  member.ask = (name, ...rest) => (name === '$compact' ? timeOut() : ask(name, ...rest))
+
+  await passAttempts(cluster)
+
+  t.regex(cluster.log.join('\n'), /cannot compact a replica of keyspace "rows"; still retrying/)
+})
+
+test('a scheduled compaction of a node that keeps timing out is a warning', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  for (const compaction of cluster.system('a').extension(compactor).keyspaces) compaction.run = timeOut
+
+  await passAttempts(cluster)
+
+  t.regex(cluster.log.join('\n'), /cannot compact the files of this node; still retrying/)
 })
 
 test('a watch resumes after a scheduled compaction, and after compact if no row has changed twice', async (t) => {
