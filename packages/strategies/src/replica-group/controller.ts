@@ -211,13 +211,25 @@ export class Controller {
       await this.#ref.ask('change', { steps: [step], transition: 'auto' })
       // A backup counts the new vote only once it knows that the change is committed. This round tells it.
       if (step.to === 'voter') await this.#ref.ask('$readIndex')
-      // Its successor must start from a snapshot. A replay of the log could give it the same wrong results.
-      if (hasDiverged) await this.#ref.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS })
+      if (hasDiverged) await this.#compact()
       if (!this.#ctx.signal.aborted) this.#ctx.self.tell('$tick')
     } catch (error) {
-      logRetry(this.#ctx, error, { what: 'cannot change the replicas', maxDelayMs: hasDiverged ? SNAPSHOT_MS : 0 })
+      logRetry(this.#ctx, error, { what: 'cannot change the replicas' })
     } finally {
       this.#step = null
+    }
+  }
+
+  /** The successor of a diverged replica must start from a snapshot. If it diverges too, its removal repeats this. */
+  async #compact(): Promise<void> {
+    const warn = (error?: unknown): void => {
+      if (this.#ctx.signal.aborted) return
+      this.#ctx.log.warn('cannot save a snapshot, so a new replica may replay the log and get other results too', error)
+    }
+    try {
+      if (!(await this.#ref.ask('$compact', undefined, { timeoutMs: SNAPSHOT_MS }))) warn()
+    } catch (error) {
+      warn(error)
     }
   }
 }

@@ -603,6 +603,17 @@ test('a replica on which apply alone throws is reported and rebuilt', async (t) 
   t.deepEqual(site.machines[backup].query(), await site.read('a'))
 })
 
+test('a failed snapshot for the successor of such a replica is a warning', async (t) => {
+  const site = await started('abc')
+  const [primary, backup] = await site.roles()
+  site.machines[primary].snapshot = () => JSON.parse('{')
+  site.rejectsX.add(backup)
+  await site.write('a', 'x')
+  await site.world.advance(8_000)
+
+  t.regex(site.logs.join(), /cannot save a snapshot, so a new replica may replay the log/)
+})
+
 test('a write that all backups reject is reported without a further request', async (t) => {
   const site = await started('abc')
   for (const backup of (await site.roles()).slice(1)) site.rejectsX.add(backup)
