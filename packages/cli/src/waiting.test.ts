@@ -137,7 +137,10 @@ test('the command lists waiting work, and moves it only when told to [real time]
     await troupe('waiting --message pionts --dead-letter --yes'),
     /^1 Nothing was moved. No waiting work has the name "pionts". These wait: .*"points"/,
   )
-  t.is(await troupe('waiting till --dead-letter --yes'), '0 Moved 0 items to the dead letters.')
+  t.regex(
+    await troupe('waiting till --dead-letter --yes'),
+    /^0 Moved 0 items to the dead letters\.\n.* waited for 10 s/,
+  )
   t.deepEqual(letters, [])
 
   t.is(await troupe('waiting ledger --message points --dead-letter --yes --json'), '0 {"moved":1,"missed":[]}')

@@ -70,6 +70,7 @@ export async function waiting(type: string | undefined, options: WaitingOptions,
   const { changed, failed, error } = await moveRuns(client, runs, terminal)
   const moved = others + changed
   terminal.out(json ? JSON.stringify({ moved, missed }) : `Moved ${counted(moved, 'item')} to the dead letters.`)
+  if (!json && moved === 0 && work.length === 0) terminal.out(NOTHING)
   if (!json)
     for (const name of new Set(runs.map((one) => one.type)))
       terminal.out(plain(`"troupe workflows ${name} retry --status dead" brings its runs back.`))
