@@ -252,6 +252,32 @@ for (const target of ['a local actor', 'a remote actor', 'a hot entity'])
     t.true(answeredAfterRush >= 85, JSON.stringify(report))
   })
 
+/** Keeps 100 asks of 16 ms in flight, which need 80 % of their timeout. @returns the number of failed rows */
+async function failedRowsOf(world, service, msOf = () => 16) {
+  let [rows, failed] = [0, 0]
+  const sendRows = async () => {
+    while (rows < 2_000) await service.ask('work', { ms: msOf(rows++) }).catch(() => failed++)
+  }
+  await world.during(Promise.all(Array.from({ length: 100 }, sendRows)), 200_000)
+  return failed
+}
+
+test.serial('a slow call costs a batch beyond the limit of a node at most one round (law 20)', async (t) => {
+  const scene = await start()
+  const front = local(scene, hostOf(serviceOf(scene.handlerOf('awaits'))))()
+  const failed = await failedRowsOf(scene.world, front, (row) => (row === 50 ? 800 : 16))
+  t.true(failed <= 100, `${failed} have failed`)
+})
+
+test.serial('a batch beyond the limit of a node is served whole after an overload (law 20)', async (t) => {
+  const scene = await start()
+  const front = local(scene, hostOf(serviceOf(scene.handlerOf('awaits'))))()
+  const request = () => front.ask('work', { ms: 16 })
+  await scene.world.offer({ perSecond: 125, forMs: 8_000, request })
+  await scene.world.offer({ perSecond: 20, forMs: 5 * TIMEOUT_MS, request })
+  t.is(await failedRowsOf(scene.world, front), 0)
+})
+
 test.serial('a balancer tries a stalled target again as soon as the other one is overloaded (law 20)', async (t) => {
   const scene = await start()
   const front = (await balanced(scene, serviceOf(scene.handlerOf('awaits')), 2))()

@@ -18,8 +18,21 @@ export interface DueAsk {
   readonly remainingMs: number
   /** A remote caller gives up this much earlier than `remainingMs` says. */
   readonly roundTripMs: number
-  /** See `EarlierQueue.backlogFactor`; 1 without such a queue. */
-  readonly backlogFactor: number
+  readonly earlierQueue: EarlierQueue | null
+}
+
+/** The queue of a `node`, as one ask has passed it. That queue and the one of the node's service count as one. */
+export interface EarlierQueue {
+  /** The time that the ask has spent in it. `DueAsk.timeoutMs` includes that. */
+  readonly waitedMs: number
+  /** See `DueAsk.roundTripMs`. */
+  readonly roundTripMs: number
+  readonly node: {
+    /** The current backlog of both queues, divided by the asks in flight. It is a factor, because the routees of a pool share that backlog. */
+    backlogFactor(): number
+    /** Says whether the service's queue alone refuses asks. */
+    leaveToService(isLeft: boolean): void
+  }
 }
 
 export function hasWaited(remainingMs: number, timeoutMs: number): boolean {
@@ -64,10 +77,11 @@ export class Admission {
   /** @param behind the number of messages that would gain from a refusal */
   refuses(ask: DueAsk, behind: number): boolean {
     const overload = this.#current()
-    const { name, timeoutMs, remainingMs, roundTripMs, backlogFactor } = ask
+    const { name, timeoutMs, remainingMs, roundTripMs, earlierQueue } = ask
     const usableMs = remainingMs - roundTripMs
-    const backlog = Math.round(behind * backlogFactor)
-    const isShed = this.#shedding.sheds(timeoutMs, usableMs - this.#usualMs, backlog, this.#clock.now())
+    const backlog = Math.round(behind * (earlierQueue?.node.backlogFactor() ?? 1))
+    const isShed = this.#shedding.sheds(timeoutMs, usableMs - this.#usualMs, behind, backlog, this.#clock.now())
+    if (earlierQueue !== null) this.#reportTo(earlierQueue, ask)
     if (!hasWaited(remainingMs, timeoutMs)) return false
     if (isShed && behind > 0) return true
     if (overload === null) return false
@@ -78,13 +92,26 @@ export class Admission {
     return !isEndOfBurst && spareMs(ask) < 2 * handlerMs + Math.min(excessMs, LATER_WORK * timeoutMs)
   }
 
-  /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows: `allowedMs`. */
-  expired(timeoutMs: number, allowedMs: number): void {
+  /**
+   * A node cannot tell a long wait in this queue from a slow handler, so it would refuse most of a batch. It therefore leaves the refusals
+   * to this queue, unless the backlog has grown.
+   */
+  #reportTo({ node, waitedMs }: EarlierQueue, { timeoutMs, remainingMs }: DueAsk): void {
+    const waitedHereMs = timeoutMs - remainingMs - waitedMs
+    if (waitedHereMs > LATER_WORK * timeoutMs) node.leaveToService(!this.#shedding.hasGrown)
+  }
+
+  /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows. */
+  expired(timeoutMs: number, maxWaitMs: number): void {
     // An impatient caller, such as a health check, says nothing about the asks that the queue is serving.
     if (timeoutMs < this.#servedTimeoutMs) return
     // A queue whose limit leaves callers time for further work has no need to shed.
-    const fullMs = Math.max(allowedMs, (1 - LATER_WORK) * timeoutMs)
-    this.#shedding.wasLate(timeoutMs, fullMs, this.#clock.now())
+    this.#shedding.wasLate(timeoutMs, Math.max(maxWaitMs, (1 - LATER_WORK) * timeoutMs), this.#clock.now())
+  }
+
+  /** Call it when the queue has been empty for long. */
+  endOverload(): void {
+    this.#overload = null
   }
 
   /** Call it when the handler of an ask starts. @returns a function to call when it has ended; null if its time does not matter */

@@ -41,9 +41,9 @@ export class Shedding {
   #baseline = Number.POSITIVE_INFINITY
   /** The backlog at the latest turn of an old ask. */
   #backlog = 0
-  /** The backlog after the latest turn, if one ask replaces each answered one. */
-  #steadyBacklog = 0
-  /** The answers less the arrivals, since the backlog last grew. */
+  /** The length of this queue at the next turn, if one ask replaces each answered one. */
+  #steadyLength = 0
+  /** A running sum of the answers less the arrivals. It never falls below 0, and each period resets it. */
   #decline = 0
   /** The age at which the latest old ask has become old. A more patient caller must not reset the baseline. */
   #oldFromMs = Number.POSITIVE_INFINITY
@@ -58,10 +58,10 @@ export class Shedding {
 
   /** Whether the queue may hold a batch that fits: it has not repeatedly been late, and its backlog has not grown. */
   get mayFit(): boolean {
-    return this.#congestion?.wasLate === false && this.#baseline < Number.POSITIVE_INFINITY && !this.#hasGrown
+    return this.#congestion?.wasLate === false && this.#baseline < Number.POSITIVE_INFINITY && !this.hasGrown
   }
 
-  get #hasGrown(): boolean {
+  get hasGrown(): boolean {
     return this.#backlog > GROWTH * this.#baseline + 1
   }
 
@@ -69,29 +69,34 @@ export class Shedding {
     return this.#decline > EBB && this.#backlog <= this.#baseline
   }
 
-  /** Call it at the turn of each ask. @param leftMs the time that its caller would have left after the answer */
-  sheds(timeoutMs: number, leftMs: number, behind: number, nowMs: number): boolean {
-    this.#decline = Math.max(0, this.#decline + this.#steadyBacklog - behind)
-    const isShed = this.#isTooOld(timeoutMs, leftMs, behind, nowMs)
-    this.#steadyBacklog = isShed ? behind - 1 : behind
+  /**
+   * Call it at the turn of each ask.
+   *
+   * @param leftMs the time that its caller would have left after the answer
+   * @param backlog the asks `behind` it, and those in an earlier queue
+   */
+  sheds(timeoutMs: number, leftMs: number, behind: number, backlog: number, nowMs: number): boolean {
+    this.#decline = Math.max(0, this.#decline + this.#steadyLength - behind)
+    const isShed = this.#isTooOld(timeoutMs, leftMs, backlog, nowMs)
+    this.#steadyLength = isShed ? behind - 1 : behind
     return isShed
   }
 
-  #isTooOld(timeoutMs: number, leftMs: number, behind: number, nowMs: number): boolean {
+  #isTooOld(timeoutMs: number, leftMs: number, backlog: number, nowMs: number): boolean {
     if (leftMs >= OLD_SHARE * timeoutMs) {
       if (timeoutMs - leftMs > this.#oldFromMs) return false
-      this.#baseline = behind
-      if (behind === 0 || leftMs > NEARLY_ALL * timeoutMs) this.#congestion = null
-      if (behind === 0 && nowMs > this.#period.untilMs + LASTING * timeoutMs) this.#alert = null
+      this.#baseline = backlog
+      if (backlog === 0 || leftMs > NEARLY_ALL * timeoutMs) this.#congestion = null
+      if (backlog === 0 && nowMs > this.#period.untilMs + LASTING * timeoutMs) this.#alert = null
       return false
     }
-    this.#backlog = behind
+    this.#backlog = backlog
     this.#oldFromMs = (1 - OLD_SHARE) * timeoutMs
     this.#congestion ??= { sinceMs: nowMs, answers: 0, wasLate: false }
     const alert = this.#alert
     if (alert === null || nowMs >= alert.untilMs) return false
     if (nowMs < this.#period.untilMs) return !this.#hasEbbed
-    if (!this.#hasGrown) return false
+    if (!this.hasGrown) return false
     this.#shedUntil(nowMs + alert.period * timeoutMs)
     alert.period = Math.min(MAX_PERIOD, 2 * alert.period)
     return true
@@ -107,8 +112,8 @@ export class Shedding {
     if (this.#congestion !== null) this.#congestion.answers++
   }
 
-  /** Call it when the queue has repeatedly failed to answer in time. @param fullMs the longest wait that it allows */
-  wasLate(timeoutMs: number, fullMs: number, nowMs: number): void {
+  /** Call it when the queue has repeatedly failed to answer in time. @param maxWaitMs the longest wait that it allows */
+  wasLate(timeoutMs: number, maxWaitMs: number, nowMs: number): void {
     const congestion = this.#congestion
     if (congestion !== null) congestion.wasLate = true
     const isLasting = congestion !== null && nowMs - congestion.sinceMs >= LASTING * timeoutMs
@@ -117,14 +122,14 @@ export class Shedding {
     const alert = this.#alert
     if (nowMs >= alert.untilMs) alert.length = Math.max(FIRST_ALERT, BACKOFF * alert.length)
     alert.untilMs = nowMs + alert.length * timeoutMs
-    if (congestion !== null && this.#needsRoom(congestion, timeoutMs, fullMs, nowMs))
+    if (congestion !== null && this.#needsRoom(congestion, timeoutMs, maxWaitMs, nowMs))
       this.#shedUntil(nowMs + FIRST_PERIOD * timeoutMs)
   }
 
   /** A backlog that equals its baseline usually belongs to a batch. A burst before a mild overload has the same effect, so it gets one late trial. */
-  #needsRoom({ sinceMs, answers }: Congestion, timeoutMs: number, fullMs: number, nowMs: number): boolean {
+  #needsRoom({ sinceMs, answers }: Congestion, timeoutMs: number, maxWaitMs: number, nowMs: number): boolean {
     const lastedMs = nowMs - sinceMs
-    const isFull = (this.#backlog + 1) * (lastedMs / answers) > NEARLY_ALL * fullMs
+    const isFull = (this.#backlog + 1) * (lastedMs / answers) > NEARLY_ALL * maxWaitMs
     if (!isFull) return false
     if (Math.abs(this.#backlog - this.#baseline) > 1) return true
     const hasShed = this.#period.untilMs > sinceMs

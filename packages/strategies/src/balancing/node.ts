@@ -14,6 +14,7 @@ import {
 } from '@troupe/core'
 import {
   captureContext,
+  type EarlierQueue,
   hosted,
   inFrontOf,
   isStopping,
@@ -142,7 +143,10 @@ class Node {
   /** The callers that wait for the end of draining; null before it begins. */
   #drained: Deferred<void>[] | null = null
   #whenIdle: (() => void) | null = null
-  readonly #backlogFactor = (): number => 1 + this.#waiting.length / this.#limits.maxInFlight
+  readonly #forService: EarlierQueue['node'] = {
+    backlogFactor: () => 1 + this.#waiting.length / this.#limits.maxInFlight,
+    leaveToService: (isLeft) => this.#admission.leaveToService(isLeft),
+  }
 
   constructor(
     ctx: Context<Inner>,
@@ -241,7 +245,7 @@ class Node {
     const timeoutMs = Math.max(1, dueMs - nowMs)
     const options = askingFor(caller, waitingFor(reply, timeoutMs), isTold)
     const waitedMs = arrival === null ? 0 : arrival.timeoutMs - timeoutMs
-    const queue = { waitedMs, roundTripMs: arrival?.roundTripMs ?? 0, backlogFactor: this.#backlogFactor }
+    const queue = { waitedMs, roundTripMs: arrival?.roundTripMs ?? 0, node: this.#forService }
     this.#service.ask(name, payload, throughQueue(options, queue)).then(
       (value) => {
         onEnd?.()

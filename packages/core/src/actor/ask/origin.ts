@@ -1,3 +1,4 @@
+import type { EarlierQueue } from '../../runtime/admission.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import type { Caller } from './caller.ts'
@@ -54,16 +55,6 @@ export interface Origin {
   undelivered(reason: DeadLetterReason, cause?: Error): boolean
   /** Time left for the answer in ms, 0 when whoever waited has given up, null when nobody waits. */
   remainingMs(): number | null
-}
-
-/** A queue before a limit of asks in flight. Admission control counts it and the next queue as one. */
-export interface EarlierQueue {
-  /** The time that the ask has spent in it. */
-  readonly waitedMs: number
-  /** See `Origin.roundTripMs`. */
-  readonly roundTripMs: number
-  /** The current backlog of both queues, divided by the asks in flight. It is a factor, because the routees of a pool share that backlog. */
-  readonly backlogFactor: () => number
 }
 
 /**

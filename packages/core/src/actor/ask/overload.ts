@@ -1,5 +1,5 @@
 import { OVERLOADED, ReplyError } from '../../errors.ts'
-import { Admission, type DueAsk, hasWaited, spareMs } from '../../runtime/admission.ts'
+import { Admission, type DueAsk, type EarlierQueue, hasWaited, spareMs } from '../../runtime/admission.ts'
 import type { Lanes } from '../../runtime/lanes.ts'
 import type { Cancellable, Runtime } from '../../runtime/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../runtime/scope.ts'
@@ -7,7 +7,7 @@ import { SheddingPeriod } from '../../runtime/shedding.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import { type AskOptions, EARLIER_QUEUE } from './ask.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
-import { askIn, type EarlierQueue, isAwaited, type Origin } from './origin.ts'
+import { askIn, isAwaited, type Origin } from './origin.ts'
 import { type Miss, OverloadLog, type Refusals } from './overload-log.ts'
 
 /** The definition of an actor or an entity. */
@@ -139,10 +139,9 @@ export function dueAskOf(
   remainingMs: number | null = origin.remainingMs(),
 ): DueAsk | null {
   if (remainingMs === null) return null
-  const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue } = askIn(origin)
+  const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue = null } = askIn(origin)
   const waitedMs = earlierQueue?.waitedMs ?? 0
-  const backlogFactor = earlierQueue?.backlogFactor() ?? 1
-  return { name, timeoutMs: waitedMs + timeoutMs, remainingMs, roundTripMs, backlogFactor }
+  return { name, timeoutMs: waitedMs + timeoutMs, remainingMs, roundTripMs, earlierQueue }
 }
 
 /** Marks the options of an ask that comes out of a queue. It changes them, because a copy would slow each request of a `node`. */

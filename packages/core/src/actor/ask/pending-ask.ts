@@ -1,4 +1,5 @@
 import { ActorFailedError, isInstance, isOverloaded, ReplyError, textsOf } from '../../errors.ts'
+import type { EarlierQueue } from '../../runtime/admission.ts'
 import { currentScope, type Scope } from '../../runtime/scope.ts'
 import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer-queue.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
@@ -15,7 +16,7 @@ import {
 } from './ask.ts'
 import { endedWithAsker, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
-import { type AbandonReason, askIn, type EarlierQueue, type Origin } from './origin.ts'
+import { type AbandonReason, askIn, type Origin } from './origin.ts'
 
 /** The asked ref. It makes its path only when somebody reads it. */
 export interface Asked {
@@ -468,6 +469,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     // The name is needed for messages.
     more.scope = null
     more.original = null
+    more.earlierQueue = null
     more.onHeldUp = null
     more.onEnd = null
     more.onAborted = null

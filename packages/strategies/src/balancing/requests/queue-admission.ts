@@ -25,6 +25,7 @@ export class QueueAdmission {
   readonly #node: ReturnType<typeof overloadOf>
   #servedAtMs = Number.NEGATIVE_INFINITY
   #expiredAtMs = Number.NEGATIVE_INFINITY
+  #leftToServiceAtMs = Number.NEGATIVE_INFINITY
 
   constructor(ctx: Pick<Context<object>, 'self' | 'clock'>) {
     this.#ctx = ctx
@@ -40,30 +41,33 @@ export class QueueAdmission {
   /** Call it from the handler of an ask that does not have to wait here. Refusals empty this queue at times, but not the next one. */
   bypass(request: QueuedRequest): void {
     if (!this.#admission.isOverloaded) return
-    const nowMs = this.#ctx.clock.now()
-    const hasQueuedLately = nowMs - this.#servedAtMs < request.dueMs - nowMs
-    if (!hasQueuedLately) return
-    this.enter(request)
-    this.#reserveLaterWork(request, request.arrival!)
+    const { clock } = this.#ctx
+    const timeoutMs = request.dueMs - clock.now()
+    // An overload would otherwise last for 50 times the time in flight, and fail a later batch.
+    if (clock.now() - this.#servedAtMs >= timeoutMs) this.#admission.endOverload()
+    else if (!this.#isLeftToService(timeoutMs)) {
+      this.enter(request)
+      this.#reserveLaterWork(request, request.arrival!)
+    }
   }
 
   /**
    * Call it for a request that has waited for as long as the queue allows. That limit may prevent late answers, so repeated expiries
    * stand for them. A queue that serves nothing between two expiries has an outage, not an overload.
    */
-  expired({ arrival }: QueuedRequest, waitedMs: number): void {
+  expired({ arrival }: QueuedRequest, maxWaitMs: number): void {
     if (arrival === null) return
     const previousMs = this.#expiredAtMs
     this.#expiredAtMs = this.#ctx.clock.now()
     const isRepeated = this.#expiredAtMs - previousMs < arrival.timeoutMs
-    if (isRepeated && this.#servedAtMs > previousMs) this.#admission.expired(arrival.timeoutMs, waitedMs)
+    if (isRepeated && this.#servedAtMs > previousMs) this.#admission.expired(arrival.timeoutMs, maxWaitMs)
   }
 
   /** Call it for a request that leaves the queue. @returns false if it has refused the request */
   admit(request: QueuedRequest, behind: number): boolean {
     const { name, reply, dueMs, arrival } = request
-    if (arrival === null) return true
-    const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), backlogFactor: 1, ...arrival }
+    if (arrival === null || this.#isLeftToService(arrival.timeoutMs)) return true
+    const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), earlierQueue: null, ...arrival }
     if (!this.#admission.refuses(ask, behind)) {
       this.#servedAtMs = this.#ctx.clock.now()
       request.onEnd = this.#admission.time(ask)
@@ -77,6 +81,15 @@ export class QueueAdmission {
       relayed(new AskError(this.#ctx.self.path, name, 'not-sent', 'mailbox-full', cause.message, { cause })),
     )
     return false
+  }
+
+  /** See `EarlierQueue`. Without another call, it lasts for one timeout. */
+  leaveToService(isLeft: boolean): void {
+    this.#leftToServiceAtMs = isLeft ? this.#ctx.clock.now() : Number.NEGATIVE_INFINITY
+  }
+
+  #isLeftToService(timeoutMs: number): boolean {
+    return this.#ctx.clock.now() - this.#leftToServiceAtMs < timeoutMs
   }
 
   /** This queue refuses the asks that would be late, so the next one would see no late answer, and would not shed. */
