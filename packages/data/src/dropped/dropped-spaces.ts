@@ -31,12 +31,15 @@ export class DroppedSpaces extends DroppedTypes {
   protected async search(): Promise<void> {
     const { breakers } = this.#node.lease
     if (breakers.refusal !== null) return
-    // The breakers report an outage.
-    const spaces = await breakers.callUnguarded('spaces', (database) => database.spaces()).catch(() => null)
-    if (spaces !== null) this.#stored = spaces.map(({ name }) => name).sort()
+    try {
+      const spaces = await breakers.callUnguarded('spaces', (database) => database.spaces())
+      this.#stored = spaces.map(({ name }) => name).sort()
+    } catch (error) {
+      this.searchFailed(error)
+    }
     this.show(this.#names.length > 0)
     // Another node may delete them.
-    if (spaces === null || this.#names.length > 0) this.searchAgain()
+    if (this.#names.length > 0) this.searchAgain()
   }
 
   async delete(name: string): Promise<DeletionReport> {

@@ -4,6 +4,7 @@ import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { byColumn, columnGroups, entities, entity, keyspace, memoryEngine, primaryBackup, store } from '../index.ts'
+import { localData } from '../local/local-data.ts'
 import { MemoryBucket } from '../testing/memory-bucket.ts'
 import { droppedTypesOf } from './node.ts'
 import { partitionNamed } from './strategies.ts'
@@ -188,4 +189,20 @@ test('a search for dropped types that keeps timing out is a warning', async (t) 
   await site.world.advance(200_000)
 
   t.regex(site.log.join('\n'), /cannot list the stored types; still retrying after 140 s/)
+})
+
+test('a failed query for the dropped types of an engine is a warning, and is repeated', async (t) => {
+  const site = await start('a', { hasEngine: true })
+  site.open = null
+  await site.restart('a')
+  const { system } = site.on.a
+  const database = system.extension(localData).engine.lease.breakers.unguarded
+  const { spaces } = database
+  database.spaces = () => Promise.reject(new Error('permission denied'))
+  await site.world.advance(40_000)
+  t.regex(site.log.join('\n'), /cannot list the stored types; retrying/)
+
+  database.spaces = spaces
+  await site.world.advance(40_000)
+  t.deepEqual((await site.status('a')).dropped, [{ name: 'old', risk: null }])
 })

@@ -51,12 +51,14 @@ export abstract class DroppedTypes {
     this.#timer?.cancel()
     this.#timer = system.after(Math.max(delayMs, this.#joinedMs + JOINING_MS - system.clock.now()), () => {
       this.#timer = null
-      this.search().catch((error) => {
-        if (internalsOf(system).isStopping) return
-        logRetry(system, error, { what: 'cannot list the stored types', maxDelayMs: 2 * SEARCH_MS })
-        this.searchAgain()
-      })
+      this.search().catch((error) => this.searchFailed(error))
     })
+  }
+
+  protected searchFailed(error: unknown): void {
+    if (internalsOf(this.system).isStopping) return
+    logRetry(this.system, error, { what: 'cannot list the stored types', maxDelayMs: 2 * SEARCH_MS })
+    this.searchAgain()
   }
 
   protected searchAgain(): void {
