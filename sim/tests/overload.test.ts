@@ -278,6 +278,47 @@ test.serial('a batch beyond the limit of a node is served whole after an overloa
   t.is(await failedRowsOf(scene.world, front), 0)
 })
 
+test.serial('one slow call fails few rows of a quick batch that overflows the queue of a node', async (t) => {
+  const scene = await start()
+  const front = local(scene, hostOf(serviceOf(scene.handlerOf('awaits'))))()
+  let [rows, failed] = [0, 0]
+  const send = (ms) =>
+    front.ask('work', { ms }).catch((error) => {
+      if (error.cause?.causeCode !== 'NODE_FULL') return failed++
+      return scene
+        .handlerOf('awaits')({ ms: 400 })
+        .then(() => send(ms))
+    })
+  const sendRows = async () => {
+    while (rows < 12_000) await send(rows++ === 1_500 ? 800 : 4)
+  }
+  await scene.world.during(Promise.all(Array.from({ length: 400 }, sendRows)), 200_000)
+  t.true(failed <= 600, `${failed} have failed`)
+})
+
+// With quick handlers, the queue of the node is full before any ask is old. With slower ones, it never fills.
+for (const ms of [8, 10, 16, 20])
+  test.serial(
+    `a node with handlers of ${ms} ms leaves a quarter of the timeout at any overload (law 20)`,
+    async (t) => {
+      for (const load of [1.5, 2, 3, 5]) {
+        const scene = await start()
+        const { clock } = scene.a.system
+        const front = local(scene, hostOf(serviceOf(scene.handlerOf('awaits'))))()
+        const fromMs = clock.now() + 5 * TIMEOUT_MS
+        let inTime = 0
+        const request = async () => {
+          const askedMs = clock.now()
+          await front.ask('work', { ms })
+          if (askedMs >= fromMs && clock.now() - askedMs <= 0.75 * TIMEOUT_MS) inTime++
+        }
+        await scene.world.offer({ perSecond: (load * 1_000) / ms, forMs: 10 * TIMEOUT_MS, request })
+        const share = (inTime * ms) / (5 * TIMEOUT_MS)
+        t.true(share >= 0.9, `${share} of the capacity at a load of ${load}`)
+      }
+    },
+  )
+
 test.serial('a balancer tries a stalled target again as soon as the other one is overloaded (law 20)', async (t) => {
   const scene = await start()
   const front = (await balanced(scene, serviceOf(scene.handlerOf('awaits')), 2))()

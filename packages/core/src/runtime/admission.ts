@@ -21,7 +21,7 @@ export interface DueAsk {
   readonly earlierQueue: EarlierQueue | null
 }
 
-/** The queue of a `node`, as one ask has passed it. That queue and the one of the node's service count as one. */
+/** The queue of a `node`, as one ask has passed it. Its backlog adds to that of the node's service. */
 export interface EarlierQueue {
   /** The time that the ask has spent in it. `DueAsk.timeoutMs` includes that. */
   readonly waitedMs: number
@@ -30,8 +30,8 @@ export interface EarlierQueue {
   readonly node: {
     /** The current backlog of both queues, divided by the asks in flight. It is a factor, because the routees of a pool share that backlog. */
     backlogFactor(): number
-    /** Says whether the service's queue alone refuses asks. */
-    leaveToService(isLeft: boolean): void
+    /** The service calls it for an ask that has waited in its own queue for long. @param hasGrown whether the backlog has grown */
+    waitedAtService(timeoutMs: number, hasGrown: boolean): void
   }
 }
 
@@ -98,7 +98,7 @@ export class Admission {
    */
   #reportTo({ node, waitedMs }: EarlierQueue, { timeoutMs, remainingMs }: DueAsk): void {
     const waitedHereMs = timeoutMs - remainingMs - waitedMs
-    if (waitedHereMs > LATER_WORK * timeoutMs) node.leaveToService(!this.#shedding.hasGrown)
+    if (waitedHereMs > LATER_WORK * timeoutMs) node.waitedAtService(timeoutMs, this.#shedding.hasGrown)
   }
 
   /** Call it for an ask that leaves the queue without a turn, because it has waited for as long as the queue allows. */
@@ -114,19 +114,24 @@ export class Admission {
     this.#overload = null
   }
 
-  /** Call it when the handler of an ask starts. @returns a function to call when it has ended; null if its time does not matter */
-  time(ask: DueAsk): (() => void) | null {
+  /**
+   * Call it when the handler of an ask starts.
+   *
+   * @param mayFit false if the caller knows that the queue holds no batch that fits
+   * @returns a function to call when the handler has ended; null if its time does not matter
+   */
+  time(ask: DueAsk, mayFit = true): (() => void) | null {
     if (!hasWaited(ask.remainingMs, ask.timeoutMs) && this.isCalm) return null
     const sinceMs = this.#clock.now()
-    return () => this.#record(ask, sinceMs)
+    return () => this.#record(ask, sinceMs, mayFit)
   }
 
-  #record(ask: DueAsk, sinceMs: number): void {
+  #record(ask: DueAsk, sinceMs: number, mayFit: boolean): void {
     const nowMs = this.#clock.now()
     const tookMs = nowMs - sinceMs
     const followsLate = this.#wasLate
     // A growing queue is about to use up the margin, but a batch may stay within it.
-    const mayUseMargin = this.#shedding.mayFit && !this.isOverloaded
+    const mayUseMargin = mayFit && this.#shedding.mayFit && !this.isOverloaded
     const allowedMs = mayUseMargin ? ask.remainingMs - ask.roundTripMs : spareMs(ask)
     const isLate = hasWaited(ask.remainingMs, ask.timeoutMs) && tookMs >= allowedMs
     this.#usualMs = Math.min(this.#tookMs, tookMs)

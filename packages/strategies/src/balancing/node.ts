@@ -145,7 +145,7 @@ class Node {
   #whenIdle: (() => void) | null = null
   readonly #forService: EarlierQueue['node'] = {
     backlogFactor: () => 1 + this.#waiting.length / this.#limits.maxInFlight,
-    leaveToService: (isLeft) => this.#admission.leaveToService(isLeft),
+    waitedAtService: (timeoutMs, hasGrown) => this.#admission.waitedAtService(timeoutMs, hasGrown),
   }
 
   constructor(
@@ -184,7 +184,10 @@ class Node {
     const { maxInFlight, maxQueued, tellTimeoutMs } = this.#limits
     if (this.#drained !== null) return this.#refuse(name, new NodeDrainingError(self.path))
     if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) this.#dropExpired()
-    if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) return this.#refuse(name, this.#fullError())
+    if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) {
+      if (remainingMs !== null) this.#admission.wasFull()
+      return this.#refuse(name, this.#fullError())
+    }
     const dueMs = clock.now() + (remainingMs ?? tellTimeoutMs)
     const isTold = remainingMs === null
     const waiting = {

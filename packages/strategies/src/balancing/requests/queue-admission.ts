@@ -12,7 +12,7 @@ export interface QueuedRequest {
   readonly dueMs: number
   /** It is sent in this context, so that it keeps its trace, and can borrow the slot of a caller with `maxInFlight`. */
   readonly context: RequestContext
-  /** Null unless it is an ask that has had to wait. */
+  /** Null unless it is an ask that has had to wait, or that has arrived in an overload. */
   arrival: Arrival | null
   /** The owner of the queue calls it when the request is no longer in flight. */
   onEnd: (() => void) | null
@@ -26,6 +26,9 @@ export class QueueAdmission {
   #servedAtMs = Number.NEGATIVE_INFINITY
   #expiredAtMs = Number.NEGATIVE_INFINITY
   #leftToServiceAtMs = Number.NEGATIVE_INFINITY
+  #fullAtMs = Number.NEGATIVE_INFINITY
+  /** Whether the backlog before a node's service has grown, or would have without the node's limit. */
+  #hasGrown = false
 
   constructor(ctx: Pick<Context<object>, 'self' | 'clock'>) {
     this.#ctx = ctx
@@ -70,7 +73,7 @@ export class QueueAdmission {
     const ask = { name, remainingMs: dueMs - this.#ctx.clock.now(), earlierQueue: null, ...arrival }
     if (!this.#admission.refuses(ask, behind)) {
       this.#servedAtMs = this.#ctx.clock.now()
-      request.onEnd = this.#admission.time(ask)
+      request.onEnd = this.#admission.time(ask, !this.#isFull(arrival.timeoutMs))
       if (this.#admission.isOverloaded) this.#reserveLaterWork(request, arrival)
       return true
     }
@@ -83,9 +86,20 @@ export class QueueAdmission {
     return false
   }
 
-  /** See `EarlierQueue`. Without another call, it lasts for one timeout. */
-  leaveToService(isLeft: boolean): void {
-    this.#leftToServiceAtMs = isLeft ? this.#ctx.clock.now() : Number.NEGATIVE_INFINITY
+  /** Call it when a node rejects an ask because its queue is full. */
+  wasFull(): void {
+    this.#fullAtMs = this.#ctx.clock.now()
+  }
+
+  /** Leaves the refusals to the service for one timeout, unless the backlog has grown. */
+  waitedAtService(timeoutMs: number, hasGrown: boolean): void {
+    // The refusals of this queue end the growth, so it counts for the rest of the overload.
+    this.#hasGrown = hasGrown || this.#isFull(timeoutMs) || (this.#hasGrown && this.#admission.isOverloaded)
+    this.#leftToServiceAtMs = this.#hasGrown ? Number.NEGATIVE_INFINITY : this.#ctx.clock.now()
+  }
+
+  #isFull(timeoutMs: number): boolean {
+    return this.#ctx.clock.now() - this.#fullAtMs < timeoutMs
   }
 
   #isLeftToService(timeoutMs: number): boolean {
