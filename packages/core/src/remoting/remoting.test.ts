@@ -58,6 +58,7 @@ const envelope: fc.Arbitrary<Envelope> = fc.oneof(
   fc.tuple(fc.constant(Kind.offer), to, text, payload),
   fc.tuple(fc.constant(Kind.chunk), number, number, number, payload),
   fc.tuple(fc.constant(Kind.join), number),
+  fc.tuple(fc.constant(Kind.bye), number),
   fc.tuple(fc.constant(Kind.waits), text),
   fc.tuple(fc.constant(Kind.onlyReads), number),
   fc.tuple(fc.constant(Kind.room), number, number, number, number),

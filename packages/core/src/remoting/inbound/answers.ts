@@ -356,6 +356,12 @@ export class OpenAsks {
     for (const pending of [...this.#pending.values()]) if (pending.sent) pending.abandoned(reason)
   }
 
+  /** The peer has stopped, and has received no ask with a higher number than `lastAsk`. */
+  refuseAfter(lastAsk: number): void {
+    for (const [correlation, pending] of [...this.#pending.entries()])
+      if (pending.sent && correlation > lastAsk) pending.undelivered('node-down')
+  }
+
   #ended(correlation: number, pending: PendingAsk): void {
     this.#pending.delete(correlation)
     if (!pending.givenUp || !pending.sent) return

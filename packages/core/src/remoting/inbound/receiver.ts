@@ -122,7 +122,7 @@ export class Receiver {
       case Kind.relayed:
         return void this.#remoting.tunnels.receive(this.#association, envelope)
       case Kind.bye:
-        return void this.#association.goodbye()
+        return void this.#association.goodbye(envelope[1])
       case Kind.idle:
         return void this.#association.idleSaid(envelope[1])
       case Kind.waits:
@@ -136,9 +136,13 @@ export class Receiver {
     }
   }
 
-  /** A node that has said goodbye may still answer. A page may still tell: it leaves within several listeners, one after the other. */
+  /**
+   * A node that has said goodbye may still answer, and name its last ask. A page may still tell: it leaves within several listeners,
+   * one after the other.
+   */
   #mayFollowGoodbye([kind]: Envelope): boolean {
-    return kind === Kind.reply || kind === Kind.failure || (kind === Kind.tell && this.#scope.isStranger)
+    if (kind === Kind.tell) return this.#scope.isStranger
+    return kind === Kind.reply || kind === Kind.failure || kind === Kind.bye
   }
 
   /** Handles a system message, unless it has come over an earlier link. */
@@ -159,6 +163,7 @@ export class Receiver {
   #ask(envelope: Extract<Envelope, readonly [typeof Kind.ask, ...unknown[]]>, link: OpenLink): void {
     const [, to, name, encoded, correlation, ttlMs, contexts] = envelope
     const { clock } = this.#remoting.node.runtime
+    if (correlation > link.lastAsk) link.lastAsk = correlation
     link.route ??= new AnswerRoute(this.#remoting, this.#association, link, this.#scope.note)
     const target = this.#targetOf(to)
     const isTracked = contexts !== undefined && !this.#scope.isStranger && tracksReads(contexts)

@@ -413,6 +413,11 @@ export class Sender {
     this.#asks?.abandonSent('link-lost')
   }
 
+  /** @see OpenAsks.refuseAfter */
+  refuseAsksAfter(lastAsk: number): void {
+    this.#asks?.refuseAfter(lastAsk)
+  }
+
   /** An attempt to connect has failed: asks and offers fail, and tells wait. */
   unreachable(): void {
     for (const message of this.#queue.takeAsks()) this.#association.undelivered('unreachable', message)
@@ -429,6 +434,16 @@ export class Sender {
     if (!this.#isLeaving) return
     this.#link?.unblock()
     this.#send([[Kind.bye]])
+  }
+
+  /**
+   * Sends the answers that wait for the end of the iteration, because this node closes the link before that.
+   *
+   * @param lastAsk follows them in a second goodbye; null if the peer has returned the first
+   */
+  beforeClose(lastAsk: number | null): void {
+    this.#flush()
+    if (lastAsk !== null) this.#send([[Kind.bye, lastAsk]])
   }
 
   /** This run of the peer is over, and nothing more is sent. */

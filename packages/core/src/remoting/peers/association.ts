@@ -301,15 +301,30 @@ export class Association {
     this.#remoting.runs.forget(this, true)
     this.#remoting.emit({ type: 'peer-down', peer: this.peer, reason: 'left' })
     if (this.#link !== null) await parted
+    this.sender.beforeClose(null)
     this.end('left')
   }
 
-  /** A goodbye has arrived. Nothing is sent to that node any more. Its last answers may still come before it closes the link. */
-  goodbye(): void {
-    if (this.#parted !== null) return void this.#parted()
-    if (this.#down) return
-    this.sender.leave()
-    this.#over('left')
+  /** Ends {@link leave} without the goodbye of the peer. One that has only stalled learns later which of its asks came too late. */
+  leaveUnanswered(): void {
+    if (this.#link !== null) this.sender.beforeClose(this.#link.lastAsk)
+    this.end('left')
+  }
+
+  /**
+   * A goodbye has arrived. Nothing is sent to that node any more. Its last answers may still come before it closes the link.
+   *
+   * @param lastAsk set if that node has stopped reading: see {@link leaveUnanswered}
+   */
+  goodbye(lastAsk?: number): void {
+    if (this.#parted !== null) this.#parted()
+    else if (!this.#down) {
+      this.sender.leave()
+      this.#over('left')
+    }
+    if (lastAsk === undefined) return
+    this.sender.refuseAsksAfter(lastAsk)
+    this.#detach('left')
   }
 
   // Memory for a client

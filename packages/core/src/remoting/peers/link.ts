@@ -32,6 +32,8 @@ export class OpenLink implements Pulse {
   /** The number of received frames, and the number of the latest sent frame that was more than a heartbeat. Frames count from 1. */
   receivedFrames = 0
   lastMessageFrame = 0
+  /** The highest correlation of the received asks. */
+  lastAsk = 0
   readonly names: LinkNames
   /** Whether frames have no checksum. */
   readonly isSure: boolean

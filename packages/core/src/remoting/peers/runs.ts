@@ -112,7 +112,7 @@ export class PeerRuns {
     })
     await Promise.race([Promise.all(all.map((association) => association.leave())), time])
     limit?.cancel()
-    for (const association of all) association.end('left')
+    for (const association of all) association.leaveUnanswered()
   }
 
   /** Reconnects to a run whose connection is lost, or was never open. */

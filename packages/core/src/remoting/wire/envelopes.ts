@@ -85,7 +85,11 @@ export type Envelope =
   | SystemEnvelope
   | readonly [kind: typeof Kind.ping]
   | readonly [kind: typeof Kind.pong]
-  | readonly [kind: typeof Kind.bye]
+  /**
+   * A node that closes the link without the peer's goodbye repeats its own with `lastAsk`, the highest correlation that it has
+   * received over that link. Nodes of 0.4.0 skip it.
+   */
+  | readonly [kind: typeof Kind.bye, lastAsk?: number]
   | readonly [kind: typeof Kind.idle, frames: number]
   | readonly [kind: typeof Kind.probe]
   | readonly [kind: typeof Kind.receipt, arrivedMs: number]
