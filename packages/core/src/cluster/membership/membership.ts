@@ -146,8 +146,12 @@ export class Membership {
     return this.#turn(nowMs, () => {})
   }
 
-  /** A message of another member. It counts before timeouts do: it may have waited while this node was stalled. */
-  receive(gossip: Gossip, nowMs: number): MembershipEffect[] {
+  /**
+   * A message of another member. It counts before timeouts do: it may have waited while this node was stalled.
+   *
+   * @param postpone returns true for a record that the caller gives to {@link learn} later
+   */
+  receive(gossip: Gossip, nowMs: number, postpone?: (record: MemberRecord) => boolean): MembershipEffect[] {
     return this.#turn(nowMs, () => {
       const { members, effects, detector } = this.#view
       detector.heard(nowMs)
@@ -160,11 +164,16 @@ export class Membership {
       }
       for (const wire of gossip.records) {
         const record = fromWire(wire)
-        if (record !== null && !this.#isHearsay(record, gossip.from))
-          this.#view.learn(record, gossip.kind !== 'page', nowMs)
+        if (record === null || this.#isHearsay(record, gossip.from) || postpone?.(record) === true) continue
+        this.#view.learn(record, gossip.kind !== 'page', nowMs)
       }
       this.#answer(gossip, nowMs)
     })
+  }
+
+  /** A record that was postponed in {@link receive}. */
+  learn(record: MemberRecord, nowMs: number): MembershipEffect[] {
+    return this.#turn(nowMs, () => this.#view.learn(record, true, nowMs))
   }
 
   /**

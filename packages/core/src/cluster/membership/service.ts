@@ -3,7 +3,7 @@ import type { Logger } from '../../actor/logger.ts'
 import { type Protocol, protocol } from '../../actor/protocol.ts'
 import { overdueMs } from '../../remoting/peers/patience.ts'
 import { FromPeer, type Peer, type PeerEvent } from '../../remoting/peers/peer.ts'
-import { Quarantine } from '../../remoting/peers/runs.ts'
+import { GOODBYE_MS, Quarantine } from '../../remoting/peers/runs.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
@@ -14,6 +14,7 @@ import { type BootstrapVoteRequest, type BootstrapVoter, bootstrapVotes } from '
 import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
+import { DOWN, type MemberRecord } from './member.ts'
 import { Membership } from './membership.ts'
 import { bootstrapSize, type MembershipSettings } from './options.ts'
 import { Rejoining } from './rejoining.ts'
@@ -247,13 +248,27 @@ export class MembershipService {
       gossip: (sent: unknown) => {
         // A node sends gossip in its own name only.
         if (!(sent instanceof FromPeer) || !isGossip(sent.payload) || sent.payload.from !== sent.uid) return
-        this.#apply(this.#machine.receive(sent.payload, this.#nowMs))
+        this.#apply(this.#machine.receive(sent.payload, this.#nowMs, (record) => this.#postpone(record, sent.uid)))
       },
       pledge: (sent: unknown) =>
         sent instanceof FromPeer &&
         this.knows(sent.uid) &&
         this.#system.extension(bootstrapVotes).grant(sent.payload as BootstrapVoteRequest),
     }))
+  }
+
+  /**
+   * Gossip of a member's end may overtake the last answers of that member, and would close their link. So it waits for the goodbye,
+   * as long as a stopping node does.
+   *
+   * @returns whether the record is learned later
+   */
+  #postpone(record: MemberRecord, from: string): boolean {
+    const { uid } = record.info
+    if (record.state < DOWN || uid === from || this.#remoting.runs.book.byUid(uid)?.awaitsAnswers !== true) return false
+    const machine = this.#machine
+    this.#system.timers.after(GOODBYE_MS, () => this.#apply(machine.learn(record, this.#nowMs)))
+    return true
   }
 
   // Effects

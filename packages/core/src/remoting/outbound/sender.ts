@@ -98,9 +98,13 @@ export class Sender {
     return waiting > 0 || !queue.isIdle || !this.#nextFrame.isEmpty || this.#offers?.isEmpty === false
   }
 
+  get hasOpenAsks(): boolean {
+    return this.#asks?.isEmpty === false
+  }
+
   /** Whether nothing waits to be sent, acknowledged or answered. */
   get isIdle(): boolean {
-    return !this.hasUnsent && this.log.kept === 0 && !this.log.isDue && this.#asks?.isEmpty !== false
+    return !this.hasUnsent && this.log.kept === 0 && !this.log.isDue && !this.hasOpenAsks
   }
 
   // Messages of users

@@ -80,6 +80,11 @@ export class Association {
     return this.#link !== null
   }
 
+  /** Whether an ask may still be answered over the open link. */
+  get awaitsAnswers(): boolean {
+    return this.#link !== null && this.sender.hasOpenAsks
+  }
+
   /** Number and payload bytes of waiting user messages. */
   get queued(): { readonly messages: number; readonly bytes: number } {
     return this.sender.queued

@@ -1,7 +1,7 @@
 import { SeededRandom } from '@troupe/core'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { eventsOf, recorder, World } from '../../testing/network/world.ts'
+import { eventsOf, recorder, World, watcher } from '../../testing/network/world.ts'
 
 /** A caller, and a server whose iterations of the event loop end only after `iterationMs`. */
 async function connected(iterationMs = 0) {
@@ -86,5 +86,51 @@ test('a stopping node refuses the asks that arrive with a goodbye in the iterati
   await world.during(stopped)
 
   t.deepEqual([...new Set(await world.during(Promise.all(outcomes)))], ['answered', 'not-sent'])
+  await world.stop()
+})
+
+/** Three members. The caller has asked the server, which has answered and stopped, and none of its frames has arrived. */
+async function overtaken() {
+  const world = new World()
+  const network = simulatedNetwork({ random: new SeededRandom(1), model: { minLatencyMs: 1, meanLatencyMs: 1 } })
+  const member = (name, seeds) => world.node(name, { membership: true, seeds, transport: network.transport(name) })
+  const third = await member('third', [])
+  const server = await member('server', [third.system.address])
+  const caller = await member('caller', [third.system.address])
+  await world.during(Promise.all([third, server, caller].map(({ system }) => system.ready({ members: 3 }))))
+  const remote = await world.lend(recorder(server).ref, server, caller)
+  const { reasons } = watcher(caller, remote)
+  await world.time.advance(100)
+  network.hold('server', 'caller')
+  network.hold('third', 'caller')
+  const answered = outcomeOf(remote.ask('echo', 1))
+  await world.time.advance(10)
+  await world.during(server.system.stop())
+  await world.time.advance(2_000)
+  const late = outcomeOf(remote.ask('echo', 2))
+  network.release('third', 'caller')
+  return { world, network, caller, reasons, outcomes: Promise.all([answered, late]) }
+}
+
+for (const leadMs of [5, 100, 400]) {
+  test(`the last answers of a member count if gossip of its end overtakes them by ${leadMs} ms`, async (t) => {
+    const { world, network, reasons, outcomes } = await overtaken()
+    await world.time.advance(leadMs)
+    network.release('server', 'caller')
+
+    t.deepEqual(await world.during(outcomes), ['answered', 'not-sent'])
+    await world.time.advance(10)
+    t.deepEqual(reasons, ['stopped'])
+    await world.stop()
+  })
+}
+
+test('a member whose last answers do not come is down half a second after the gossip', async (t) => {
+  const { world, caller, reasons, outcomes } = await overtaken()
+
+  t.deepEqual(await world.during(outcomes, 520), ['unknown', 'unknown'])
+  t.is(eventsOf(caller, 'member-down').length, 1)
+  await world.time.advance(10)
+  t.deepEqual(reasons, ['node-down'])
   await world.stop()
 })

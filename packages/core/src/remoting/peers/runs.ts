@@ -7,7 +7,7 @@ import { Association } from './association.ts'
 import { firstUidOf, type Peer } from './peer.ts'
 
 /** How long a stopping node waits for the goodbyes of its peers, in ms. */
-const GOODBYE_MS = 500
+export const GOODBYE_MS = 500
 
 /** The runs of other nodes: an association with each present one, and the uids of those that are down. */
 export class PeerRuns {
