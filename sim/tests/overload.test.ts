@@ -281,10 +281,11 @@ test.serial('a batch beyond the limit of a node is served whole after an overloa
 test.serial('one slow call fails few rows of a quick batch that overflows the queue of a node', async (t) => {
   const scene = await start()
   const front = local(scene, hostOf(serviceOf(scene.handlerOf('awaits'))))()
-  let [rows, failed] = [0, 0]
+  let [rows, failed, repeated] = [0, 0, 0]
   const send = (ms) =>
     front.ask('work', { ms }).catch((error) => {
       if (error.cause?.causeCode !== 'NODE_FULL') return failed++
+      repeated++
       return scene
         .handlerOf('awaits')({ ms: 400 })
         .then(() => send(ms))
@@ -293,6 +294,7 @@ test.serial('one slow call fails few rows of a quick batch that overflows the qu
     while (rows < 12_000) await send(rows++ === 1_500 ? 800 : 4)
   }
   await scene.world.during(Promise.all(Array.from({ length: 400 }, sendRows)), 200_000)
+  t.true(repeated > 0)
   t.true(failed <= 600, `${failed} have failed`)
 })
 

@@ -14,7 +14,7 @@ import { type BootstrapVoteRequest, type BootstrapVoter, bootstrapVotes } from '
 import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
-import { DOWN, type MemberRecord } from './member.ts'
+import { ALIVE, DOWN, type MemberRecord } from './member.ts'
 import { Membership } from './membership.ts'
 import { bootstrapSize, type MembershipSettings } from './options.ts'
 import { Rejoining } from './rejoining.ts'
@@ -66,6 +66,8 @@ export class MembershipService {
   readonly #givenUp = new Quarantine()
   /** The addresses of the members that this node knew when it was marked as down, until it is up again. */
   readonly #formerAddresses = new Set<string>()
+  /** The members whose end is postponed. */
+  readonly #postponed = new Set<string>()
   /** Whether a search for seeds decides when this node may begin a cluster. */
   #isSearching = false
   #isApplying = false
@@ -258,16 +260,22 @@ export class MembershipService {
   }
 
   /**
-   * Gossip of a member's end may overtake the last answers of that member, and would close their link. So it waits for the goodbye,
-   * as long as a stopping node does.
+   * Gossip of a member's stop may overtake the last answers of that member, and would close their link. So it is postponed while asks
+   * are open on that link. A member's own news overtakes nothing, and an unreachable member has not stopped in order.
    *
    * @returns whether the record is learned later
    */
   #postpone(record: MemberRecord, from: string): boolean {
     const { uid } = record.info
-    if (record.state < DOWN || uid === from || this.#remoting.runs.book.byUid(uid)?.awaitsAnswers !== true) return false
+    if (record.state < DOWN || record.opinion !== ALIVE || uid === from) return false
+    if (this.#remoting.runs.book.byUid(uid)?.awaitsAnswers !== true) return false
+    if (this.#postponed.has(uid)) return true
+    this.#postponed.add(uid)
     const machine = this.#machine
-    this.#system.timers.after(GOODBYE_MS, () => this.#apply(machine.learn(record, this.#nowMs)))
+    this.#system.timers.after(GOODBYE_MS, () => {
+      this.#postponed.delete(uid)
+      this.#apply(machine.learn(record, this.#nowMs))
+    })
     return true
   }
 

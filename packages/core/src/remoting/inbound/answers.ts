@@ -357,7 +357,7 @@ export class OpenAsks {
   }
 
   /** The peer has stopped, and has received no ask with a higher number than `lastAsk`. */
-  refuseAfter(lastAsk: number): void {
+  failUnreceived(lastAsk: number): void {
     for (const [correlation, pending] of [...this.#pending.entries()])
       if (pending.sent && correlation > lastAsk) pending.undelivered('node-down')
   }

@@ -417,9 +417,9 @@ export class Sender {
     this.#asks?.abandonSent('link-lost')
   }
 
-  /** @see OpenAsks.refuseAfter */
-  refuseAsksAfter(lastAsk: number): void {
-    this.#asks?.refuseAfter(lastAsk)
+  /** @see OpenAsks.failUnreceived */
+  failUnreceived(lastAsk: number): void {
+    this.#asks?.failUnreceived(lastAsk)
   }
 
   /** An attempt to connect has failed: asks and offers fail, and tells wait. */
@@ -441,7 +441,7 @@ export class Sender {
   }
 
   /**
-   * Sends the answers that wait for the end of the iteration, because this node closes the link before that.
+   * Sends the answers that wait for the end of the iteration, because this node closes the link before that. A full link takes none.
    *
    * @param lastAsk follows them in a second goodbye; null if the peer has returned the first
    */

@@ -310,8 +310,8 @@ export class Association {
     this.end('left')
   }
 
-  /** Ends {@link leave} without the goodbye of the peer. One that has only stalled learns later which of its asks came too late. */
-  leaveUnanswered(): void {
+  /** Ends {@link leave} if the peer has not returned the goodbye. A stalled peer learns later which asks were not received. */
+  endLeave(): void {
     if (this.#link !== null) this.sender.beforeClose(this.#link.lastAsk)
     this.end('left')
   }
@@ -319,7 +319,7 @@ export class Association {
   /**
    * A goodbye has arrived. Nothing is sent to that node any more. Its last answers may still come before it closes the link.
    *
-   * @param lastAsk set if that node has stopped reading: see {@link leaveUnanswered}
+   * @param lastAsk set if that node has stopped reading: see {@link endLeave}
    */
   goodbye(lastAsk?: number): void {
     if (this.#parted !== null) this.#parted()
@@ -328,7 +328,7 @@ export class Association {
       this.#over('left')
     }
     if (lastAsk === undefined) return
-    this.sender.refuseAsksAfter(lastAsk)
+    this.sender.failUnreceived(lastAsk)
     this.#detach('left')
   }
 

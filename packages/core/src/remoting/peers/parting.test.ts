@@ -1,7 +1,7 @@
 import { SeededRandom } from '@troupe/core'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
-import { eventsOf, recorder, World, watcher } from '../../testing/network/world.ts'
+import { eventsOf, MIB, recorder, store, World, watcher } from '../../testing/network/world.ts'
 
 /** A caller, and a server whose iterations of the event loop end only after `iterationMs`. */
 async function connected(iterationMs = 0) {
@@ -60,6 +60,21 @@ test('asks that a stopping node reads too late are not sent, and one that it has
 
   t.deepEqual(await world.during(Promise.all([begun, ...late])), ['unknown', 'not-sent', 'not-sent', 'not-sent'])
   t.deepEqual(noted, [])
+  await world.stop()
+})
+
+test('a handled ask whose answer does not fit into the link stays unknown', async (t) => {
+  const { world, network, server, caller } = await connected()
+  const remote = await world.lend(store(server).ref, server, caller)
+  network.hold('server', 'caller')
+  const handled = outcomeOf(remote.ask('get', 12 * MIB))
+  await world.time.advance(100)
+  await world.during(server.system.stop())
+  const late = outcomeOf(remote.ask('note', 1))
+  await world.time.advance(0)
+  network.release('server', 'caller')
+
+  t.deepEqual(await world.during(Promise.all([handled, late])), ['unknown', 'not-sent'])
   await world.stop()
 })
 

@@ -6,7 +6,7 @@ import type { Remoting } from '../remoting.ts'
 import { Association } from './association.ts'
 import { firstUidOf, type Peer } from './peer.ts'
 
-/** How long a stopping node waits for the goodbyes of its peers, in ms. */
+/** How long a node waits for a goodbye, in ms: for those of its peers when it stops, or for that of a member which others have seen stop. */
 export const GOODBYE_MS = 500
 
 /** The runs of other nodes: an association with each present one, and the uids of those that are down. */
@@ -112,7 +112,7 @@ export class PeerRuns {
     })
     await Promise.race([Promise.all(all.map((association) => association.leave())), time])
     limit?.cancel()
-    for (const association of all) association.leaveUnanswered()
+    for (const association of all) association.endLeave()
   }
 
   /** Reconnects to a run whose connection is lost, or was never open. */

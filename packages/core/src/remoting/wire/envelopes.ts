@@ -87,7 +87,7 @@ export type Envelope =
   | readonly [kind: typeof Kind.pong]
   /**
    * A node that closes the link without the peer's goodbye repeats its own with `lastAsk`, the highest correlation that it has
-   * received over that link. Nodes of 0.4.0 skip it.
+   * received over that link. Pages, and nodes up to 0.4.0, ignore the second goodbye.
    */
   | readonly [kind: typeof Kind.bye, lastAsk?: number]
   | readonly [kind: typeof Kind.idle, frames: number]
