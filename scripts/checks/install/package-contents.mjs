@@ -24,7 +24,7 @@ const PAGES = [
  */
 export async function checkContents(project, entries) {
   const home = join(project, 'node_modules', 'troupe')
-  const { exports } = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8'))
+  const { exports, dependencies } = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8'))
   const targets = entries.map((entry) => exports[entry.replace('troupe', '.')])
   const load = (file) => import(pathToFileURL(join(home, file)).href)
   const files = readdirSync(home, { recursive: true }).map((file) => file.replaceAll('\\', '/'))
@@ -39,7 +39,7 @@ export async function checkContents(project, entries) {
   assert.ok(/\*\/\ndeclare function createSystem\b/.test(types), 'the types have lost their comments')
   await checkExports(targets, load)
   for (const form of ['node', 'default']) checkStackTrace(await load(exports['.'][form]))
-  for (const page of PAGES) await checkPage(page, project)
+  for (const page of PAGES) await checkPage(page, project, Object.keys(dependencies))
 }
 
 function checkFiles(home, files) {
@@ -118,10 +118,12 @@ function checkStackTrace({ protocol }) {
 }
 
 /** A page is no larger than one that is bundled from the sources. The minifier's choice of names moves a size by a few bytes. */
-async function checkPage(contents, project) {
+async function checkPage(contents, project, dependencies) {
+  // The project may have newer dependencies than the lockfile. esbuild resolves an alias in its working directory, so both get those.
+  const installed = { absWorkingDir: project, alias: Object.fromEntries(dependencies.map((name) => [name, name])) }
   const sizeOf = async (resolveDir, conditions) => {
     const options = { bundle: true, minify: true, format: 'esm', target: 'es2023', external: ['react'], write: false }
-    const { outputFiles } = await build({ stdin: { contents, resolveDir }, conditions, ...options })
+    const { outputFiles } = await build({ stdin: { contents, resolveDir }, conditions, ...options, ...installed })
     return outputFiles[0].contents.length
   }
   const packed = await sizeOf(project, [])
