@@ -103,7 +103,8 @@ test('remove says that a group has given up a node that the store refuses for la
   while (!/cannot reach b .*, c /.test((await troupe('status')).out)) await sleep(200)
   const { status, err } = await troupe('remove', 'b', '--force')
 
-  t.regex(err, /Replica group sum has given up b.*cannot reach c /)
+  // The minority rejoins at about this time, so a may be out of reach for a moment too.
+  t.regex(err, /Replica group sum has given up b.*cannot reach (a \S+, )?c /)
   t.regex(err, /have no quorum/)
   t.is(status, 1)
 })
