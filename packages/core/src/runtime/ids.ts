@@ -1,4 +1,4 @@
-import { customRandom, urlAlphabet } from 'nanoid'
+import { customRandom } from 'nanoid'
 import type { Random } from './random.ts'
 
 /** Makes random identities. An id costs about 250 ns: use one per node and start, never one per message. */
@@ -10,11 +10,13 @@ export interface Ids {
 /** The id for these bytes, in the format of `Ids`. Equal bytes give equal ids. */
 export function idOf(bytes: Uint8Array): string {
   let id = ''
-  for (let i = 0; i < ID_LENGTH; i++) id += urlAlphabet[bytes[i]! & 63]
+  for (let i = 0; i < ID_LENGTH; i++) id += ALPHABET[bytes[i]! & 63]
   return id
 }
 
 const ID_LENGTH = 21
+/** The order is part of the wire protocol, as a node checks the uid of a client against its key. That of nanoid changes between releases. */
+const ALPHABET = 'useandom-26T198340PX75pxJACKVERYMINDBUSHWOLF_GQZbfghjklqvwyzrict'
 
 /** Makes ids with nanoid from `random`, so that runs with equal seeds have equal ids. */
 export function nanoidFrom(random: Random): Ids {
@@ -26,5 +28,5 @@ export function nanoidFrom(random: Random): Ids {
     }
     return out
   }
-  return { next: customRandom(urlAlphabet, ID_LENGTH, bytes) }
+  return { next: customRandom(ALPHABET, ID_LENGTH, bytes) }
 }
