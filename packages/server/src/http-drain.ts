@@ -100,8 +100,8 @@ class Listener {
   async close(): Promise<void> {
     await this.#emptyQueue()
     const isAwaiting = performance.now() - this.#acceptedMs < MAX_ACCEPT_MS
-    this.#server.close()
-    if (!isAwaiting) return
+    if (!isAwaiting) return void this.#server.close()
+    closePort(this.#server)
     await sleep(FIRST_REQUEST_MS)
     // In a busy process, timers run before the input that has arrived meanwhile is read.
     await nextIteration()
@@ -118,6 +118,15 @@ class Listener {
       if (this.#accepted === accepted && performance.now() - startMs < SHORT_ITERATION_MS) return
     }
   }
+}
+
+/** Leaves the idle connections open. Node counts among them the new ones whose first request is on its way. */
+function closePort(server: Server & { closeIdleConnections?(): void }): void {
+  const { closeIdleConnections } = server
+  if (closeIdleConnections === undefined) return void server.close()
+  server.closeIdleConnections = () => {}
+  server.close()
+  server.closeIdleConnections = closeIdleConnections
 }
 
 /** Its response never ends, and the browser reconnects by itself. */
