@@ -17,6 +17,9 @@ export interface Route {
   missed(): void
 }
 
+/** Node keeps this option of `createServer` on the server. */
+type Deciding = HttpServer & { shouldUpgradeCallback?(request: IncomingMessage): boolean }
+
 /** The paths that transports have taken on each server. */
 const taken = new WeakMap<HttpServer, Map<string, Route>>()
 
@@ -45,23 +48,36 @@ export function takeUpgrades(server: HttpServer, path: string, route: Route): ()
  */
 function intercept(server: HttpServer): Map<string, Route> {
   const paths = new Map<string, Route>()
+  const routeOf = ({ url }: IncomingMessage): Route | undefined => paths.get(url?.split('?', 1)[0] ?? '')
   wrapEmit(server, (event, args, emit) => {
     const [request, socket, head] = args as Parameters<Route['upgrade']>
     const isMissed = event === 'request' && request.headers?.['sec-websocket-key'] !== undefined
-    const route = event === 'upgrade' || isMissed ? paths.get(request.url?.split('?', 1)[0] ?? '') : undefined
+    const route = event === 'upgrade' || isMissed ? routeOf(request) : undefined
     if (isMissed) route?.missed()
     if (route === undefined || isMissed) return emit()
     route.upgrade(request, socket, head)
     return true
   })
+  decideUpgrades(server, (request) => routeOf(request) !== undefined)
   taken.set(server, paths)
   return paths
 }
 
 /**
- * Without a listener of the application, Node would have ignored the `Upgrade` header, which some clients send with each request to
- * offer HTTP/2. So the server gets the connection again, and reads the request without that header.
+ * Some clients offer HTTP/2 in an `Upgrade` header with each request. Node ignores that header while the server has no listener for it,
+ * and the listener of Troupe must not change that for other paths.
  */
+function decideUpgrades(server: Deciding, isTaken: (request: IncomingMessage) => boolean): void {
+  const decide = server.shouldUpgradeCallback
+  if (decide === undefined) return
+  server.shouldUpgradeCallback = (request) => {
+    if (isTaken(request)) return true
+    const others = server.listenerCount('upgrade') - server.listenerCount('upgrade', asPlainRequest)
+    return others > 0 && decide.call(server, request)
+  }
+}
+
+/** Does the same on a host without `shouldUpgradeCallback`: the server gets the connection again, and reads the request without that header. */
 function asPlainRequest(this: HttpServer, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   if (this.listenerCount('upgrade') > 1) return
   const { method, url, httpVersion, rawHeaders } = request
