@@ -238,7 +238,7 @@ async function loadClient(): Promise<Pick<typeof import('@nats-io/transport-node
     // The client is CommonJS, so a bundler may give it only a default export.
     return Reflect.get(client, 'default') ?? client
   } catch (cause) {
-    const wayOut = 'run "npm install @nats-io/transport-node", with "@3.4" on Node 20'
+    const wayOut = 'run "npm install @nats-io/transport-node"'
     throw new Error(`the NATS client cannot be loaded; ${wayOut}`, { cause })
   }
 }
@@ -258,8 +258,8 @@ function clientOptions({ address, host, requiresTls, login }: Server, settings: 
     ...(authenticator !== undefined && { authenticator: authenticator as Authenticator }),
     ...(requiresTls && { tls: { ...Object.fromEntries(pems), ...identity } }),
     timeout: connectTimeoutMs,
+    // So the client uses no announced server. With `ignoreClusterUpdates`, version 3.5 would also hide them from `info`.
     reconnect: false,
-    ignoreClusterUpdates: true,
     // The probe for a node's name must not reach that node itself.
     noEcho: true,
   }
